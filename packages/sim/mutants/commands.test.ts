@@ -23,7 +23,7 @@ test("the simulator's commands run as they are shown", () => {
   for (const command of commands) {
     const { status, stdout, stderr } = run(command.replace("1..5000", "4..4").replace("3001..3300", "4..4"));
     assert.equal(status, 0, `${command}\n${stdout}${stderr}`);
-    assert.match(stdout, /every promise was kept|worlds, 0 failed|^usage/);
+    assert.match(stdout, /no guarantee was violated|runs, 0 failed|^usage/);
   }
 });
 
@@ -31,7 +31,7 @@ test("a mutant is found, its world shrinks to a story, and the command at the en
   const found = run("npm run sim:mutants -- vote-without-comparing-logs");
   assert.equal(found.status, 0, found.stdout + found.stderr);
   const [, world] = /^vote\S+ +found +(\S+)/m.exec(found.stdout)!;
-  const shrunk = run(SHOWN.find((command) => command.includes("WORLD"))!.replace("WORLD", world!));
+  const shrunk = run(SHOWN.find((command) => command.includes("SPEC"))!.replace("SPEC", world!));
   const [, before, after] = /shrunk from (\d+) steps to (\d+)/.exec(shrunk.stdout)!;
   assert.ok(Number(after) * 3 < Number(before), shrunk.stdout);
   const again = run(/^repeat it with: (.+)$/m.exec(shrunk.stdout)![1]!);

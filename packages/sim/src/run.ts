@@ -15,26 +15,26 @@ import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
 import { type Outcome, simulate } from "./simulation.ts";
 
-const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
+const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
 
-  WORLD               replays a world and tells its story: a seed such as 42, or what a failure has printed
-    --shrink          first leaves out all steps that its failure does not need
-  --seeds FROM..TO    simulates the world of each seed, every fourth once more with observers, and the life-cycle world of every second
-    --seconds N       with so many seconds of faults (default ${DEFAULT_SECONDS})
-    --counts          prints how often everything happened
-  --search SECONDS    steers towards rare situations, until a promise is broken or the processor time is used up
+  SPEC                replays one run and prints its trace; SPEC is a seed such as 42, or the run spec that a failure printed
+    --shrink          first removes all steps that the failure does not need
+  --seeds FROM..TO    runs each seed, every fourth again with observers, and every second also as a life-cycle run
+    --seconds N       the simulated seconds of faults in each run (default ${DEFAULT_SECONDS})
+    --counts          prints the event counters
+  --search SECONDS    runs a coverage-guided search, until a guarantee is violated or this much CPU time is used
     --from SEED       the seed of the search (default 1)
-    --blind           tries new worlds only, without steering
-  --theme THEME       only worlds of one theme: ${FAULT_PROFILES.join(", ")}
-  --observers         only worlds with observers; a search has none without this
-  --details           a story has every message between members
-  --last LINES        a story has only its end
-  --repeat-with TEXT  a story names this command as the one that repeats it (default: npm run sim --)
-  --no-shrink         only names failing worlds; by default the first is shrunk, and its story told
-  --keep              adds the first failing world to packages/sim/regression-seeds.txt, whose worlds the tests replay
-  --json              prints one line for programs, with WORLD or --search
+    --blind           tries only new seeds, without coverage guidance
+  --theme PROFILE     only runs with this fault profile: ${FAULT_PROFILES.join(", ")}
+  --observers         only runs with observers; without this flag a search has no observers
+  --details           includes every message between members in the trace
+  --last LINES        prints only the last lines of the trace
+  --repeat-with TEXT  the replay command to print after a failure (default: npm run sim --)
+  --no-shrink         only lists the failing runs; by default the first is shrunk and its trace is printed
+  --keep              adds the first failing run to packages/sim/regression-seeds.txt, which the tests replay
+  --json              prints the result as one line of JSON, with SPEC or --search
 
-The exit code is 1 if a promise was broken.`;
+The exit code is 1 if a guarantee was violated.`;
 
 const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
 /** The CPU time limit for shrinking. */
@@ -53,7 +53,7 @@ const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   blind: ["--search"],
   theme: ["--seeds", "--search"],
   observers: ["--seeds", "--search"],
-  json: ["WORLD", "--search"],
+  json: ["SPEC", "--search"],
 };
 
 const { values, positionals } = parseArguments();
@@ -64,15 +64,15 @@ else await run();
 function run(): Promise<void> {
   const { seeds, search } = values;
   if (positionals.length + Number(seeds !== undefined) + Number(search !== undefined) !== 1) {
-    usageError("give one of WORLD, --seeds and --search");
+    usageError("give one of SPEC, --seeds and --search");
   }
-  const mode = seeds !== undefined ? "--seeds" : search !== undefined ? "--search" : "WORLD";
+  const mode = seeds !== undefined ? "--seeds" : search !== undefined ? "--search" : "SPEC";
   for (const [name, modes] of Object.entries(ONLY_WITH)) {
-    if (name in values && !modes.includes(mode)) usageError(`--${name} goes only with ${modes.join(" or ")}`);
+    if (name in values && !modes.includes(mode)) usageError(`--${name} is allowed only with ${modes.join(" or ")}`);
   }
   if (seeds !== undefined) return runSeeds(seeds);
   if (search !== undefined) return runSearch(numberOf("--search", search));
-  return runOne(parseRunSpec(positionals[0]!) ?? usageError(`${positionals[0]} is neither a seed nor a world`));
+  return runOne(parseRunSpec(positionals[0]!) ?? usageError(`${positionals[0]} is neither a seed nor a run spec`));
 }
 
 async function runOne(spec: RunSpec): Promise<void> {
@@ -89,12 +89,12 @@ async function runSeeds(text: string): Promise<void> {
   const seconds = numberOf("--seconds", values.seconds ?? `${DEFAULT_SECONDS}`);
   const profiles = chosenProfiles();
   const counts = new Map<string, number>();
-  const total = { worlds: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
+  const total = { runs: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   let first: Outcome | null = null;
   for (const spec of runSpecsOf(Number(from), Number(to), seconds)) {
     if (!profiles.includes(runConfigOf(new PrngRegistry(spec.seed), spec.isLifecycle).profile)) continue;
     const outcome = await simulate(spec);
-    total.worlds++;
+    total.runs++;
     total.events += outcome.events;
     total.simulatedMs += outcome.simulatedMs;
     total.servedAfterMs = Math.max(total.servedAfterMs, outcome.servedAfterMs ?? 0);
@@ -104,7 +104,7 @@ async function runSeeds(text: string): Promise<void> {
     first ??= outcome;
     printFailure(outcome);
   }
-  if (total.worlds === 0) usageError(`no seed in ${text} has the theme ${values.theme}`);
+  if (total.runs === 0) usageError(`no seed in ${text} has the fault profile ${values.theme}`);
   if (values.counts === true)
     console.log(
       [...counts]
@@ -114,8 +114,8 @@ async function runSeeds(text: string): Promise<void> {
     );
   const used = cpuSeconds();
   console.log(
-    `${total.worlds} worlds, ${total.failed} failed; ${total.events} events and ${(total.simulatedMs / 1000).toFixed(0)} simulated seconds in ${used.toFixed(1)} s of processor time, ` +
-      `${(total.simulatedMs / 1000 / used).toFixed(0)} for each; the slowest cluster served ${(total.servedAfterMs / 1000).toFixed(1)} s after its last fault`,
+    `${total.runs} runs, ${total.failed} failed; ${total.events} events and ${(total.simulatedMs / 1000).toFixed(0)} simulated seconds in ${used.toFixed(1)} s of CPU time, ` +
+      `${(total.simulatedMs / 1000 / used).toFixed(0)} per CPU second; the slowest cluster served ${(total.servedAfterMs / 1000).toFixed(1)} s after its last fault`,
   );
   if (first !== null) await followUp(first);
 }
@@ -141,10 +141,8 @@ async function runSearch(seconds: number): Promise<void> {
   let runs = 1;
   for (; outcome.violation === null && cpuSeconds() < seconds; runs++) outcome = await search.next();
   if (values.json === true) return printJson(outcome, runs);
-  console.log(
-    `${runs} worlds in ${cpuSeconds().toFixed(1)} s of processor time reached ${search.situations} situations`,
-  );
-  if (outcome.violation === null) return console.log("every promise was kept");
+  console.log(`${runs} runs in ${cpuSeconds().toFixed(1)} s of CPU time reached ${search.situations} situations`);
+  if (outcome.violation === null) return console.log("no guarantee was violated");
   printFailure(outcome);
   await followUp(outcome);
 }
@@ -181,7 +179,7 @@ async function printTrace(spec: RunSpec, lineCount: number | null): Promise<void
   console.log([config, leftOut > 0 ? `… ${leftOut} lines …` : "", ...trace.slice(leftOut)].join("\n"));
   if (outcome.violation === null) {
     console.log(
-      `every promise was kept, in ${outcome.events} events and ${(outcome.simulatedMs / 1000).toFixed(1)} simulated seconds`,
+      `no guarantee was violated, in ${outcome.events} events and ${(outcome.simulatedMs / 1000).toFixed(1)} simulated seconds`,
     );
     return;
   }
@@ -191,7 +189,7 @@ async function printTrace(spec: RunSpec, lineCount: number | null): Promise<void
 }
 
 function printFailure({ spec, violation }: Outcome): void {
-  console.log(`world ${formatRunSpec(spec)} FAILS ${violation?.message}`);
+  console.log(`run ${formatRunSpec(spec)} FAILS ${violation?.message}`);
   process.exitCode = 1;
 }
 
@@ -233,9 +231,9 @@ function parseArguments() {
 }
 
 function chosenProfiles(): readonly FaultProfile[] {
-  if (values.theme === "lifecycle" && values.observers === true) usageError("life-cycle worlds have no observers");
+  if (values.theme === "lifecycle" && values.observers === true) usageError("life-cycle runs have no observers");
   const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
-  return profiles.length > 0 ? profiles : usageError(`there is no theme ${values.theme}`);
+  return profiles.length > 0 ? profiles : usageError(`there is no fault profile ${values.theme}`);
 }
 
 function numberOf(name: string, text: string): number {

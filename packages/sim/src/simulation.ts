@@ -49,7 +49,7 @@ const EVENTS_PER_MS_MAX = 20_000;
 
 export async function simulate(spec: RunSpec, listener: TraceListener | null = null): Promise<Outcome> {
   const sim = new SimRun(spec, listener);
-  listener?.write(`world ${formatRunSpec(spec)}: ${describeRunConfig(sim.config)}`);
+  listener?.write(`run ${formatRunSpec(spec)}: ${describeRunConfig(sim.config)}`);
   const simulation = new Simulation(sim);
   await simulation.run(spec.seconds * 1000);
   return {
@@ -91,7 +91,7 @@ class Simulation implements ActiveCluster {
       await this.#advance(faultsMs);
       while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#advance(POLL_EVERY_MS);
       const healedMs = time.nowMs;
-      trace.line("", () => "ALL HEALS");
+      trace.line("", () => "ALL FAULTS HEAL");
       this.sim.phase = "healing";
       for (const actor of this.actors) actor.heal?.();
       await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.pendingForService?.());
@@ -134,7 +134,8 @@ class Simulation implements ActiveCluster {
       while (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
       if (verdict.violation !== null) throw verdict.violation;
       if (++this.events % EVENTS_PER_MS_MAX > 0) continue;
-      if (time.nowMs < checkedMs + 1) throw verdict.violate("liveness", "time passes", "events follow without end");
+      if (time.nowMs < checkedMs + 1)
+        throw verdict.violate("liveness", "time passes", "events repeat without time advancing");
       checkedMs = time.nowMs;
     }
   }

@@ -59,7 +59,11 @@ export class AuthWorkload implements Actor {
     const cluster = this.#cluster;
     const rejecting = cluster.runningNodes().find((node) => rejectsRoot(cluster, node));
     if (rejecting === undefined) return null;
-    return { oracle: "permissions", rule: "every member takes root's token once all is well", detail: rejecting.name };
+    return {
+      oracle: "permissions",
+      rule: "every member accepts root's token after the faults heal",
+      detail: rejecting.name,
+    };
   }
 }
 
@@ -189,7 +193,7 @@ class Administrator {
     const { sim, calls } = this.#cluster;
     sim.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
     calls.call(at, AUTH + method, type, request, TIMEOUT_MS, (result) => {
-      sim.trace.line("admin", () => `told by ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
+      sim.trace.line("admin", () => `response from ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
     });
   }
 }
@@ -297,7 +301,7 @@ class LimitedUser {
   #answered(attempt: Attempt, error: string | null): void {
     const { sim, ledger } = this.#cluster;
     const { at, what, login } = attempt;
-    sim.trace.line(this.#name, () => `told by ${at.name} of ${what}: ${error ?? "done"}`);
+    sim.trace.line(this.#name, () => `response from ${at.name} of ${what}: ${error ?? "done"}`);
     if (ledger.era === 0) this.#permissions.answered(attempt, error);
     if (error === null && login !== null) sim.count("usersAllowed");
     if (error === ERRORS.PermissionDenied.message) sim.count("usersDenied");
@@ -307,7 +311,7 @@ class LimitedUser {
 
 /** Returns the call's error message, or null if the call succeeded. */
 function errorOf({ bytes, error }: CallResult): string | null {
-  return bytes === null ? (error?.message ?? "no answer") : null;
+  return bytes === null ? (error?.message ?? "no response") : null;
 }
 
 function keysAsText(this: Record<string, unknown>, name: string, value: unknown): unknown {

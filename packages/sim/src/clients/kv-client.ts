@@ -97,7 +97,7 @@ export class KvClient {
       if (result.bytes === null) this.#failed(at, kvRequest, result.error);
       else {
         const response = read(result.messages);
-        sim.trace.line(this.name, () => `told by ${at.name}: ${describeResponse(operation, response)}`);
+        sim.trace.line(this.name, () => `response from ${at.name}: ${describeResponse(operation, response)}`);
         sim.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
         this.#history.succeeded(kvRequest, response);
       }
@@ -123,14 +123,14 @@ export class KvClient {
   #failed(at: SimNode, request: KvRequest, error: CallResult["error"]): void {
     const { sim } = this.#cluster;
     const isIt = (kind: ErrorKind): boolean => ERRORS[kind].message === error?.message;
-    const outcome = error === null ? `has no answer from ${at.name}` : `told by ${at.name}: ${error.message}`;
+    const outcome = error === null ? `gets no response from ${at.name}` : `response from ${at.name}: ${error.message}`;
     sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(request.operation)}`);
     const reason = MODEL_REJECTIONS.find(isIt) ?? null;
     const isRejected = reason !== null || OTHER_REJECTIONS.some(isIt);
     sim.count(isRejected ? "callsRefused" : "callsUndecided");
     if (isRejected) this.#history.rejected(request, reason);
     else if (error?.code === ERRORS.EmptyKey.code) {
-      throw sim.verdict.violate("strict-serializability", "valid requests are not called invalid", error.message);
+      throw sim.verdict.violate("strict-serializability", "valid requests are not rejected as invalid", error.message);
     }
   }
 
@@ -145,7 +145,7 @@ export class KvClient {
     const limitMs = electionWaitMs + member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
     const overdue = (): void => {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
-      throw this.#cluster.sim.verdict.violate("liveness", "a member ends each call in time", detail);
+      throw this.#cluster.sim.verdict.violate("liveness", "a member completes each call in time", detail);
     };
     const tick = (leftMs: number): void => {
       if (leftMs <= 0) overdue();

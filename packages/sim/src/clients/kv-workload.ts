@@ -76,13 +76,13 @@ export class KvWorkload implements Actor {
       });
     }
     if (silent.length === 0) return null;
-    const rule = "every voter and observer answers linearizable reads once all is well";
+    const rule = "every voter and observer answers linearizable reads after the faults heal";
     return { oracle: "liveness", rule, detail: this.#cluster.describe() };
   }
 
   pendingForQuiescence(): PendingCondition | null {
     const waiting = this.#clients.find((each) => each.inFlight > 0);
-    if (waiting !== undefined) return { oracle: "liveness", rule: "calls end", detail: waiting.name };
+    if (waiting !== undefined) return { oracle: "liveness", rule: "calls complete", detail: waiting.name };
     return this.#watchClients.flatMap((each) => each.pendingForQuiescence() ?? [])[0] ?? null;
   }
 

@@ -48,7 +48,11 @@ export class LargeValueClient implements Actor {
 
   pendingForQuiescence(): PendingCondition | null {
     if (this.#waitingPuts === 0) return this.#pendingCompaction();
-    return { oracle: "liveness", rule: "large puts end once all is well", detail: `${this.#waitingPuts} wait` };
+    return {
+      oracle: "liveness",
+      rule: "large puts complete after the faults heal",
+      detail: `${this.#waitingPuts} wait`,
+    };
   }
 
   #setQuota({ machine }: SimNode): void {

@@ -103,11 +103,11 @@ export class LeaseCalls {
 
   timeToLive(at: SimNode, ID: bigint): void {
     const { sim, ledger } = this.#cluster;
-    const what = `tell the time of lease ${ID}`;
+    const what = `report the TTL of lease ${ID}`;
     const oldestRevision = this.#oracles.lifetimes.oldestLedRevision();
     this.#call(at, what, `${LEASE}LeaseTimeToLive`, LeaseTimeToLiveRequest, { ID, keys: true }, (result, sentMs) => {
       if (result.error?.message === ERRORS.LeaderChanged.message && !this.#oracles.leader.hasLed(at, sentMs)) {
-        throw sim.verdict.violate("liveness", "a follower asks the next leader for a time to live", at.name);
+        throw sim.verdict.violate("liveness", "a follower retries a TTL query at the next leader", at.name);
       }
       if (result.bytes === null) return;
       const { TTL, grantedTTL, keys } = LeaseTimeToLiveResponse.decode(result.bytes);
@@ -175,7 +175,10 @@ export class LeaseCalls {
       // Handle the response in a later event: the member may be in the middle of applying an entry, and a real one
       // responds afterwards.
       sim.time.after(0, () => {
-        sim.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
+        sim.trace.line(
+          this.#name,
+          () => `response from ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`,
+        );
         if (TTL === 0) return this.#notFound(id, sentMs);
         sim.count("leasesRenewed");
         this.#oracles.lifetimes.promised(id, sentMs, TTL);
@@ -205,8 +208,8 @@ export class LeaseCalls {
     const sentMs = sim.time.nowMs;
     sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
     calls.call(at, path, type, request, TIMEOUT_MS, (result) => {
-      const outcomeText = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
-      sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${outcomeText}`);
+      const outcomeText = result.bytes === null ? (result.error?.message ?? "no response") : "done";
+      sim.trace.line(this.#name, () => `response from ${at.name}, asked to ${what}: ${outcomeText}`);
       done(result, sentMs);
     });
   }

@@ -77,7 +77,7 @@ class LongLeaseRevoker implements Actor {
       this.#nextMs = time.nowMs + 2 * config.electionMs;
       for (const id of long) this.#calls.revoke(at, id);
     }
-    return { oracle: "liveness", rule: "leases can be revoked once all is well", detail: `lease ${long[0]}` };
+    return { oracle: "liveness", rule: "leases can be revoked after the faults heal", detail: `lease ${long[0]}` };
   }
 }
 

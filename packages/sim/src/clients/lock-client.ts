@@ -240,8 +240,8 @@ export class LockClient implements Actor {
     const { sim, calls, ledger } = this.#cluster;
     sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
     calls.call(at, path, type, request, timeoutMs, (result) => {
-      const outcomeText = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
-      sim.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${outcomeText}`);
+      const outcomeText = result.bytes === null ? (result.error?.message ?? "no response") : "done";
+      sim.trace.line(this.#name, () => `response from ${at.name}, asked to ${what}: ${outcomeText}`);
       if (ledger.era === 0) done(result);
     });
   }

@@ -91,7 +91,7 @@ export class MaintenanceClient {
       if (bytes !== null && sim.phase !== "stopped") done?.();
       if (!isWrong) return;
       const detail = `${at.name} says ${error?.message ?? "done"} to ${revision}, asked with ${compacted} of ${newest} compacted`;
-      throw sim.verdict.violate("strict-serializability", "compactions are answered as the history stands", detail);
+      throw sim.verdict.violate("strict-serializability", "compaction responses match the history", detail);
     });
   }
 
@@ -102,7 +102,7 @@ export class MaintenanceClient {
       if (bytes === null) return;
       const { hash, hashRevision, compactRevision } = HashKVResponse.decode(bytes, 0, bytes.length);
       const point = `revision ${hashRevision}, compacted at ${compactRevision}`;
-      sim.trace.line(NAME, () => `told by ${at.name}: hash ${hash} of ${point}`);
+      sim.trace.line(NAME, () => `response from ${at.name}: hash ${hash} of ${point}`);
       const first = this.#hashes.get(`${era} ${point}`);
       if (first === undefined) this.#hashes.set(`${era} ${point}`, { hash, name: at.name });
       else if (first.hash === hash) sim.count("hashesCompared");

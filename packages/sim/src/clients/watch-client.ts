@@ -65,7 +65,7 @@ export class WatchClient {
       return null;
     }
     const detail = `${this.#name}, watching ${lagging.describe()} at ${this.#connection?.at.name}, lacks ${describeEvents(lagging.expectedUpTo(revision))}`;
-    return { oracle: "watches", rule: "watchers catch up once all is well", detail };
+    return { oracle: "watches", rule: "watchers catch up after the faults heal", detail };
   }
 
   started(): void {
@@ -209,14 +209,18 @@ export class WatchClient {
       for (const each of connection.created.values()) this.#progressed(each, revision);
     } else if (watcher === undefined) {
       if (response.canceled) return;
-      throw verdict.violate("watches", "a watcher that has ended gets nothing", `${this.#name} hears of ${watchId}`);
+      throw verdict.violate(
+        "watches",
+        "a canceled watcher receives nothing",
+        `${this.#name} receives a response for watch ${watchId}`,
+      );
     } else if (response.canceled) {
       this.#cancelled(connection, watcher, response);
     } else if (events.length === 0) {
       this.#progressed(watcher, revision);
     } else {
       const outcomeText = events.map(watchedEventOf);
-      trace.detail(this.#name, () => `told by ${connection.at.name}: ${describeEvents(outcomeText)}`);
+      trace.detail(this.#name, () => `response from ${connection.at.name}: ${describeEvents(outcomeText)}`);
       this.#cluster.sim.count(response.fragment ? "watchFragments" : "watchResponses");
       watcher.received(outcomeText, response.fragment);
     }
@@ -234,7 +238,10 @@ export class WatchClient {
   }
 
   #progressed(watcher: WatchHistory, revision: number): void {
-    this.#cluster.sim.trace.detail(this.#name, () => `told of progress to ${revision}, watching ${watcher.describe()}`);
+    this.#cluster.sim.trace.detail(
+      this.#name,
+      () => `receives progress to ${revision}, watching ${watcher.describe()}`,
+    );
     this.#cluster.sim.count("watchProgress");
     watcher.progressed(revision);
   }
@@ -246,7 +253,7 @@ export class WatchClient {
     if (!this.#watchers.includes(watcher)) return;
     // Only cancellations for authentication reasons have a cancel reason.
     if (cancelReason !== "") return this.#onDisconnect(connection);
-    sim.trace.line(this.#name, () => `told by ${connection.at.name} that ${compactRevision} is compacted`);
+    sim.trace.line(this.#name, () => `response from ${connection.at.name} that ${compactRevision} is compacted`);
     sim.count("watchersCompacted");
     watcher.compacted(compactRevision);
     this.#send(connection, { cancelRequest: { watchId } });

@@ -25,7 +25,7 @@ interface RepairedCluster {
 
 const RESPONSE_TIMEOUT_MS = 1000;
 const TRANSFER_MS = 15_000;
-const UNREACHABLE = { kind: "unreachable", message: "no answer" } as const;
+const UNREACHABLE = { kind: "unreachable", message: "no response" } as const;
 
 export class SimRepairs implements Repairs {
   readonly #cluster: RepairedCluster;

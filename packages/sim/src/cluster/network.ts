@@ -96,7 +96,7 @@ export class SimNetwork implements MessageCarrier {
    * Silently drops messages from `from` to `to`, while the connection appears intact, until the returned function is
    * called.
    */
-  blackHole(from: NodeId, to: NodeId, what: "swallowsAll" | "swallowsEntries"): () => void {
+  blackHole(from: NodeId, to: NodeId, what: "dropsAll" | "dropsEntries"): () => void {
     const link = this.#link(from, to);
     link[what]++;
     return () => {

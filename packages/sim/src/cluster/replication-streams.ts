@@ -182,7 +182,7 @@ export class SimReplicationStreams {
     const { outbound, inbound, observerSide, memberSide } = connection;
     if (observerSide.owner !== null && memberSide.owner !== null) {
       sim.count("linesBroken");
-      sim.trace.detail(outbound.from.node.name, () => `loses its line to ${outbound.to.node.name}`);
+      sim.trace.detail(outbound.from.node.name, () => `loses its replication stream to ${outbound.to.node.name}`);
     }
     for (const [{ to, arrived }, line] of [
       [outbound, memberSide],

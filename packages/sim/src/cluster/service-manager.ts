@@ -74,9 +74,9 @@ export class ServiceManager implements Actor {
 
   /** Handles a supervisor's exit. Throws a Violation if it exits with an error that no fault allows. */
   exited(node: SimNode, exit: Exit): void {
-    if ("error" in exit) return this.#failed(node, "members start over what they stored", exit.error);
+    if ("error" in exit) return this.#failed(node, "members restart from their stored data", exit.error);
     const { isRemoved } = node.machine;
-    this.#cluster.sim.trace.line(node.name, () => `ENDS, having been ${isRemoved ? "removed" : exit.kind}`);
+    this.#cluster.sim.trace.line(node.name, () => `EXITS, having been ${isRemoved ? "removed" : exit.kind}`);
     node.kill();
     if (!isRemoved) this.startLater(node, 0);
   }
@@ -87,7 +87,7 @@ export class ServiceManager implements Actor {
   #failed(node: SimNode, rule: string, error: unknown): void {
     const { trace, prngs, config } = this.#cluster.sim;
     this.checkFailure(node, rule, error);
-    trace.line(node.name, () => `ENDS: ${error}`);
+    trace.line(node.name, () => `EXITS: ${error}`);
     node.kill();
     this.startLater(node, prngs.get("supervisor").between(0.1, 3) * config.electionMs);
   }

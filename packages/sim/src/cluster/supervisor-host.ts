@@ -128,7 +128,7 @@ export class SimHost implements Host, NodeHost {
     const { isRemoved, failure } = node.machine;
     if (isRemoved) return this.#endServing({ kind: "removed" });
     if (failure !== null) {
-      this.#listener.failed(node, "members do not fail by themselves", failure);
+      this.#listener.failed(node, "members do not fail without an injected fault", failure);
       this.#hasFailed = true;
       const interruption = interruptionOf(failure, node.isObserver);
       if (interruption === null) this.#listener.exited(node, { kind: "failed", error: failure });
@@ -156,7 +156,7 @@ export class SimHost implements Host, NodeHost {
     const { time, trace, coverage } = this.#listener.sim;
     this.isInterrupted = false;
     if (action.kind !== "open" && action.kind !== "serve") {
-      trace.line(this.#node.name, () => `is told by its supervisor: ${action.kind}`);
+      trace.line(this.#node.name, () => `supervisor action: ${action.kind}`);
       coverage.reach(`a supervisor asks for ${action.kind}`);
     }
     time.wantMicrotasks();
@@ -248,7 +248,7 @@ export class SimHost implements Host, NodeHost {
     const process = this.#process;
     return new Promise((resolve) => {
       process.deliver(() => {
-        const rule = kind === "close" ? "members stop cleanly" : "members start over what they stored";
+        const rule = kind === "close" ? "members stop cleanly" : "members restart from their stored data";
         this.#listener.failed(this.#node, rule, error);
         throwIfBroken(error);
         this.#hasFailed = true;
@@ -353,7 +353,7 @@ function fixedIdentity(node: SimNode): HostEnvironment {
       hasUnusedToken: () => false,
       redeemToken: async () => false,
     },
-    announce: () => Promise.reject(new Error("no fault of this world loses committed entries")),
+    announce: () => Promise.reject(new Error("no fault of this run loses committed entries")),
   };
 }
 

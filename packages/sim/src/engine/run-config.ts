@@ -220,7 +220,7 @@ export function describeRunConfig(config: RunConfig): string {
   } = config;
   const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
   return [
-    `theme ${profile}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
+    `fault profile ${profile}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
     `members   ${list({ ...settings, ...raftLimits, applyPace, fileBytes })}`,
     `network   ${list(network)}`,
     `machines  ${list(machine)}`,

@@ -49,7 +49,7 @@ export class SimRun {
    * maintains the real one.
    */
   historyId = 1n;
-  #load: "storm" | "calm" | "still" = "storm";
+  #load: "high" | "low" | "idle" = "high";
   #areActorsPaused = false;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers: Map<string, number>;
@@ -78,7 +78,7 @@ export class SimRun {
   }
 
   get isHighLoad(): boolean {
-    return this.#load === "storm" && this.phase === "faults";
+    return this.#load === "high" && this.phase === "faults";
   }
 
   /**
@@ -111,7 +111,7 @@ export class SimRun {
     const timing = this.prngs.get(`timing of ${actor}`);
     const tick = (): void => {
       if (this.phase === "stopped") return;
-      const isIdle = (this.#load === "still" || this.#areActorsPaused) && this.phase === "faults";
+      const isIdle = (this.#load === "idle" || this.#areActorsPaused) && this.phase === "faults";
       const rng = (this.isHighLoad || timing.oneIn(LOW_LOAD_FACTOR)) && !isIdle ? this.step(actor) : null;
       if (rng === null || act(rng) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
     };
@@ -129,9 +129,9 @@ export class SimRun {
 
   #changeLoadLater(): void {
     const rng = this.prngs.get("weather");
-    const timeouts = rng.between(3, this.#load === "calm" ? 25 : 15);
+    const timeouts = rng.between(3, this.#load === "low" ? 25 : 15);
     this.time.after(timeouts * this.config.electionMs, () => {
-      this.#load = this.#load === "storm" ? rng.pick(["calm", "still"]) : "storm";
+      this.#load = this.#load === "high" ? rng.pick(["low", "idle"]) : "high";
       this.#changeLoadLater();
     });
   }

@@ -188,7 +188,7 @@ function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, 
     disarm();
     sim.count(node.state === "opening" ? "startsCut" : "callsCut");
     sim.coverage.reach(`${how} of one that is ${node.state} at ${text.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
-    sim.trace.line(node.name, () => `does not get through: ${text}`);
+    sim.trace.line(node.name, () => `crashes at the disk call: ${text}`);
     if (call === "writeDurably") {
       // Crash in the next event: the bytes are already in the page cache, and the write would complete in a later
       // event.

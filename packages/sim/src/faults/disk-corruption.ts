@@ -92,7 +92,7 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
       forNextStart(context, flipOf, ["StorageVersion"], () => {
         throw cluster.sim.verdict.violate(
           "versions",
-          "a database of a newer format is refused",
+          "a database of a newer format is rejected",
           `${victim.name} starts`,
         );
       });

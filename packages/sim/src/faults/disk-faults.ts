@@ -44,7 +44,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     name: "hungDisk",
     profiles: ["storage"],
     inject({ cluster, victim, rng, lastsMs, undoLater }) {
-      const what = rng.pick(["LOG", "DISK"]);
+      const what = rng.pick(["WAL", "DISK"]);
       cluster.sim.trace.line(victim.name, () => `${what} HANGS for ${lastsMs.toFixed(0)} ms`);
       undoLater(victim.process.hangDisk());
       if (what === "DISK") undoLater(victim.process.hangStorage());
@@ -95,12 +95,12 @@ export const DISK_FAULTS: readonly Fault[] = [
       if (Number.isFinite(disk.capacityBytes)) return false;
       // A revision file begins with a 128 kB hole, which the simulated disk counts as used space.
       const leftBytes = rng.below(rng.pick([1, 2000, 200_000, 1_000_000]));
-      sim.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
+      sim.trace.line(victim.name, () => `DISK IS FULL except for ${leftBytes} bytes`);
       disk.capacityBytes = disk.usedBytes + leftBytes;
       const isFull = (error: unknown): boolean => mentions(error, "ENOSPC: simulated");
       inEveryProcess(context, lastsMs, () => serviceManager.allowFailure(victim, isFull));
       undoLater(() => {
-        sim.trace.line(victim.name, () => "DISK HAS ROOM AGAIN");
+        sim.trace.line(victim.name, () => "DISK HAS FREE SPACE AGAIN");
         disk.capacityBytes = Number.POSITIVE_INFINITY;
       });
       return true;
@@ -114,7 +114,7 @@ export const DISK_FAULTS: readonly Fault[] = [
       const disarm = victim.diskCalls.intercept((call, path) => {
         if (!COPIES.test(describeCall(victim, call, path))) return null;
         disarm();
-        cluster.sim.trace.line(victim.name, () => `DISK HAS NO ROOM for ${path}`);
+        cluster.sim.trace.line(victim.name, () => `DISK HAS NO SPACE for ${path}`);
         cluster.sim.count("copiesRefused");
         return systemError("ENOSPC", call, path);
       });

@@ -45,8 +45,8 @@ export const LEADER_FAULTS: readonly Fault[] = [
       const [leader, others] = leaderOf(context);
       if (leader === null) return false;
       const to = rng.pick(others);
-      trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}, which does not hear it`);
-      undoLater(cluster.network.blackHole(leader.id, to.id, "swallowsAll"), 1.2 * config.electionMs);
+      trace.line(leader.name, () => `IS ASKED TO TRANSFER LEADERSHIP to ${to.name}, which receives nothing from it`);
+      undoLater(cluster.network.blackHole(leader.id, to.id, "dropsAll"), 1.2 * config.electionMs);
       const path = "/etcdserverpb.Maintenance/MoveLeader";
       cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: to.id }, config.electionMs, () => {});
       return true;

@@ -41,7 +41,7 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
   const machine = new Undos(context);
   cluster.sim.trace.line(
     leader.name,
-    () => `COUP: ${hasRead ? "what the others say is held back" : "it hears nobody"}, and nobody hears it`,
+    () => `IS ISOLATED: incoming messages are ${hasRead ? "held back" : "dropped"}, and outgoing ones are dropped`,
   );
   if (hasRead) probeRead(cluster, leader);
   for (const { id } of others)
@@ -55,7 +55,7 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
   });
 
   const reconnect = (): void => {
-    cluster.sim.trace.line(leader.name, () => "COMES BACK");
+    cluster.sim.trace.line(leader.name, () => "RECONNECTS");
     probeRead(cluster, leader);
     probe(cluster, leader, () => {});
     const [first, second] = rng.oneIn(2) ? [links, machine] : [machine, links];
@@ -98,7 +98,7 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
 
 function loseVotes({ cluster, undoLater }: FaultContext, candidate: SimNode, forMs: number): void {
   cluster.sim.trace.line(candidate.name, () => "ITS VOTES GET LOST");
-  for (const { id } of cluster.live()) undoLater(cluster.network.blackHole(id, candidate.id, "swallowsAll"), forMs);
+  for (const { id } of cluster.live()) undoLater(cluster.network.blackHole(id, candidate.id, "dropsAll"), forMs);
 }
 
 /** Sends writes a few milliseconds apart, so that they are appended to the log one by one. */

@@ -117,7 +117,7 @@ export class LeaseScenarios implements Actor {
         }),
       );
     };
-    trace.line(victim.name, () => "IS CUT OFF from the start");
+    trace.line(victim.name, () => "IS PARTITIONED from the start");
     withLeader((leader) =>
       this.#calls.grant(leader, 0n, 5, (id) => {
         if (id === null) return end();
@@ -181,7 +181,7 @@ export class LeaseScenarios implements Actor {
     this.#calls.closeStream();
     renew();
     later(electionMs * rng.between(0.5, 1), () => {
-      cluster.sim.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${follower.name}`);
+      cluster.sim.trace.line(leader.name, () => `IS ASKED TO TRANSFER LEADERSHIP to ${follower.name}`);
       askToHandOver(scenario);
       later(electionMs, () => stage === "leads" && end());
     });
@@ -194,7 +194,7 @@ export class LeaseScenarios implements Actor {
     const pauseMs = rng.oneIn(4) || process.isSuspended ? 0 : config.electionMs * rng.between(2, 3);
     const stalledMs = pauseMs + config.electionMs * (pauseMs > 0 ? rng.between(0, 1) : 2);
     resumeActors();
-    trace.line(leader.name, () => `HEARS NOTHING for ${stalledMs.toFixed(0)} ms`);
+    trace.line(leader.name, () => `RECEIVES NOTHING for ${stalledMs.toFixed(0)} ms`);
     for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), stalledMs);
     if (pauseMs > 0) {
       trace.line(leader.name, () => `PAUSES for ${pauseMs.toFixed(0)} ms, with its clock`);
@@ -224,11 +224,14 @@ function dropRevocation(scenario: LeaseScenario): void {
   const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
   const loseTimeoutNow: ClusterHooks = {
     sent(node, { type, to }) {
-      if (type === MessageType.TimeoutNow) undoLater(cluster.network.blackHole(node.id, to, "swallowsAll"), 0);
+      if (type === MessageType.TimeoutNow) undoLater(cluster.network.blackHole(node.id, to, "dropsAll"), 0);
     },
   };
   later((ttlSeconds * 1000) / leader.clock.rate - heartbeatMs, () => {
-    cluster.sim.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
+    cluster.sim.trace.line(
+      leader.name,
+      () => `IS REPEATEDLY ASKED TO TRANSFER LEADERSHIP to ${follower.name}, which fails`,
+    );
     undoLater(cluster.listen(loseTimeoutNow), lastsMs);
     for (let afterMs = 0; afterMs < asksMs; afterMs += heartbeatMs / 4) later(afterMs, () => askToHandOver(scenario));
     later(lastsMs, end);

@@ -87,7 +87,10 @@ class MajorityLivenessCheck {
     const rng = this.#rng;
     const leader = this.#cluster.leader();
     const names = (nodes: readonly SimNode[]): string => nodes.map((node) => node.name).join(" ");
-    sim.trace.line("", () => `SIEGE: all other faults end, and ${names(this.#majority)} can talk`);
+    sim.trace.line(
+      "",
+      () => `MAJORITY LIVENESS CHECK: all other faults heal, and ${names(this.#majority)} stay connected`,
+    );
     if (leader !== null && this.#minority.includes(leader) && rng.oneIn(4)) {
       sim.trace.line(leader.name, () => "DISK HANGS");
       this.#hung = leader;
@@ -139,7 +142,7 @@ class MajorityLivenessCheck {
         "liveness",
         this.#hasServed
           ? "a leader whose disk hangs is replaced"
-          : "a majority that can talk elects a leader and takes writes",
+          : "a connected majority elects a leader and accepts writes",
       );
     }
     for (const node of this.#majority) {
@@ -162,7 +165,7 @@ class MajorityLivenessCheck {
           : this.#rng.pick(["both", "both", "out", "in", "none", "none"] as const);
         if (ways === "both" || ways === "out") this.#undos.push(network.cut(outside.id, other.id));
         if (ways === "both" || ways === "in") this.#undos.push(network.cut(other.id, outside.id));
-        if (ways !== "none") sim.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
+        if (ways !== "none") sim.trace.line("", () => `PARTITION: ${outside.name} ${CUTS[ways]} ${other.name}`);
       }
     }
   }
@@ -233,7 +236,7 @@ class MajorityLivenessCheck {
   }
 
   #heal(): void {
-    if (this.#undos.length > 0) this.#cluster.sim.trace.line("", () => "THE SIEGE IS LIFTED");
+    if (this.#undos.length > 0) this.#cluster.sim.trace.line("", () => "THE MINORITY IS HEALED");
     for (const undo of this.#undos.splice(0)) undo();
   }
 
@@ -243,7 +246,7 @@ class MajorityLivenessCheck {
   }
 }
 
-const CUTS = { both: "from", out: "cannot reach", in: "does not hear" };
+const CUTS = { both: "from", out: "cannot reach", in: "receives nothing from" };
 
 /** Returns the voters' machines, or null unless all running members agree on the set of voters. */
 function votersOf(cluster: Cluster): SimNode[] | null {

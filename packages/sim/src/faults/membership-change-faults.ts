@@ -101,12 +101,12 @@ function changeWhileDown({ cluster, victim, rng, lastsMs, later }: FaultContext)
 function partition({ cluster, lastsMs, undoLater }: FaultContext, node: SimNode): boolean {
   const { network, sim } = cluster;
   if (sim.phase !== "faults") return false;
-  sim.trace.line("", () => `CUT: ${node.name} from all`);
+  sim.trace.line("", () => `PARTITION: ${node.name} from all`);
   const undos = cluster
     .live()
     .flatMap(({ id }) => (id === node.id ? [] : [network.cut(node.id, id), network.cut(id, node.id)]));
   undoLater(() => {
-    sim.trace.line("", () => `MENDED: ${node.name} from all`);
+    sim.trace.line("", () => `HEALED: ${node.name} from all`);
     for (const undo of undos) undo();
   }, lastsMs);
   return true;

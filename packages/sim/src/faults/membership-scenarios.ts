@@ -190,9 +190,9 @@ function* shrink(
 /** Drops all messages from the node to the current members, until the returned function is called. */
 function dropOutbound({ network, operator, sim }: Cluster, node: SimNode): () => void {
   sim.trace.line("", () => `LOST: all that ${node.name} sends`);
-  const undos = operator.history.latest.members.map(({ id }) => network.blackHole(node.id, id, "swallowsAll"));
+  const undos = operator.history.latest.members.map(({ id }) => network.blackHole(node.id, id, "dropsAll"));
   return () => {
-    sim.trace.line("", () => `MENDED: what ${node.name} sends`);
+    sim.trace.line("", () => `HEALED: what ${node.name} sends`);
     for (const undo of undos) undo();
   };
 }

@@ -36,12 +36,12 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     profiles: ["elections", "members"],
     inject(context) {
       const { cluster, victim, rng, lastsMs, undoLater } = context;
-      const what = rng.pick(["swallowsAll", "swallowsEntries"] as const);
+      const what = rng.pick(["dropsAll", "dropsEntries"] as const);
       const isSender = victim === cluster.leader() || rng.oneIn(4);
       for (const other of othersOf(context).filter(() => !rng.oneIn(3))) {
         const [from, to] = isSender ? [victim, other] : [other, victim];
-        const lost = what === "swallowsAll" ? "MESSAGES" : "ENTRIES";
-        cluster.sim.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
+        const lost = what === "dropsAll" ? "MESSAGES" : "ENTRIES";
+        cluster.sim.trace.line(from.name, () => `${lost} FOR ${to.name} ARE DROPPED for ${lastsMs.toFixed(0)} ms`);
         undoLater(cluster.network.blackHole(from.id, to.id, what));
       }
     },
@@ -58,8 +58,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
       if (leader === null || follower === null) return false;
       const { electionMs, settings } = cluster.sim.config;
       const forMs = 3 * electionMs + settings.flushIntervalMs!;
-      cluster.sim.trace.line(follower.name, () => `FALLS BEHIND: messages from ${leader.name} vanish for ${forMs} ms`);
-      undoLater(cluster.network.blackHole(leader.id, follower.id, "swallowsAll"), forMs);
+      cluster.sim.trace.line(follower.name, () => `LAGS: messages from ${leader.name} are dropped for ${forMs} ms`);
+      undoLater(cluster.network.blackHole(leader.id, follower.id, "dropsAll"), forMs);
       for (let i = 0; i < 6; i++) later(rng.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
       if (rng.oneIn(2)) blockNewFaults(forMs);
       return true;
@@ -86,7 +86,7 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     inject(context) {
       const { cluster, victim, rng, lastsMs, later, undoLater } = context;
       const { trace, config } = cluster.sim;
-      trace.line(victim.name, () => `HEARS NOTHING for ${lastsMs.toFixed(0)} ms`);
+      trace.line(victim.name, () => `RECEIVES NOTHING for ${lastsMs.toFixed(0)} ms`);
       for (const other of othersOf(context)) {
         undoLater(cluster.network.stall(other.id, victim.id), lastsMs * rng.between(0.7, 1.3));
       }
@@ -113,7 +113,10 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     profiles: ["elections", "reads"],
     inject(context) {
       const { cluster, victim, rng, lastsMs, later } = context;
-      cluster.sim.trace.line(victim.name, () => `OLD MESSAGES TO AND FROM IT COME AGAIN for ${lastsMs.toFixed(0)} ms`);
+      cluster.sim.trace.line(
+        victim.name,
+        () => `OLD MESSAGES TO AND FROM IT ARE REDELIVERED for ${lastsMs.toFixed(0)} ms`,
+      );
       for (let i = 0; i < 6; i++) {
         later(rng.between(0, lastsMs), () => {
           for (const other of othersOf(context)) {
@@ -162,14 +165,14 @@ function cut(
   const { network, sim } = context.cluster;
   const names = (list: readonly SimNode[]): string => list.map((node) => node.name).join(" ");
   const text = (): string => `${names(from)} ${how === "both ways" ? "from" : "cannot reach"} ${names(to)}`;
-  sim.trace.line("", () => `CUT: ${text()}`);
+  sim.trace.line("", () => `PARTITION: ${text()}`);
   const undos = from.flatMap((a) =>
     to.flatMap((b) =>
       how === "one way" ? [network.cut(a.id, b.id)] : [network.cut(a.id, b.id), network.cut(b.id, a.id)],
     ),
   );
   context.undoLater(() => {
-    sim.trace.line("", () => `MENDED: ${text()}`);
+    sim.trace.line("", () => `HEALED: ${text()}`);
     for (const undo of undos) undo();
   }, context.lastsMs);
   return true;

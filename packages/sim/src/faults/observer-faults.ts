@@ -18,7 +18,7 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
     profiles: [],
     inject({ cluster, victim, rng }) {
       for (const member of cluster.live().filter(() => !rng.oneIn(3))) {
-        cluster.sim.trace.line(victim.name, () => `LOSES ITS LINE to ${member.name}`);
+        cluster.sim.trace.line(victim.name, () => `LOSES ITS REPLICATION STREAM to ${member.name}`);
         cluster.streams.cut(victim, member);
       }
     },

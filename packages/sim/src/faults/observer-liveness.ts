@@ -33,12 +33,12 @@ interface LastingFault {
 
 const LASTING_FAULTS: readonly LastingFault[] = [
   {
-    text: "is the only member that it reaches",
+    text: "is the only member that the observer reaches",
     costsVote: false,
     begin: (cluster, member, observer) => partition(cluster, observer, member),
   },
   {
-    text: "is cut off from the other members",
+    text: "is partitioned from the other members",
     costsVote: true,
     begin: (cluster, member) => partition(cluster, member, member),
   },
@@ -46,12 +46,12 @@ const LASTING_FAULTS: readonly LastingFault[] = [
     text: "gets no entries",
     costsVote: true,
     begin: (cluster, member) =>
-      cluster.live().map(({ id }) => cluster.network.blackHole(id, member.id, "swallowsEntries")),
+      cluster.live().map(({ id }) => cluster.network.blackHole(id, member.id, "dropsEntries")),
   },
-  { text: "has a log that hangs", costsVote: true, begin: (_cluster, member) => [member.process.hangDisk()] },
+  { text: "has a WAL that hangs", costsVote: true, begin: (_cluster, member) => [member.process.hangDisk()] },
   { text: "has a database that hangs", costsVote: true, begin: (_cluster, member) => [member.process.hangStorage()] },
   {
-    text: "has no room for a copy of its database",
+    text: "has no disk space for a copy of its database",
     costsVote: true,
     begin: (_cluster, member) => [
       member.diskCalls.intercept((call, path) =>
@@ -90,7 +90,10 @@ function checkObserverLiveness(
   const list = operator.history.latest;
   let isDisturbed = false;
   const ends = [suspendFaults(), cluster.listen({ ended: () => (isDisturbed = true) })];
-  sim.trace.line(observer.name, () => `BLOCKADE: all other faults end, and ${member.name} ${fault.text}`);
+  sim.trace.line(
+    observer.name,
+    () => `OBSERVER LIVENESS CHECK: all other faults heal, and ${member.name} ${fault.text}`,
+  );
   ends.push(...fault.begin(cluster, member, observer));
   const backMs = time.nowMs + rng.pick(PARTITIONED_TIMEOUTS) * config.electionMs;
   const away = backMs > time.nowMs ? partition(cluster, observer, null) : [];
@@ -106,7 +109,7 @@ function checkObserverLiveness(
     if (time.nowMs >= backMs || isOver) for (const undo of away.splice(0)) undo();
     if (isOver || time.nowMs > giveUpMs || (has.written && has.read)) {
       if (has.written && has.read) sim.count("blockadesServed");
-      sim.trace.line(observer.name, () => "THE BLOCKADE IS LIFTED");
+      sim.trace.line(observer.name, () => "THE OBSERVER LIVENESS CHECK IS OVER");
       for (const end of ends.reverse()) end();
       return;
     }

@@ -87,6 +87,6 @@ function whenTriggered(
 }
 
 function stallInbound({ cluster, undoLater }: FaultContext, node: SimNode, forMs: number): void {
-  cluster.sim.trace.line(node.name, () => `HEARS NOBODY for ${forMs} ms`);
+  cluster.sim.trace.line(node.name, () => `RECEIVES NOTHING for ${forMs} ms`);
   for (const { id } of cluster.live()) if (id !== node.id) undoLater(cluster.network.stall(id, node.id), forMs);
 }

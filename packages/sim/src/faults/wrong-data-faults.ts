@@ -47,7 +47,7 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
       const blank = createDetachedNode(cluster, victim.name, identity, {
         failed: (_node, _rule, error) => {
           if (!isRejectedStart(error)) throw error;
-          sim.trace.line(victim.name, () => `ENDS: ${error}`);
+          sim.trace.line(victim.name, () => `EXITS: ${error}`);
         },
       });
       blank.discover = withOldFlags(cluster, blank, rng);
@@ -183,8 +183,8 @@ function startForeignMember({ cluster, victim, lastsMs, undoLater }: FaultContex
   const identity: Bootstrap = { kind: "new", memberId: victim.id, clusterId: 1n, members: [own], token: "" };
   const validate = (problem: unknown): void => {
     if (problem === null) return;
-    const rule = "a member of another cluster takes no message from this one";
-    throw sim.verdict.violate("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
+    const rule = "a member of another cluster accepts no message from this one";
+    throw sim.verdict.violate("one-cluster", rule, `the foreign member at ${victim.name}: ${problem}`);
   };
   const foreign = createDetachedNode(cluster, `${victim.name}x`, identity, {
     failed: (_node, _rule, error) => validate(error),

@@ -147,7 +147,7 @@ export class Joiner {
     const { all } = this.#fleet;
     const handshake = async ({ host }: { readonly host: string }, asker: bigint): Promise<PeerStatus> => {
       const status = await this.#request([peerUrlOf(host)], ({ joiner }) => joiner.#statusFor(asker));
-      if (status === null) throw new Error("no answer");
+      if (status === null) throw new Error("no response");
       return status;
     };
     const listener = {
@@ -193,7 +193,7 @@ export class Joiner {
       const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
         serving && joinServiceAt(at, sim, joiner.#peerClient()).answer(request);
       const answer = await this.#request([`http://${peer}`], answerAt, 5);
-      if (answer === null) throw new Error("no answer");
+      if (answer === null) throw new Error("no response");
       sim.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
       return answer;
     };
@@ -213,7 +213,7 @@ export class Joiner {
   #peerClient(): JoinServiceOptions["client"] {
     const answer = ({ running }: JoiningMachine) => (running === null ? NOT_STARTED : ({ kind: "answered" } as const));
     return {
-      members: async (urls) => (await this.#request(urls, answer)) ?? { kind: "unreachable", message: "no answer" },
+      members: async (urls) => (await this.#request(urls, answer)) ?? { kind: "unreachable", message: "no response" },
     };
   }
 

@@ -169,7 +169,7 @@ async function twoOperators({ deployment, operator, rng, machines }: IncidentCon
   };
   const outcomes = await Promise.all(machines.slice(0, 2).map(restoreAt));
   if (outcomes.includes(true)) return;
-  throw sim.verdict.violate("liveness", "of two restores at once, one goes on", deployment.describe());
+  throw sim.verdict.violate("liveness", "one of two concurrent restores succeeds", deployment.describe());
 }
 
 /**
@@ -383,7 +383,7 @@ async function etcdDirectory({ deployment, machines }: IncidentContext): Promise
     disk.paths().some((path) => path.startsWith(`${DATA}/aside/`) && `${Buffer.from(disk.contents(path))}` === name);
   const wrong = ETCD_FILES.filter((name) => !isKept(name));
   if (wrong.length > 0)
-    throw sim.verdict.violate("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
+    throw sim.verdict.violate("nothing-lost", "a conversion quarantines etcd's files", `not ${wrong}`);
 }
 
 /** Splits the machines into a minority and a majority. */

@@ -72,7 +72,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
 
   /** Powers the machine off permanently. */
   scrap(machine: Machine): void {
-    this.sim.trace.line(machine.name, () => "IS SCRAPPED");
+    this.sim.trace.line(machine.name, () => "IS DECOMMISSIONED");
     machine.node.retire();
     this.all.splice(this.all.indexOf(machine), 1);
   }
@@ -106,7 +106,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   /** Partitions these machines from the others, until the returned function is called. */
   partition(side: readonly Machine[]): () => void {
     const { network, sim } = this;
-    sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} CUT OFF`);
+    sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} PARTITIONED`);
     const others = this.all.filter((each) => !side.includes(each));
     const cuts = side.flatMap(({ node: a }) =>
       others.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),

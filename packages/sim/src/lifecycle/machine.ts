@@ -205,7 +205,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
     this.wasRejectedAsCopy = reason === "cloned" && this.isCopy;
     if (!this.wasRejectedAsCopy && reason !== "superseded" && reason !== "removed") {
       const cause = "error" in exit ? exit.error : exit.kind;
-      const rule = "a process exits only if its cluster goes on without it";
+      const rule = "a process exits only if its cluster continues without it";
       throw verdict.violate("no-failure", rule, `${this.name}: ${cause}`, { cause });
     }
     trace.line(this.name, () => `EXITS, being ${reason}`);

@@ -101,7 +101,7 @@ export class Operator {
     // its merge.
     const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
     if (left.length > 0)
-      throw sim.verdict.violate("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
+      throw sim.verdict.violate("no-silent-loss", "a merge resolves its finding", left[0]!.finding.title);
     const ids = all.map(({ server }) => server!.memberId);
     for (const id of this.#settledIds) if (!ids.includes(id)) this.#formerIds.add(id);
     this.#settledIds = ids;
@@ -126,7 +126,7 @@ export class Operator {
     const clusterId = idText(old.clusterId);
     const obstacle = await takeRecoveryLocks([own, ...along], async ({ peerUrls }) => {
       const answer = await this.#request(at, peerUrls, ({ running }) => running?.takeLock(clusterId, at.url) ?? null);
-      return answer ?? { kind: "unreachable", message: "no answer" };
+      return answer ?? { kind: "unreachable", message: "no response" };
     });
     if (obstacle !== null) return obstacle;
     if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";

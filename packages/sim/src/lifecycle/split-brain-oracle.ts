@@ -74,7 +74,11 @@ export class SplitBrainOracle {
     const [a, b] = [older, newer].map(
       ({ key, machine, cluster }) => `${machine.name} has acknowledged ${key} in ${cluster}`,
     );
-    const rule = "at most one cluster of a lineage takes writes once its members can talk";
-    throw sim.verdict.violate("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);
+    const rule = "at most one cluster of a lineage accepts writes once its members can communicate";
+    throw sim.verdict.violate(
+      "no-split-brain",
+      rule,
+      `${a}, and ${b}; they have been connected since ${sinceMs.toFixed(0)} ms`,
+    );
   }
 }

@@ -78,7 +78,7 @@ export class Writers {
     let found: Machine | null = null;
     let isWriting = false;
     let attempt = 0;
-    await deployment.until("a cluster with a quorum takes writes", () => {
+    await deployment.until("a cluster with a quorum accepts writes", () => {
       if (found !== null || isWriting) return found !== null;
       const machine = machines[attempt++ % machines.length]!;
       isWriting = true;

@@ -140,7 +140,7 @@ describe("linearizability of one key", () => {
     );
     assert.ok(
       rejected > count / 5 && rejected < (count * 4) / 5,
-      `${rejected} of ${count} were refused: a lopsided trial`,
+      `${rejected} of ${count} were rejected: the sample is unbalanced`,
     );
   });
 });

@@ -85,7 +85,7 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
       const asked = cluster.runningMembers().find((each) => peerUrlOf(each.name) === url && each.id !== node.id);
       const limit = process.after(asked === undefined ? network.conditions.delayMs : timeoutMs, () => {
         unanswered(url);
-        reject(new Error("no answer"));
+        reject(new Error("no response"));
       });
       if (asked === undefined || !network.isConnected(node.id, asked.id)) return;
       const answer = (value: Response): void => {

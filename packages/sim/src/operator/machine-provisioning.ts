@@ -45,7 +45,7 @@ export class MachineProvisioning implements Actor {
 
   pendingForService(): PendingCondition | null {
     const isLeft = this.#cluster.live().some((node) => this.#history.member(node.id) === undefined);
-    return isLeft ? { oracle: "membership", rule: "removed members end", detail: this.#cluster.describe() } : null;
+    return isLeft ? { oracle: "membership", rule: "removed members exit", detail: this.#cluster.describe() } : null;
   }
 
   pendingForQuiescence(): PendingCondition | null {
@@ -73,12 +73,12 @@ export class MachineProvisioning implements Actor {
     const hasEnded = node.machine.isRemoved && node.state === "down";
     const isNeeded = this.#isNeeded(node);
     if (hasEnded && !isNeeded && sim.phase === "faults" && this.#rng.oneIn(2)) {
-      sim.trace.line(node.name, () => "COMES BACK, although it was removed");
+      sim.trace.line(node.name, () => "RESTARTS, although it was removed");
       sim.count("removedCameBack");
       node.machine.isRemoved = false;
       serviceManager.startLater(node, 0);
     } else if (hasEnded || (!isNeeded && (sim.phase === "faults" ? this.#rng.oneIn(20) : !this.#canLearn(node)))) {
-      sim.trace.line(node.name, () => "IS SCRAPPED");
+      sim.trace.line(node.name, () => "IS DECOMMISSIONED");
       sim.count("retired");
       node.retire();
       return;

@@ -61,7 +61,8 @@ export class MembershipRequests {
     const isUnsafe = !isLearner && this.#leavesNoMajority(at, (voters) => (voters.length === 1 ? [] : [...voters, 0n]));
     this.#call(at, what, "Cluster/MemberAdd", MemberAddRequest, { peerURLs, isLearner }, ({ bytes }) => {
       if (bytes === null) return;
-      if (isUnsafe) this.#fail("the strict check refuses a change that leaves no majority connected", what);
+      if (isUnsafe)
+        this.#fail("the strict reconfiguration check rejects a change that leaves no majority connected", what);
       this.#expect(what, (change) => change.kind === "add" && change.member.peerUrls[0] === peerURLs[0]);
     });
   }
@@ -82,7 +83,8 @@ export class MembershipRequests {
     this.#call(at, what, "Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, ({ bytes, error }) => {
       if (FINAL_REJECTIONS.includes(error?.message ?? "")) this.#removals.set(id, this.#removals.get(id)! - 1);
       if (bytes === null) return;
-      if (isUnsafe) this.#fail("the strict check refuses a change that leaves no majority connected", what);
+      if (isUnsafe)
+        this.#fail("the strict reconfiguration check rejects a change that leaves no majority connected", what);
       this.#expect(what, (change) => change.kind === "remove" && change.id === id);
     });
   }
@@ -91,7 +93,7 @@ export class MembershipRequests {
     const what = `give ${this.#cluster.nameOf(id)} the URLs ${peerURLs.join(" ")}`;
     this.#call(at, what, "Cluster/MemberUpdate", MemberUpdateRequest, { ID: id, peerURLs }, ({ bytes }) => {
       if (bytes === null) return;
-      if (peerURLs.some((url) => !url.startsWith("http://"))) this.#fail("a malformed URL is refused", what);
+      if (peerURLs.some((url) => !url.startsWith("http://"))) this.#fail("a malformed URL is rejected", what);
       this.#expect(
         what,
         (change) => change.kind === "updatePeerUrls" && change.id === id && `${change.peerUrls}` === `${peerURLs}`,
@@ -100,12 +102,12 @@ export class MembershipRequests {
   }
 
   moveLeader(at: SimNode, to: NodeId): void {
-    const what = `hand the leadership to ${this.#cluster.nameOf(to)}`;
+    const what = `transfer leadership to ${this.#cluster.nameOf(to)}`;
     this.#call(at, what, "Maintenance/MoveLeader", MoveLeaderRequest, { targetID: to }, ({ bytes }) => {
       if (bytes === null) return;
       this.#cluster.sim.count("leadersMoved");
       if (this.#history.lists.some((list) => votersOf(list).includes(to))) return;
-      this.#fail("only a voter is handed the leadership", what);
+      this.#fail("leadership is transferred only to a voter", what);
     });
   }
 
@@ -137,7 +139,10 @@ export class MembershipRequests {
     if (this.waitingCount++ > 0) sim.coverage.reach(`${method} beside another request of the operator`);
     calls.call(at, `/etcdserverpb.${method}`, type, request, TIMEOUT_MS, (result) => {
       this.waitingCount--;
-      sim.trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
+      sim.trace.line(
+        "op",
+        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no response")}`,
+      );
       validate(result);
     });
     this.#cluster.trigger(at, `${method} is asked`);

@@ -95,7 +95,7 @@ export class Operator implements Actor {
    */
   replace(node: SimNode): void {
     if (node.state === "retired") return;
-    this.#cluster.sim.trace.line(node.name, () => "IS SCRAPPED");
+    this.#cluster.sim.trace.line(node.name, () => "IS DECOMMISSIONED");
     node.retire();
     if (this.history.member(node.id) === undefined) return;
     this.#writtenOff.add(node.id);
@@ -125,8 +125,8 @@ export class Operator implements Actor {
   pendingForService(): PendingCondition | null {
     if (!this.#isPlanning && this.requests.waitingCount === 0) return null;
     const goes = [...this.#toRemove].map((id) => this.#cluster.nameOf(id));
-    const detail = `[${[...this.#toAdd]}] should come and [${goes}] should go`;
-    return { oracle: "liveness", rule: "members are replaced and promoted once all is well", detail };
+    const detail = `[${[...this.#toAdd]}] should be added and [${goes}] should be removed`;
+    return { oracle: "liveness", rule: "members are replaced and promoted after the faults heal", detail };
   }
 
   pendingForQuiescence(): PendingCondition | null {

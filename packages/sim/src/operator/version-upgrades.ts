@@ -81,7 +81,7 @@ export class VersionUpgrades implements Actor {
     const leader = this.#cluster.leader();
     if (leader === null || leader.member.state.membership.downgradeTarget === null) return null;
     if (this.#cluster.live().some((node) => node.serverVersion === NEW.server)) this.#cancel(leader);
-    return this.#pending("a downgrade ends once all is well");
+    return this.#pending("a downgrade completes after the faults heal");
   }
 
   pendingForQuiescence(): PendingCondition | null {
@@ -89,7 +89,7 @@ export class VersionUpgrades implements Actor {
     const isSettled = this.#cluster.runningMembers().every(({ member: { state } }) => {
       return state.membership.clusterVersion === expected && state.storageVersion === expected;
     });
-    const rule = "at rest the cluster and all storages have the version of the oldest member";
+    const rule = "when quiescent, the cluster and all databases have the version of the oldest member";
     return this.pendingForService() ?? (isSettled ? null : this.#pending(rule));
   }
 
@@ -133,7 +133,10 @@ export class VersionUpgrades implements Actor {
     sim.trace.line("op", () => `asks ${at.name} to ${what}`);
     const request = { action: DowngradeAction[action], version };
     calls.call(at, "/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, request, TIMEOUT_MS, (result) => {
-      sim.trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
+      sim.trace.line(
+        "op",
+        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no response")}`,
+      );
       done?.();
       if (result.bytes === null) return;
       sim.count(`downgrades ${action.toLowerCase()}`);

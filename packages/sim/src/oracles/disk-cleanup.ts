@@ -104,13 +104,16 @@ export class DiskCleanup implements Actor {
     const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
     // Allow one more segment: the one that the WAL starts after a snapshot.
     if (markedIndex > firstMark && needless.length > SPARE_SEGMENTS + 1) {
-      return ["the log gives up what the database has", `has ${segments.length} segments, marked at ${markedIndex}`];
+      return [
+        "the WAL releases the segments that the database covers",
+        `has ${segments.length} segments, and a snapshot marker at ${markedIndex}`,
+      ];
     }
     const hasCommitted = backend.flushedIndex > (this.#healedAt.get(backend) ?? backend.flushedIndex);
     const sizeBytes = backend.storage.sizeBytes();
     const droppedBytes = sizeBytes - backend.storage.sizeInUseBytes();
     if (!hasCommitted || droppedBytes <= sizeBytes * DROPPED_SHARE || hasCorruptDatabase(node)) return null;
-    return ["the space of compacted revisions comes back", `keeps ${droppedBytes} of ${sizeBytes} bytes for nothing`];
+    return ["the space of compacted revisions is reclaimed", `keeps ${droppedBytes} of ${sizeBytes} bytes as garbage`];
   }
 }
 

@@ -217,7 +217,7 @@ export class EqualState implements Actor {
       throw this.#violation(
         "leases hold the keys that name them",
         node,
-        `has [${own}] on lease ${id}, due is [${expected}]`,
+        `has [${own}] on lease ${id}, expected [${expected}]`,
       );
     }
   }
@@ -236,7 +236,7 @@ export class EqualState implements Actor {
         keys.filter((key) => !others.some((other) => isSameKey(key, other))),
         describeKey,
       );
-    const detail = `has [${without(own, expected)}] at revision ${revision}, due is [${without(expected, own)}]`;
+    const detail = `has [${without(own, expected)}] at revision ${revision}, expected [${without(expected, own)}]`;
     throw this.#violation("a database holds the keys that were applied", node, detail);
   }
 
@@ -248,7 +248,7 @@ export class EqualState implements Actor {
       expectedBytes += KeyValue.encode(record).length + RECORD_OVERHEAD_BYTES;
     }
     if (index.liveBytes === expectedBytes) return;
-    const detail = `counts ${index.liveBytes} at revision ${revision}, due is ${expectedBytes}`;
+    const detail = `counts ${index.liveBytes} at revision ${revision}, expected ${expectedBytes}`;
     throw this.#violation("the quota counts the bytes of the live keys", node, detail);
   }
 
@@ -268,7 +268,7 @@ export class EqualState implements Actor {
       if (revision < first || revision > store.revision) continue;
       const found = own.get(revision) ?? [];
       if (isSameList(found, events, isSameEvent)) continue;
-      const detail = `has ${describeEvents(found)} as revision ${revision}, due is ${describeEvents(events)}`;
+      const detail = `has ${describeEvents(found)} as revision ${revision}, expected ${describeEvents(events)}`;
       throw this.#violation("a database holds the history that is not compacted", node, detail);
     }
   }

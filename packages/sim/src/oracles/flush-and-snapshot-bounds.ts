@@ -48,7 +48,10 @@ export class FlushAndSnapshotBounds implements Actor {
       flush((error) => {
         const steps = stepsSoFar() - stepsBefore;
         if (steps > GC_STEPS_MAX) {
-          throw this.#violation("commits go on while space is given back", `one of ${name} waits for ${steps} steps`);
+          throw this.#violation(
+            "commits continue during garbage collection",
+            `one of ${name} waits for ${steps} steps`,
+          );
         }
         done(error);
         if (backend.appliedIndex === backend.flushedIndex) return;
@@ -73,7 +76,7 @@ export class FlushAndSnapshotBounds implements Actor {
     const release = (): void => {
       if (raft.role === Role.Leader && raft.term === term && logStorage.firstIndex() > index + 1) {
         const detail = `${name} sends index ${index}, and its log begins at ${logStorage.firstIndex()}`;
-        throw this.#violation("a leader keeps the entries behind a snapshot that is on its way", detail);
+        throw this.#violation("a leader retains the entries after a snapshot in transit", detail);
       }
       snapshot.release();
     };

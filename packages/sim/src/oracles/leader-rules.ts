@@ -44,7 +44,7 @@ export class LeaderRules implements Actor {
         throw this.#cluster.sim.verdict.violate(
           "strict-serializability",
           "a read is confirmed at no earlier index than was committed when it was asked",
-          `${node.name} is told ${confirmed}, and asked when ${committed} was committed`,
+          `${node.name} receives read index ${confirmed}, and requested it when ${committed} was committed`,
         );
       }
       return ready;

@@ -183,7 +183,7 @@ export class LeaseDeadlines implements Actor {
     }
     if (Math.min(availableMs, -leftMs) <= 2 * node.member.requestTimeoutMs + SLACK_MS) return;
     const detail = `lease ${lifetime.id} was due at ${node.name} ${(-leftMs / 1000).toFixed(1)} s ago`;
-    throw verdict.violate("no-lease-late", "a leader that is able to act revokes expired leases", detail);
+    throw verdict.violate("no-lease-late", "an available leader revokes expired leases", detail);
   }
 
   #checkRemaining(id: bigint, seconds: number, mostMs: number): void {

@@ -87,7 +87,7 @@ export class LeaseLifetimes implements Actor {
     const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const actual = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
-    if (lifetimes.length === 0) throw this.#violation("only a lease that lives is renewed", actual);
+    if (lifetimes.length === 0) throw this.#violation("only an existing lease is renewed", actual);
     // If the ID had several lifetimes in that interval, the response may refer to any of them.
     if (lifetimes.length > 1) return;
     const lifetime = lifetimes[0]!;
@@ -126,7 +126,7 @@ export class LeaseLifetimes implements Actor {
       if (String(expected.map(({ key }) => key)) === actual) return;
     }
     const detail = `lease ${id} is said to have [${actual}], between revisions ${oldestRevision} and ${ledger.revision}`;
-    throw this.#violation("a lease is said to have the keys that name it", detail);
+    throw this.#violation("a TTL response lists exactly the lease's keys", detail);
   }
 
   /** Checks a LeaseLeases response. A member serves it from its local state, which may be stale. */
@@ -182,7 +182,7 @@ export class LeaseLifetimes implements Actor {
     const { ID: id } = decode(LeaseRevokeRequest);
     const { sim } = this.#cluster;
     const lifetime = this.living.get(id);
-    if (lifetime === undefined) throw this.#violation("only a lease that lives is revoked", `lease ${id}`);
+    if (lifetime === undefined) throw this.#violation("only an existing lease is revoked", `lease ${id}`);
     const revokesSent = this.#revokesSent.get(id) ?? 0;
     this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
     this.living.delete(id);
@@ -198,12 +198,12 @@ export class LeaseLifetimes implements Actor {
     if (lifetime.keys.size > 0) {
       throw sim.verdict.violate(
         "no-lease-late",
-        "keys go with their lease",
+        "keys are deleted with their lease",
         `lease ${id} leaves ${[...lifetime.keys]}`,
       );
     }
     if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== lifetime)) {
-      throw this.#violation("a lease takes only its own keys with it", `lease ${id}`);
+      throw this.#violation("a revocation deletes only the lease's own keys", `lease ${id}`);
     }
   }
 
@@ -239,7 +239,7 @@ export class LeaseLifetimes implements Actor {
       const lifetime = this.living.get(state.lease);
       if (lifetime === undefined) {
         const detail = `${key} is attached to lease ${state.lease}`;
-        throw this.#cluster.sim.verdict.violate("no-lease-late", "no key hangs on a lease that is gone", detail);
+        throw this.#cluster.sim.verdict.violate("no-lease-late", "no key is attached to a revoked lease", detail);
       }
       lifetime.keys.add(key);
       this.#leaseOfKey.set(key, lifetime);

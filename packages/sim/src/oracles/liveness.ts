@@ -43,19 +43,23 @@ export class Liveness implements Actor {
     // A member restored from an old disk copy also rejects appends, until the next heartbeat reveals the rollback.
     const isLasting = nowMs > last.sinceMs + this.#cluster.sim.config.electionMs;
     if (last.count > SAME_REJECTIONS_MAX && isLasting) {
-      const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
-      throw this.#cluster.sim.verdict.violate("liveness", "a leader finds where a follower's log goes on", detail);
+      const detail = `${node.name} has rejected the entries after ${index} ${last.count} times in term ${term}`;
+      throw this.#cluster.sim.verdict.violate(
+        "liveness",
+        "a leader finds the point where a follower's log matches",
+        detail,
+      );
     }
   }
 
   pendingForService(): PendingCondition | null {
     const cluster = this.#cluster;
-    if (cluster.leader() === null) return this.#pending("a leader is elected once all is well");
+    if (cluster.leader() === null) return this.#pending("a leader is elected after the faults heal");
     const silent = [...cluster.live(), ...cluster.liveObservers()].filter(
       (node) => node.state !== "up" || !(node.member.isLearner || this.#served.has(node)),
     );
     for (const node of silent) if (node.state === "up" && !this.#probing.has(node)) this.#probe(node);
-    return silent.length === 0 ? null : this.#pending("every voter and observer takes writes once all is well");
+    return silent.length === 0 ? null : this.#pending("every voter and observer accepts writes after the faults heal");
   }
 
   pendingForQuiescence(): PendingCondition | null {
@@ -69,7 +73,7 @@ export class Liveness implements Actor {
         consensus.appliedIndex === index && consensus.commitIndex === index && state.store.pendingCompactions === 0
       );
     });
-    return isConverged ? null : this.#pending("members catch up once all is well");
+    return isConverged ? null : this.#pending("members catch up after the faults heal");
   }
 
   #probe(node: SimNode): void {

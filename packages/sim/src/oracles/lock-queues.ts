@@ -90,7 +90,7 @@ export class LockQueues implements Actor {
     const entry = this.#entries.get(key)?.findLast((each) => held(each) && (token ?? each.token) === each.token);
     if (entry !== undefined) return entry.token;
     const detail = `${key} was not the first of its queue at any time since ${sentMs.toFixed(1)}`;
-    throw this.#violation("only the first in the queue is said to hold", detail);
+    throw this.#violation("only the first in the queue is reported as the holder", detail);
   }
 
   /** Checks a response, to a request sent at `sentMs`, that reports an election without a leader. */
@@ -108,7 +108,7 @@ export class LockQueues implements Actor {
     this.checkHolder(key, createRevision, 0);
     if (createRevision < tokenBefore) throw this.#violation("tokens rise", `${createRevision} follows ${tokenBefore}`);
     if (this.#cluster.ledger.keyAt(key, modRevision)?.value === value) return;
-    throw this.#violation("clients of Observe are told what was proclaimed", `${key} never was ${value}`);
+    throw this.#violation("Observe streams deliver only proclaimed values", `${key} never was ${value}`);
   }
 
   verify(): void {
@@ -176,7 +176,7 @@ export class LockQueues implements Actor {
     for (const { key, token, lifetime, endIndex } of this.#ended) {
       if (lifetime?.endIndex === endIndex || this.#released.has(key) || this.#released.has(token)) continue;
       if (this.#waits.get(key)!.some(({ outcome }) => outcome !== "holds")) continue;
-      throw this.#violation("a holder loses its key only with its lease or by its own wish", `${key}, token ${token}`);
+      throw this.#violation("a holder loses its key only with its lease or by releasing it", `${key}, token ${token}`);
     }
     this.#ended = [];
   }

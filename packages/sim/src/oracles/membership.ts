@@ -61,8 +61,8 @@ export class MembershipRules implements Actor {
     const reached = this.#cluster.durability.logOf(to)?.lastIndex;
     if (reached === undefined || reached >= raft.committed || this.#cluster.operator.isWrittenOff(to)) return;
     throw this.#violation(
-      "the leadership is handed only to a member that has all committed entries",
-      `${name} has committed ${raft.committed}, and hands over to ${this.#cluster.nameOf(to)} with ${reached}`,
+      "leadership is transferred only to a member that has all committed entries",
+      `${name} has committed ${raft.committed}, and transfers leadership to ${this.#cluster.nameOf(to)} with ${reached}`,
     );
   }
 

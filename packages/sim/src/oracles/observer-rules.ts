@@ -38,8 +38,8 @@ export class ObserverRules implements Actor {
     upstream!.tick = () => {
       const accuser = upstream!.connections.find(({ status: standing }) => standing?.hasDiverged === true);
       if (accuser === undefined) return tick();
-      const detail = `${this.#cluster.nameOf(accuser.status!.id)} refuses ${node.name}`;
-      throw this.#violation("no member takes an observer of its own cluster for one of another history", detail);
+      const detail = `${this.#cluster.nameOf(accuser.status!.id)} rejects ${node.name}`;
+      throw this.#violation("no member reports an observer of its own cluster as diverged", detail);
     };
   }
 
@@ -48,7 +48,7 @@ export class ObserverRules implements Actor {
     const { sim } = this.#cluster;
     const { raft, member } = node;
     if (raft.role !== Role.Follower || this.#cluster.durability.logOf(node.id)!.vote !== NO_NODE) {
-      throw this.#violation("an observer neither votes nor stands for election", `${node.name} in term ${raft.term}`);
+      throw this.#violation("an observer neither votes nor campaigns", `${node.name} in term ${raft.term}`);
     }
     if (raft.committed < raft.lastIndex) {
       throw this.#violation(
@@ -69,7 +69,7 @@ export class ObserverRules implements Actor {
     if (unready === undefined) return null;
     return {
       oracle: "liveness",
-      rule: "every observer lets clients in once all is well",
+      rule: "every observer accepts clients after the faults heal",
       detail: this.#cluster.describe(),
     };
   }
@@ -84,8 +84,12 @@ export class ObserverRules implements Actor {
     for (const { name, member } of this.#cluster.runningMembers()) {
       const listed = String(member.replicationSender.observers.map((each) => each.name).sort());
       if (listed === expected) continue;
-      const detail = `${name} lists [${listed}], due is [${expected}]`;
-      return { oracle: "observers", rule: "at rest every member knows the observers that run, and no others", detail };
+      const detail = `${name} lists [${listed}], expected [${expected}]`;
+      return {
+        oracle: "observers",
+        rule: "when quiescent, every member knows the observers that run, and no others",
+        detail,
+      };
     }
     return null;
   }

@@ -103,16 +103,16 @@ export class Permissions {
     });
     const detail = `${login?.user ?? "nobody"} asked ${at.name} at ${sentMs.toFixed(1)}: ${what}`;
     if (error === null && !verdicts.includes(true)) {
-      throw this.#violation("nothing is allowed that no state between call and answer allows", detail);
+      throw this.#violation("nothing is allowed that no state between call and response allows", detail);
     }
     // Skip a member that is in the middle of an entry: a role deletion takes effect in its first time slice, but is
     // reported here only after its last.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
-      throw this.#violation("nothing is denied that every state between call and answer allows", detail);
+      throw this.#violation("nothing is denied that every state between call and response allows", detail);
     }
     if (error === ERRORS.InvalidAuthToken.message && login !== null && this.#mustKnow(at, login, sentMs)) {
-      throw this.#violation("a token is good on every member that has run since the log-in", detail);
+      throw this.#violation("a token is valid on every member that has run since the login", detail);
     }
   }
 
@@ -130,7 +130,10 @@ export class Permissions {
         this.#meets(state, revision, attempt));
     if (this.#from((state) => state.index < index).some(allows)) return;
     const detail = `${at.name} shows ${login?.user ?? "nobody"} revision ${revision}: ${what}`;
-    throw this.#violation("a watch that is rechecked shows nothing that was written after its rights ended", detail);
+    throw this.#violation(
+      "a watch that is rechecked shows nothing that was written after its user lost permission",
+      detail,
+    );
   }
 
   /** True if the user meets all requirements of the call in this state. None of the tested users has the root role. */
@@ -195,7 +198,7 @@ export class Permissions {
     const state = { index, sinceMs, isEnabled, users: new Map(users), roles: new Map(roles) };
     const expected = change(state, request);
     if (expected === error) return state;
-    const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, due is ${expected ?? "success"}`;
+    const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, expected ${expected ?? "success"}`;
     throw this.#violation("changes of users and roles are rejected as by the model", detail);
   }
 
@@ -220,7 +223,7 @@ export class Permissions {
     if (own !== expected)
       throw this.#violation(
         "users and roles are the model's",
-        `${name} has ${own} after entry ${index}, due is ${expected}`,
+        `${name} has ${own} after entry ${index}, expected ${expected}`,
       );
   }
 

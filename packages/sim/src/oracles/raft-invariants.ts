@@ -167,7 +167,7 @@ export class RaftInvariants implements Actor {
         throw this.#verdict.violate(
           "durable-before-said",
           "a term is durable before votes are asked for",
-          `${this.#names(from)} stands in term ${message.term}, its disk is in term ${log.term}`,
+          `${this.#names(from)} campaigns in term ${message.term}, its disk is in term ${log.term}`,
         );
       }
     } else if (message.type === MessageType.AppResp) {
@@ -346,7 +346,7 @@ export class RaftInvariants implements Actor {
         throw this.#verdict.violate(
           "state-machine-safety",
           "entries are applied in order",
-          `${name} applies ${entry.index}, due is ${expected}`,
+          `${name} applies ${entry.index}, expected ${expected}`,
         );
       }
       expected++;

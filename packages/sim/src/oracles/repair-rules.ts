@@ -32,7 +32,7 @@ export class RepairRules implements Actor {
       const { sim } = this.#cluster;
       if (damage.text === null) {
         if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectCorruption(node, error.message);
-        sim.trace.line(node.name, () => `finds damage: ${error.message}`);
+        sim.trace.line(node.name, () => `detects corruption: ${error.message}`);
         sim.count("damagesFound");
         sim.coverage.reach("damage is found");
       }
@@ -43,7 +43,7 @@ export class RepairRules implements Actor {
       // Outside its writer, the storage engine replaces its manifest only if the manifest is unreadable.
       if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
       if (databases.workAt(path) !== null) return;
-      this.#expectCorruption(node, "writes its manifest anew");
+      this.#expectCorruption(node, "rewrites its manifest");
       hasRenewed = true;
       this.#cluster.sim.count("manifestsRenewed");
     });
@@ -68,12 +68,16 @@ export class RepairRules implements Actor {
     const damaged = this.#cluster.runningMembers().find((node) => node.member.state.corruption.text !== null);
     if (damaged === undefined) return null;
     const detail = `${damaged.name}: ${damaged.member.state.corruption.text}`;
-    return { oracle: "liveness", rule: "a damaged database is mended once all is well", detail };
+    return { oracle: "liveness", rule: "a corrupt database is repaired after the faults heal", detail };
   }
 
   #expectCorruption(node: SimNode, detail: string): void {
     if (hasCorruptDatabase(node)) return;
-    throw this.#cluster.sim.verdict.violate("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
+    throw this.#cluster.sim.verdict.violate(
+      "nothing-lost",
+      "a database is corrupt only if corruption was injected",
+      `${node.name}: ${detail}`,
+    );
   }
 
   /** True if injected corruption explains the member's failure with this error. */

@@ -36,7 +36,7 @@ export class ResourceLeaks implements Actor {
       if (what === undefined) continue;
       return {
         oracle: "bounds",
-        rule: "nothing is left behind at rest",
+        rule: "a quiescent member holds no resources of finished calls",
         detail: `${node.name} keeps ${count} ${what}`,
       };
     }

@@ -69,20 +69,21 @@ export class RevisionMetadataRules implements Actor {
       const stamp = stamps.get(revision);
       const isKept = revision >= store.compactRevision || live.has(revision);
       if (stamp === undefined) {
-        if (isKept && isAnyKnown) this.#fail("a revision that is kept has its stamp", node, `lacks ${revision}`);
+        if (isKept && isAnyKnown) this.#fail("a retained revision has its metadata", node, `lacks ${revision}`);
         if (isKept) lastUnknown = revision;
         continue;
       }
       isAnyKnown = true;
-      if (!isKept && isCompacted) this.#fail("a stamp goes with its last record", node, `still has ${revision}`);
+      if (!isKept && isCompacted)
+        this.#fail("revision metadata is deleted with the revision's last record", node, `still has ${revision}`);
       const entry = this.#entries.get(index);
       if (entry === undefined || textOf(stamp) === textIn(entry)) continue;
-      this.#fail("a stamp says what its entry carried", node, `has ${textOf(stamp)} for ${textIn(entry)}`);
+      this.#fail("revision metadata matches its Raft entry", node, `has ${textOf(stamp)} for ${textIn(entry)}`);
     }
     if (isAnyKnown) sim.count("stampsCompared");
     if (lastUnknown <= this.#exemptRevision) return;
     if (++this.#exemptionCount > (sim.counts.snapshotsAsBbolt ?? 0)) {
-      this.#fail("a revision that is kept has its stamp", node, `lacks all up to ${lastUnknown}`);
+      this.#fail("a retained revision has its metadata", node, `lacks all up to ${lastUnknown}`);
     }
     this.#exemptRevision = lastUnknown;
   }

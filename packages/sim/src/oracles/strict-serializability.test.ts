@@ -88,7 +88,7 @@ test("a rejection is valid only if the model also rejects at some revision betwe
     history.rejected(requests[0]!, "KeyNotFound");
   };
   reject(4);
-  assert.throws(() => reject(3), /refusals are those of the model/);
+  assert.throws(() => reject(3), /rejections are those of the model/);
 });
 
 test("each call with an unknown outcome can explain one revision, unless it was rejected or sent later", () => {

@@ -71,17 +71,17 @@ export class History {
     const { revision } = response;
     const isWrite = hasWritten(operation, response);
     const before = isWrite ? revision - 1 : revision;
-    const actual = (): string => `${describeRequest(request)} and is told ${describeResponse(operation, response)}`;
+    const actual = (): string => `${describeRequest(request)} and receives ${describeResponse(operation, response)}`;
     if (before < floor.revision) {
       const detail = `${actual()}, but revision ${floor.revision} was applied before it asked`;
-      throw this.#violation("answers are never older than their calls", detail);
+      throw this.#violation("responses are never older than their calls", detail);
     }
     if (revision > this.#ledger.revision)
-      throw this.#violation("answers come from revisions that were applied", actual());
+      throw this.#violation("responses come from revisions that were applied", actual());
     const model = new Execution(this.#ledger, operation, { revision: before, compactRevision: floor.compactRevision });
     if (model.rejections.length > 0 || !isSameResponse(response, model.response)) {
       const expected = model.rejections[0] ?? describeResponse(operation, model.response);
-      throw this.#violation("answers are those of the model at their revision", `${actual()}, due is ${expected}`);
+      throw this.#violation("responses are those of the model at their revision", `${actual()}, expected ${expected}`);
     }
     if (!isWrite) return;
     const events = this.#ledger.change(revision)?.events ?? [];
@@ -104,8 +104,8 @@ export class History {
       if (new Execution(this.#ledger, request.operation, { revision, compactRevision }).rejections.includes(reason))
         return;
     }
-    const detail = `${describeRequest(request)} and is told ${reason}, between revisions ${request.floor.revision} and ${newest}`;
-    throw this.#violation("refusals are those of the model", detail);
+    const detail = `${describeRequest(request)} and receives ${reason}, between revisions ${request.floor.revision} and ${newest}`;
+    throw this.#violation("rejections are those of the model", detail);
   }
 
   /**
@@ -128,7 +128,7 @@ export class History {
     for (const { change, era } of this.#unclaimed.values()) {
       if (era !== this.#ledger.era || this.#mayBeRevocation(change) || explain(change, new Set())) continue;
       const detail = `no call is left to explain revision ${change.revision}: ${describeEvents(change.events)}`;
-      throw this.#violation("every change is made by one call, and a refused call makes none", detail);
+      throw this.#violation("every change is made by one call, and a rejected call makes none", detail);
     }
   }
 

@@ -62,7 +62,7 @@ export class WatchHistory {
 
   /** Records that a member at this revision has created the watcher. Drops any fragments from an earlier stream. */
   created(revision: number): void {
-    if (this.next < 0) throw this.#violation("a negative revision is refused", "is created");
+    if (this.next < 0) throw this.#violation("a negative revision is rejected", "is created");
     if (this.next === 0) this.next = revision + 1;
     this.#fragments = [];
   }
@@ -77,7 +77,7 @@ export class WatchHistory {
     const last = received.at(-1)!.revision;
     const expected = this.expectedUpTo(last);
     if (!isSameList(received, expected, (a, b) => a.revision === b.revision && isSameEvent(a, b))) {
-      const detail = `is told ${describeEvents(received)} up to revision ${last}, due is ${describeEvents(expected)}`;
+      const detail = `receives ${describeEvents(received)} up to revision ${last}, expected ${describeEvents(expected)}`;
       throw this.#violation("watchers get every event, in order, once, and each revision whole", detail);
     }
     for (const [at, event] of received.entries()) this.#checkPrevious(event, expected[at]!.previous);
@@ -92,7 +92,7 @@ export class WatchHistory {
     if (missing.length > 0 || revision < this.next - 1 || revision > this.#ledger.revision) {
       throw this.#violation(
         "progress is honest",
-        `is told of progress to ${revision}, and lacks ${describeEvents(missing)}`,
+        `receives progress to ${revision}, and lacks ${describeEvents(missing)}`,
       );
     }
     this.next = revision + 1;
@@ -101,7 +101,7 @@ export class WatchHistory {
   /** The watcher is cancelled because of a compaction, and goes on from there. */
   compacted(revision: number): void {
     if (revision <= this.next || revision > this.#ledger.compactRevision) {
-      const detail = `is told that ${revision} is compacted, and ${this.#ledger.compactRevision} is`;
+      const detail = `is canceled at compact revision ${revision}, but the real one is ${this.#ledger.compactRevision}`;
       throw this.#violation("only a compaction of what it needs cancels a watcher", detail);
     }
     this.next = revision;
@@ -124,7 +124,7 @@ export class WatchHistory {
   #checkPrevious({ key, revision, previous }: WatchedEvent, expected: KeyState | null): void {
     if (isSameKey(previous, expected) || (previous === null && revision <= this.#ledger.compactRevision)) return;
     const [received, right] = [previous, expected].map((each) => (each === null ? "nothing" : describeKey(each)));
-    const detail = `is told that ${key} was ${received} before revision ${revision}, due is ${right}`;
+    const detail = `receives a prev_kv in which ${key} was ${received} before revision ${revision}, expected ${right}`;
     throw this.#violation("prev_kv is the key just before its event, unless that is compacted", detail);
   }
 

@@ -75,7 +75,7 @@ export class Backups {
     const broken = (rule: string, detail: string): Error =>
       sim.verdict.violate("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
     const digest = createHash("sha256").update(file.subarray(0, -DIGEST_BYTES)).digest();
-    if (!digest.equals(file.subarray(-DIGEST_BYTES))) throw broken("a saved snapshot is whole", "its digest is wrong");
+    if (!digest.equals(file.subarray(-DIGEST_BYTES))) throw broken("a saved snapshot is intact", "its digest is wrong");
     const state = openSnapshot(file);
     const { store, backend } = state;
     const { revision, compactRevision } = store;

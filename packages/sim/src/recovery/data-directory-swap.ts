@@ -74,7 +74,7 @@ export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDis
   if (wrong.length === 0) return;
   throw sim.verdict.violate(
     "nothing-lost",
-    "a successor takes its place, and the old files are kept",
+    "the rescued member's files are installed, and the old files are quarantined",
     wrong.join(", "),
   );
 }
@@ -110,7 +110,7 @@ async function crashDuring(sim: SimRun, rng: Prng, disk: SimDisk, work: () => Pr
     await work();
   } catch (error) {
     if (cut === "") throw error;
-    sim.trace.line("op", () => `the rescued member is put in place, and ENDS before ${cut}`);
+    sim.trace.line("op", () => `the rescued member is put in place, and CRASHES before ${cut}`);
     sim.count("takeOversCut");
   }
   disk.onCall = null;

@@ -69,7 +69,7 @@ export class Disaster implements Actor {
   delaysHealing(): boolean {
     const { time, verdict } = this.#cluster.sim;
     if (this.#startedMs !== null && time.nowMs > this.#startedMs + WORKS_WITHIN_MS) {
-      throw verdict.violate("liveness", "a restore or a rescue ends", "the operator still waits");
+      throw verdict.violate("liveness", "a restore or a rescue completes", "the operator still waits");
     }
     return this.#startedMs !== null;
   }
@@ -82,7 +82,7 @@ export class Disaster implements Actor {
       this.#startedMs !== null || sim.phase !== "faults" || active.actors.some((actor) => actor.delaysHealing?.());
     const recover = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseRecovery(rng);
     if (recover === null) return;
-    sim.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);
+    sim.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults heal`);
     this.#startedMs = sim.time.nowMs;
     active.sim = sim.forNextCluster();
     for (const actor of active.actors) actor.heal?.();

@@ -173,7 +173,7 @@ export class MistakenForce implements Actor {
   started(node: SimNode): void {
     // A member with an empty WAL has no other members to remove, so it may start.
     if (node !== this.#node || !node.machine.resources.isInitialized) return;
-    const rule = "--force-new-cluster is refused while another member runs";
+    const rule = "--force-new-cluster is rejected while another member runs";
     throw this.#cluster.sim.verdict.violate("one-cluster", rule, `${node.name} has started`);
   }
 

@@ -45,7 +45,7 @@ export class JoinTokens {
       if (!used) return;
       sim.count("invitationsUsed");
       if (!used.wasAskedInTime)
-        throw this.#violation("an invitation is good only until it ends", used, "has added a member");
+        throw this.#violation("a join token is valid only until it expires", used, "has added a member");
     });
   }
 
@@ -77,7 +77,7 @@ export class JoinTokens {
     const token = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
     this.#tokens.push(token);
     sim.coverage.reach("an invitation is made");
-    sim.trace.line("op", () => `gives invitation ${number}, good for ${seconds} s, to ${holders.join(" and ")}`);
+    sim.trace.line("op", () => `gives join token ${number}, valid for ${seconds} s, to ${holders.join(" and ")}`);
     return token;
   }
 
@@ -86,33 +86,33 @@ export class JoinTokens {
     const { process } = at;
     if (at.state !== "up" || sim.phase !== "faults" || !operator.allowsChanges) return;
     token.wasAskedInTime ||= process.wallMs() <= token.untilMs;
-    sim.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${token.number}`);
+    sim.trace.line(name, () => `asks ${at.name} for a ${wants}, with join token ${token.number}`);
     sim.time.wantMicrotasks();
     joinServiceAt(at, sim)
       .answer({ code: token.code, peerUrl: peerUrlOf(name), wants })
       .then((answer) => process.deliver(() => this.#validate(at, name, token, answer)))
-      .catch((cause) => sim.verdict.violate("no-failure", "a newcomer is answered", `${cause}`, { cause }));
+      .catch((cause) => sim.verdict.violate("no-failure", "a join request gets a response", `${cause}`, { cause }));
     this.#cluster.trigger(at, "a newcomer asks");
   }
 
   #validate(at: SimNode, name: string, token: JoinToken, answer: JoinAnswer): void {
     const { sim, operator } = this.#cluster;
     const why = "why" in answer ? `: ${answer.why}` : "";
-    sim.trace.line(name, () => `told by ${at.name}: ${answer.kind}${why}`);
+    sim.trace.line(name, () => `response from ${at.name}: ${answer.kind}${why}`);
     if (answer.kind === "refused") sim.count(why.includes("good until") ? "invitationsEnded" : "invitationsRefused");
     if (answer.kind === "vote") sim.count("invitedVoters");
     if (answer.kind !== "place") return;
     token.admitted ??= name;
     if (token.admitted !== name) {
-      throw this.#violation("an invitation is good once", token, `has let in ${token.admitted} and ${name}`);
+      throw this.#violation("a join token is valid only once", token, `has admitted ${token.admitted} and ${name}`);
     }
     const isListed = operator.history.lists.some(({ members }) =>
       members.some(({ id, peerUrls }) => id === token.memberId && peerUrls.includes(peerUrlOf(name))),
     );
-    if (!isListed) throw this.#violation("a machine that is given a place is a member", token, `has let in ${name}`);
+    if (!isListed) throw this.#violation("an admitted machine is a member", token, `has admitted ${name}`);
   }
 
   #violation(rule: string, { number }: JoinToken, detail: string): Error {
-    return this.#cluster.sim.verdict.violate("membership", rule, `invitation ${number} ${detail}`);
+    return this.#cluster.sim.verdict.violate("membership", rule, `join token ${number} ${detail}`);
   }
 }

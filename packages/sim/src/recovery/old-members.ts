@@ -96,7 +96,7 @@ export class OldMembers implements Actor {
     const first = this.#first;
     const staying = this.#old.runningMembers().filter((node) => first.state !== "retired" && knows(node, first));
     if (staying.length === 0) return null;
-    const rule = "old members end or follow once they reach the new cluster";
+    const rule = "old members exit or join once they reach the new cluster";
     return { oracle: "one-cluster", rule, detail: this.#old.describe() };
   }
 
@@ -106,7 +106,7 @@ export class OldMembers implements Actor {
     for (const node of rng.oneIn(3) ? [rng.pickIfAny([...this.#away])] : [...this.#away]) {
       if (node === null) continue;
       this.#away.delete(node);
-      sim.trace.line(node.name, () => "of the old cluster COMES BACK");
+      sim.trace.line(node.name, () => "of the old cluster RESTARTS");
       node.start();
     }
     return this.#away.size > 0;
@@ -179,7 +179,7 @@ export class OldMembers implements Actor {
     sim.trace.line(node.name, () => "of the old cluster opens to clients");
     probe(this.#old, node, (isAccepted) => {
       if (!isAccepted) return;
-      const rule = "an old member that can reach the new cluster takes no write";
+      const rule = "an old member that can reach the new cluster accepts no write";
       throw sim.verdict.violate("one-cluster", rule, `${node.name} has; the old cluster: ${this.#old.describe()}`);
     });
   }
@@ -188,7 +188,7 @@ export class OldMembers implements Actor {
     if (!node.host.interrupt(news) || news.memberId !== null) return;
     const { sim } = this.#next;
     this.#superseded.add(node);
-    sim.trace.line(node.name, () => "of the old cluster hears that the new one goes on without it");
+    sim.trace.line(node.name, () => "of the old cluster learns that the new cluster continues without it");
     sim.count("oldMembersEnded");
   }
 
@@ -201,12 +201,12 @@ export class OldMembers implements Actor {
     node.retire();
     const successor = nodes.find(({ id }) => idText(id) === memberId);
     if (successor?.name !== node.name || successor.state !== "retired") {
-      const rule = "a place in the new cluster is given once, to the member that was taken along";
+      const rule = "a member ID of the new cluster is given once, to the surviving member that it was created for";
       throw sim.verdict.violate("one-cluster", rule, `${node.name} is given ${memberId}`);
     }
     // The operator may have removed the member in the meantime.
     if (operator.history.member(successor.id) === undefined || sim.phase === "stopped") return;
-    sim.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
+    sim.trace.line(node.name, () => "learns of the new cluster, and STARTS as a member of it");
     sim.count("oldMembersFollowed");
     makeDurably(successor.disk, FOLLOWING);
     node.diskCalls.unwatched(() => copyDirectory(node.disk, FOLLOWING, successor.disk, FOLLOWING));

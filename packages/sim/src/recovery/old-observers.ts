@@ -91,7 +91,7 @@ export class OldObservers implements Actor {
         oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
         checkedIndex = 0;
         this.#undecided.add(node);
-        sim.trace.line(node.name, () => `COMES BACK with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
+        sim.trace.line(node.name, () => `RESTARTS with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
       },
       afterEvent: () => {
         const { failure, isReady } = node.machine;

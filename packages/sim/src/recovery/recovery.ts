@@ -75,7 +75,7 @@ export class InitialStateOracle implements Actor {
     const { store, backend, membership, confState } = node.member.state;
     const listed = sorted(membership.members().map(({ id }) => id));
     if (listed !== this.#memberIds || sorted(confState.voters) !== this.#memberIds) {
-      const detail = `${node.name} lists ${listed}, due is ${this.#memberIds}`;
+      const detail = `${node.name} lists ${listed}, expected ${this.#memberIds}`;
       throw sim.verdict.violate("one-cluster", "no old member is in a new cluster", detail);
     }
     if (this.#isBumped && store.revision <= this.#seenRevision) {

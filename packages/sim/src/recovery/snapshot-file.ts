@@ -62,7 +62,7 @@ export function differenceOfKeys(found: readonly KeyState[], expected: readonly 
   if (isSameList(found, expected, isSameKey)) return null;
   const without = (keys: readonly KeyState[], others: readonly KeyState[]): string =>
     String(keys.filter((key) => !others.some((other) => isSameKey(key, other))).map(describeKey));
-  return `has [${without(found, expected)}], due is [${without(expected, found)}]`;
+  return `has [${without(found, expected)}], expected [${without(expected, found)}]`;
 }
 
 /**
@@ -83,7 +83,7 @@ export function differenceFromLedger(store: Store, ledger: Ledger, revision: num
   for (const { revision: each, events } of ledger.changes()) {
     const found = history.get(each) ?? [];
     if (each < first || each > revision || isSameList(found, events, isSameEvent)) continue;
-    return `it has ${describeEvents(found)} as revision ${each}, due is ${describeEvents(events)}`;
+    return `it has ${describeEvents(found)} as revision ${each}, expected ${describeEvents(events)}`;
   }
   return null;
 }
