@@ -120,7 +120,7 @@ export class OldMembers implements Actor {
       replaced: (news) => process.deliver(() => this.#replaced(node, news)),
     });
     node.follow = (memberId) => this.#follow(node, idText(memberId));
-    const running = { inquiry, isReady: false, isExcused: false };
+    const running = { inquiry, isReady: false, mayBeUnaware: false };
     this.#running.set(node, running);
     const tick = (): void => {
       if (this.#next.sim.phase === "stopped") return node.retire();
