@@ -151,7 +151,7 @@ export class StagingDirectory {
   }
 
   #rejectOccupied(): void {
-    const { allowsEmptyWal: allowsEmptyWal, refuse } = this.#options;
+    const { allowsEmptyWal, refuse } = this.#options;
     const wal = this.#walMove?.to ?? null;
     const leftoverWal = this.#leftoverWal();
     const ours = leftoverWal === null ? this.#tempDirectories : [...this.#tempDirectories, leftoverWal];
