@@ -6,7 +6,7 @@ import { backoffMsAfter, cautionMs, nextBackupMember } from "./schedule.ts";
 const HOUR_MS = 3_600_000;
 
 /** Members a, b and c, in an order that is not that of their ids. null: it does not answer, or has no --backup-to. */
-function turnOf(...told: readonly (Partial<BackupsReport> | null)[]): string | null {
+function nextMemberOf(...told: readonly (Partial<BackupsReport> | null)[]): string | null {
   const usual = { place: "/backups", everyMs: HOUR_MS, watchedMs: 0, isReady: true };
   return nextBackupMember(
     told.flatMap((each, i) => (each === null ? [] : { id: "abc"[i]!, backups: { ...usual, ...each } })).reverse(),
@@ -17,36 +17,36 @@ const last = (ageMs: number): Partial<BackupsReport> => ({ last: { name: "n", ti
 const failed = (ageMs: number): Partial<BackupsReport> => ({ failure: { cause: "full", ageMs } });
 
 test("the first backup is due at once, from the member with the lowest id", () => {
-  assert.equal(turnOf({}, {}, {}), "a");
+  assert.equal(nextMemberOf({}, {}, {}), "a");
 });
 
 test("a backup that any member knows of counts for all", () => {
-  assert.equal(turnOf({}, last(9 * HOUR_MS), last(HOUR_MS - 1)), null);
-  assert.equal(turnOf({}, last(9 * HOUR_MS), last(HOUR_MS)), "a");
+  assert.equal(nextMemberOf({}, last(9 * HOUR_MS), last(HOUR_MS - 1)), null);
+  assert.equal(nextMemberOf({}, last(9 * HOUR_MS), last(HOUR_MS)), "a");
 });
 
 test("another member stands in for one that is gone or not ready", () => {
-  assert.equal(turnOf(null, {}, {}), "b");
-  assert.equal(turnOf(null, { isReady: false }, {}), "c");
-  assert.equal(turnOf({ isReady: false }), null);
+  assert.equal(nextMemberOf(null, {}, {}), "b");
+  assert.equal(nextMemberOf(null, { isReady: false }, {}), "c");
+  assert.equal(nextMemberOf({ isReady: false }), null);
 });
 
 test("members wait for one at work, but not for ever", () => {
-  assert.equal(turnOf({}, { isReady: false, workingMs: HOUR_MS - 1 }), null);
-  assert.equal(turnOf({}, { isReady: false, workingMs: HOUR_MS }), "a");
+  assert.equal(nextMemberOf({}, { isReady: false, workingMs: HOUR_MS - 1 }), null);
+  assert.equal(nextMemberOf({}, { isReady: false, workingMs: HOUR_MS }), "a");
 });
 
 test("members that fail take turns, after those that have not tried", () => {
-  assert.equal(turnOf(failed(10), {}, {}), "b");
-  assert.equal(turnOf(failed(10), failed(30), failed(20)), "b");
+  assert.equal(nextMemberOf(failed(10), {}, {}), "b");
+  assert.equal(nextMemberOf(failed(10), failed(30), failed(20)), "b");
 });
 
 test("a member that failed before the last backup tries first at the next", () => {
-  assert.equal(turnOf(last(HOUR_MS), {}, failed(HOUR_MS + 10)), "c");
+  assert.equal(nextMemberOf(last(HOUR_MS), {}, failed(HOUR_MS + 10)), "c");
 });
 
 test("nobody waits for a member whose own interval has not passed", () => {
-  assert.equal(turnOf({ everyMs: 24 * HOUR_MS }, last(HOUR_MS)), "b");
+  assert.equal(nextMemberOf({ everyMs: 24 * HOUR_MS }, last(HOUR_MS)), "b");
 });
 
 test("pauses after failures double, up to a quarter of an hour or the interval", () => {

@@ -67,11 +67,11 @@ test("a proxy that accepts connections and closes them, because its backend is d
 });
 
 test("a member whose peer port has no room is found, whether it rejects the probe or closes it for another connection", async (t) => {
-  for (const places of [0, 1]) {
+  for (const seeds of [0, 1]) {
     const clock = new MachineClock();
     const door = new ConnectionLimiter({
       endpoint: "peer",
-      slots: places,
+      slots: seeds,
       overflowSlots: 0,
       clock,
       log: silentLog,

@@ -24,10 +24,10 @@ test("a machine that waits notices a member that calls it, though the member han
   free.close();
   const settings = { address: "127.0.0.1", "data-dir": directory, "listen-peer-urls": url };
   const config = configOf(new Map(Object.entries(settings)), false);
-  const authority = new BuiltInCa(config.builtInCa!.directory);
-  mkdirSync(authority.directory);
-  authority.create(clock);
-  authority.renew("127.0.0.1", clock);
+  const builtInCa = new BuiltInCa(config.builtInCa!.directory);
+  mkdirSync(builtInCa.directory);
+  builtInCa.create(clock);
+  builtInCa.renew("127.0.0.1", clock);
   const listeners = new PreJoinListeners(clock);
   t.after(() => listeners.close());
   await listeners.open(config, () => assert.fail("a member says nothing to a stranger"));

@@ -19,10 +19,10 @@ type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedT
 /** Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. Rejects with a ListenError. */
 export async function findCluster(
   config: Config,
-  { gathering, ...options }: Options,
+  { gathering: autoBootstrap, ...options }: Options,
   { clock, timers, log }: Pick<Platform, "clock" | "timers" | "log">,
 ): Promise<string | null> {
-  const { secret, seeds: endpoints, count, pod, followsStatefulSet } = gathering;
+  const { secret, seeds: endpoints, count, pod, followsStatefulSet } = autoBootstrap;
   const network = await Handshakes.of(secret, timers);
   const set = followsStatefulSet ? new StatefulSet(pod!.set, { timers, log }) : null;
   const listeners = new PreJoinListeners(clock);

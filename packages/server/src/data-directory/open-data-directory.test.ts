@@ -36,7 +36,7 @@ const root = mkdtempSync(join(tmpdir(), "data-directory-"));
 after(() => rmSync(root, { recursive: true }));
 
 /** Writes down which directories are synced, and which files are made, in order. */
-class WitnessDisk extends NodeDisk {
+class RecordingDisk extends NodeDisk {
   readonly calls: string[] = [];
 
   override syncDirectory(path: string): void {
@@ -50,7 +50,7 @@ class WitnessDisk extends NodeDisk {
   }
 }
 
-function worldOf(disk: NodeDisk): Platform {
+function platformOf(disk: NodeDisk): Platform {
   const time = new ManualPlatform();
   const log = silentLog;
   const random = new SeededRandom(1);
@@ -86,9 +86,9 @@ async function close({ parts, locks }: OpenedMember): Promise<void> {
 
 // covers: WA-06, WA-07
 test("every directory is durable in its parent before the log is made in it", async () => {
-  const disk = new WitnessDisk();
+  const disk = new RecordingDisk();
   const directory = join(root, "new", "deep", "data");
-  await close(await openFor(configFor(directory), worldOf(disk)));
+  await close(await openFor(configFor(directory), platformOf(disk)));
   const log = disk.calls.findIndex((each) => each.startsWith(`make ${directory}/member/wal/`));
   assert.ok(log > 0);
   for (const parent of [root, join(root, "new"), join(root, "new", "deep"), directory, join(directory, "member")]) {
@@ -97,7 +97,7 @@ test("every directory is durable in its parent before the log is made in it", as
   }
   // A crash may have come between making and syncing: the next start syncs again.
   disk.calls.length = 0;
-  await close(await openFor(configFor(directory), worldOf(disk)));
+  await close(await openFor(configFor(directory), platformOf(disk)));
   assert.ok(disk.calls.includes(`sync ${directory}`) && disk.calls.includes(`sync ${join(root, "new", "deep")}`));
 });
 
@@ -105,7 +105,7 @@ test("every directory is durable in its parent before the log is made in it", as
 test("only the owner may enter new directories and read new files", async () => {
   const directory = join(root, "private");
   const log = join(root, "private-log");
-  await close(await openFor(configFor(directory, { "wal-dir": log }), worldOf(new NodeDisk())));
+  await close(await openFor(configFor(directory, { "wal-dir": log }), platformOf(new NodeDisk())));
   for (const made of [directory, log]) {
     for (const name of ["", ...readdirSync(made, { recursive: true }).map(String)]) {
       const status = statSync(join(made, name));
@@ -120,7 +120,7 @@ test("an existing directory keeps its rights, with etcd's warning about them", a
   const directory = join(root, "open");
   mkdirSync(directory);
   chmodSync(directory, 0o2775);
-  await close(await openFor(configFor(directory), { ...worldOf(new NodeDisk()), log }));
+  await close(await openFor(configFor(directory), { ...platformOf(new NodeDisk()), log }));
   assert.equal(statSync(directory).mode & 0o7777, 0o2775);
   const error = `directory "${directory}" exist, but the permission is "dgrwxrwxr-x". The recommended permission is "-rwx------" to prevent possible unprivileged access to the data`;
   assert.deepEqual(warnings, [["check file permission", { error }]]);
@@ -142,7 +142,7 @@ test("another user's directory is good if our group may write to it", {
   process.setegid!(group);
   process.seteuid!(user);
   try {
-    for (const _ of ["new", "again"]) await close(await openFor(config, worldOf(new NodeDisk())));
+    for (const _ of ["new", "again"]) await close(await openFor(config, platformOf(new NodeDisk())));
   } finally {
     process.seteuid!(0);
     process.setegid!(0);
@@ -153,10 +153,10 @@ test("another user's directory is good if our group may write to it", {
 
 test("a database without its log is refused, and neither is touched", async () => {
   const directory = join(root, "no-log");
-  await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
+  await close(await openFor(configFor(directory), platformOf(new NodeDisk())));
   rmSync(join(directory, "member/wal"), { recursive: true });
   const before = contentsOf(join(directory, "member"));
-  await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), {
+  await assert.rejects(openFor(configFor(directory), platformOf(new NodeDisk())), {
     kind: "DataDirectory",
     message: /has a database but .* has no WAL/,
   });
@@ -165,10 +165,10 @@ test("a database without its log is refused, and neither is touched", async () =
 
 test("a database cut short refuses the start, naming the file", async () => {
   const directory = join(root, "cut-short");
-  await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
+  await close(await openFor(configFor(directory), platformOf(new NodeDisk())));
   const database = join(directory, "member/db/manifest");
   truncateSync(database, statSync(database).size >> 1);
-  await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), {
+  await assert.rejects(openFor(configFor(directory), platformOf(new NodeDisk())), {
     kind: "StorageDamaged",
     message: /member\/db\/manifest is damaged at offset \d+: /,
   });
@@ -180,7 +180,7 @@ test("a directory of etcd's is refused before anything is made in it", async () 
     mkdirSync(join(directory, file, ".."), { recursive: true });
     writeFileSync(join(directory, file), "");
     const before = contentsOf(directory);
-    await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), { kind: "DataDirectory" });
+    await assert.rejects(openFor(configFor(directory), platformOf(new NodeDisk())), { kind: "DataDirectory" });
     assert.deepEqual(contentsOf(directory), before);
   }
 });
@@ -200,14 +200,14 @@ function writeEtcdDatabase(path: string, rows: readonly string[]): void {
 
 test("a member starts beside the empty database that an etcd left, and no file of a stranger is touched", async () => {
   const config = configFor(join(root, "visited"));
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
   const snap = join(config.dataDirectory, "member/snap");
   writeEtcdDatabase(join(snap, "db"), []);
   writeFileSync(join(snap, "outgoing-1.db"), "left by a crash of ours");
   const before = readFileSync(join(snap, "db"));
   const warnings: unknown[] = [];
   const log: Log = { ...silentLog, warn: (_, fields) => warnings.push(fields) };
-  await close(await openFor(config, { ...worldOf(new NodeDisk()), log }));
+  await close(await openFor(config, { ...platformOf(new NodeDisk()), log }));
   assert.deepEqual(warnings, [{ path: join(snap, "db") }]);
   assert.deepEqual(readdirSync(snap), ["db"]);
   assert.deepEqual(readFileSync(join(snap, "db")), before);
@@ -217,21 +217,21 @@ test("an etcd that runs on our directory and has stored nothing yet is to be sto
   skip: without("flock"),
 }, async () => {
   const config = configFor(join(root, "beside"));
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
   const path = join(config.dataDirectory, "member/snap/db");
   writeEtcdDatabase(path, []);
   const holder = spawn("flock", [path, "sh", "-c", "echo held; read line"], { stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(holder, "exit");
   await once(holder.stdout, "data");
-  await assert.rejects(openFor(config, worldOf(new NodeDisk())), { message: /is locked: an etcd is running on it/ });
+  await assert.rejects(openFor(config, platformOf(new NodeDisk())), { message: /is locked: an etcd is running on it/ });
   holder.stdin.end("\n");
   await ended;
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
 test("a directory with the data of both, ours and an etcd's, is refused, and the reason says what to do", async () => {
   const config = configFor(join(root, "both"));
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
   const snap = join(config.dataDirectory, "member/snap");
   const path = join(snap, "db");
   const [term, index] = ["0000000000000002", "0000000000000009"];
@@ -248,7 +248,7 @@ test("a directory with the data of both, ours and an etcd's, is refused, and the
   for (const each of leave) {
     each();
     const before = bytesOf(config.dataDirectory);
-    await assert.rejects(openFor(config, worldOf(new NodeDisk())), {
+    await assert.rejects(openFor(config, platformOf(new NodeDisk())), {
       kind: "DataDirectory",
       message: /has the data of two members, .* move etcd's, all of .*member\/snap, to a safe place/,
     });
@@ -256,13 +256,13 @@ test("a directory with the data of both, ours and an etcd's, is refused, and the
     rmSync(snap, { recursive: true });
     mkdirSync(snap);
   }
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
 // covers: WA-07
 test("a start that ended with an empty log goes on as the member that the log names, or is refused", async () => {
   const config = configFor(join(root, "begun-early"));
-  const platform = worldOf(new NodeDisk());
+  const platform = platformOf(new NodeDisk());
   const identity = configuredIdentity(config);
   mkdirSync(config.walDirectory, { recursive: true });
   createWal(identity, config.walDirectory, platform);
@@ -284,29 +284,29 @@ test("a start that ended with an empty log goes on as the member that the log na
 test("a member that has begun keeps its identity, whatever the flags of a later start say", async () => {
   const other = { "initial-cluster-token": "another" };
   const directory = join(root, "begun");
-  const { parts, locks } = await openFor(configFor(directory), worldOf(new NodeDisk()));
+  const { parts, locks } = await openFor(configFor(directory), platformOf(new NodeDisk()));
   await close({ parts, locks });
-  const again = await openFor(configFor(directory, other), worldOf(new NodeDisk()));
+  const again = await openFor(configFor(directory, other), platformOf(new NodeDisk()));
   assert.equal(again.parts.id, parts.id);
   await close(again);
 });
 
 test("a directory in use is refused, and free again after a refused start", async () => {
   const directory = join(root, "used");
-  const first = await openFor(configFor(directory), worldOf(new NodeDisk()));
-  await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())));
+  const first = await openFor(configFor(directory), platformOf(new NodeDisk()));
+  await assert.rejects(openFor(configFor(directory), platformOf(new NodeDisk())));
   await close(first);
-  await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
+  await close(await openFor(configFor(directory), platformOf(new NodeDisk())));
   assert.equal(existsSync(join(directory, "member/db")), true);
 });
 
 test("the log in another member's directory is refused while that member runs", async () => {
   const config = configFor(join(root, "owner"));
-  const first = await openFor(config, worldOf(new NodeDisk()));
+  const first = await openFor(config, platformOf(new NodeDisk()));
   const thief = configFor(join(root, "thief"), { "wal-dir": config.walDirectory });
-  await assert.rejects(openFor(thief, worldOf(new NodeDisk())), { kind: "DirectoryLock" });
+  await assert.rejects(openFor(thief, platformOf(new NodeDisk())), { kind: "DirectoryLock" });
   await close(first);
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
 test("a link to a log is locked where it leads, also when the directory was copied with it", async () => {
@@ -315,21 +315,21 @@ test("a link to a log is locked where it leads, also when the directory was copi
   mkdirSync(log);
   mkdirSync(join(config.dataDirectory, "member"), { recursive: true });
   symlinkSync(log, config.walDirectory);
-  const first = await openFor(config, worldOf(new NodeDisk()));
+  const first = await openFor(config, platformOf(new NodeDisk()));
   const copy = configFor(join(root, "copied"));
   mkdirSync(join(copy.dataDirectory, "member"), { recursive: true });
   symlinkSync(log, copy.walDirectory);
-  await assert.rejects(openFor(copy, worldOf(new NodeDisk())), { kind: "DirectoryLock" });
+  await assert.rejects(openFor(copy, platformOf(new NodeDisk())), { kind: "DirectoryLock" });
   await close(first);
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
 test("a log elsewhere is locked too: two members cannot write the same one", async () => {
   const log = { "wal-dir": join(root, "shared-log") };
-  const first = await openFor(configFor(join(root, "one"), log), worldOf(new NodeDisk()));
-  await assert.rejects(openFor(configFor(join(root, "two"), log), worldOf(new NodeDisk())));
+  const first = await openFor(configFor(join(root, "one"), log), platformOf(new NodeDisk()));
+  await assert.rejects(openFor(configFor(join(root, "two"), log), platformOf(new NodeDisk())));
   await close(first);
-  await close(await openFor(configFor(join(root, "one"), log), worldOf(new NodeDisk())));
+  await close(await openFor(configFor(join(root, "one"), log), platformOf(new NodeDisk())));
 });
 
 /**
@@ -355,35 +355,35 @@ test("another member's log is refused, nothing is changed, and both members star
   }));
   const [first, second] = configs as [(typeof configs)[0], (typeof configs)[0]];
   for (const { directory, own } of configs)
-    await close(await openFor(configFor(directory, own), worldOf(new NodeDisk())));
-  const places = [first.directory, second.directory, first.own["wal-dir"], second.own["wal-dir"]];
-  const before = places.map(bytesOf);
+    await close(await openFor(configFor(directory, own), platformOf(new NodeDisk())));
+  const seeds = [first.directory, second.directory, first.own["wal-dir"], second.own["wal-dir"]];
+  const before = seeds.map(bytesOf);
   const exchanged = configFor(first.directory, { ...first.own, "wal-dir": second.own["wal-dir"] });
-  await assert.rejects(openFor(exchanged, worldOf(new NodeDisk())), {
+  await assert.rejects(openFor(exchanged, platformOf(new NodeDisk())), {
     kind: "DataDirectory",
     message: /log-of-second is the WAL of member [0-9a-f]+, but .*exchanged-first\/member has the database of member/,
   });
-  assert.deepEqual(places.map(bytesOf), before);
+  assert.deepEqual(seeds.map(bytesOf), before);
   for (const { directory, own } of configs)
-    await close(await openFor(configFor(directory, own), worldOf(new NodeDisk())));
+    await close(await openFor(configFor(directory, own), platformOf(new NodeDisk())));
 });
 
 test("a directory of an earlier release, which does not say whose it is, opens and says so afterwards", async () => {
   const config = configFor(join(root, "unowned"));
-  const first = await openFor(config, worldOf(new NodeDisk()));
+  const first = await openFor(config, platformOf(new NodeDisk()));
   await close(first);
   const owner = join(config.dataDirectory, "member/owner");
   rmSync(owner);
-  await close(await openFor(config, worldOf(new NodeDisk())));
+  await close(await openFor(config, platformOf(new NodeDisk())));
   assert.equal(BigInt(`0x${readFileSync(owner, "latin1").trim()}`), first.parts.id);
 });
 
 test("a new member may begin where another's database and log were removed", async () => {
   const directory = join(root, "emptied");
-  const first = await openFor(configFor(directory), worldOf(new NodeDisk()));
+  const first = await openFor(configFor(directory), platformOf(new NodeDisk()));
   await close(first);
   for (const name of ["db", "wal"]) rmSync(join(directory, "member", name), { recursive: true });
-  const again = await openFor(configFor(directory, { "initial-cluster-token": "other" }), worldOf(new NodeDisk()));
+  const again = await openFor(configFor(directory, { "initial-cluster-token": "other" }), platformOf(new NodeDisk()));
   assert.notEqual(again.parts.id, first.parts.id);
   await close(again);
 });

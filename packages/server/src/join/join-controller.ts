@@ -83,9 +83,9 @@ export class JoinController {
     const { walDirectory, advertisePeerUrls, listenPeerUrls, builtInCa: config } = all;
     const ca = new BuiltInCa(config.directory);
     const controller = new JoinController(ca, config, advertisePeerUrls[0]!, deps);
-    const { joinToken, autoBootstrap: gathering } = config;
+    const { joinToken, autoBootstrap } = config;
     const hasWal = Wal.exists({ disk: deps.disk, directory: walDirectory });
-    const plan = planStart({ hasWal, ca, token: joinToken, hasSecret: gathering !== null });
+    const plan = planStart({ hasWal, ca, token: joinToken, hasSecret: autoBootstrap !== null });
     if (plan.kind === "rejectOtherFlags") {
       throw new BootstrapError(
         "--address and --join are for a member's first start, and this one has begun without them: start it with the flags that it had",
@@ -116,7 +116,7 @@ export class JoinController {
       });
     } else if (plan.kind === "discover") {
       const { findCluster } = await import("../bootstrap/secret-discovery.ts");
-      const options = { gathering: gathering!, knowsCluster: plan.knowsCluster, redeem: obtainCertificate };
+      const options = { gathering: autoBootstrap!, knowsCluster: plan.knowsCluster, redeem: obtainCertificate };
       if ((await findCluster(all, { ...options, storedToken: ca.invitation }, deps)) === null) create();
     } else if (plan.kind === "bootstrapUnlessDialed") {
       const caller = await callerAt(listenPeerUrls[0]!, deps.timers);
@@ -129,7 +129,7 @@ export class JoinController {
       create();
     }
     controller.#renew();
-    if (gathering !== null) await controller.#load(gathering);
+    if (autoBootstrap !== null) await controller.#load(autoBootstrap);
     return controller;
   }
 
@@ -182,7 +182,7 @@ export class JoinController {
     this.#scaleDown?.start(intervals);
   }
 
-  async #pollForRemoval(member: Member, { seeds: places }: AutoBootstrapConfig, removed: () => void): Promise<void> {
+  async #pollForRemoval(member: Member, { seeds }: AutoBootstrapConfig, removed: () => void): Promise<void> {
     const { wasRemoved } = await import("@quorate/lifecycle/bootstrap/secret-discovery");
     const isStarting = (): boolean => !this.#isServing && !member.isStopping;
     const isLeaderless = (): boolean => isStarting() && member.consensus.leader === 0n;
@@ -190,7 +190,7 @@ export class JoinController {
       await sleep(this.#deps.timers, LEADERLESS_POLL_MS);
       if (
         isLeaderless() &&
-        (await wasRemoved(member.id, this.#ca.fingerprint, places, this.#handshakes!)) &&
+        (await wasRemoved(member.id, this.#ca.fingerprint, seeds, this.#handshakes!)) &&
         isLeaderless()
       )
         return removed();

@@ -91,7 +91,7 @@ export class ObserverController {
   }
 
   async #certify(
-    { directory, joinToken, autoBootstrap: gathering }: BuiltInCaConfig,
+    { directory, joinToken, autoBootstrap }: BuiltInCaConfig,
     certificate: ObserverCertificate,
   ): Promise<void> {
     const { dataDirectory, walDirectory } = this.#config;
@@ -100,16 +100,16 @@ export class ObserverController {
       hasWal: Wal.exists({ disk: this.#platform.disk, directory: walDirectory }),
       isMarked: hasObserverState(dataDirectory),
       token: joinToken === null ? "none" : certificate.isBy(joinToken) ? "own" : "other",
-      hasSecret: gathering !== null,
+      hasSecret: autoBootstrap !== null,
     });
     if (step === "rejectVoterData") throw this.#voterDataError();
-    if (gathering !== null) {
+    if (autoBootstrap !== null) {
       const [{ askForJoinToken }, { Handshakes }] = await Promise.all([
         import("@quorate/lifecycle/bootstrap/secret-discovery"),
         import("../bootstrap/discovery-handshake.ts"),
       ]);
-      const handshakes = await Handshakes.of(gathering.secret, this.#platform.timers);
-      this.#askForJoinToken = () => askForJoinToken(gathering.seeds, handshakes);
+      const handshakes = await Handshakes.of(autoBootstrap.secret, this.#platform.timers);
+      this.#askForJoinToken = () => askForJoinToken(autoBootstrap.seeds, handshakes);
     }
     const obtain = (token: string): Promise<() => void> => {
       makePrivate(directory, this.#platform);

@@ -14,16 +14,16 @@ export type SeedConfig = Pick<
 >;
 
 /** Those that --join or --initial-cluster names. The latter may name the observer too, and names only it if it is not given. */
-export function givenSeeds({ builtInCa: authority, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
-  if (authority === null) {
+export function givenSeeds({ builtInCa, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
+  if (builtInCa === null) {
     const others = initialCluster.filter(
       (each) => each.name !== name || !isWrittenTheSame(each.peerUrls, advertisePeerUrls),
     );
     return others.flatMap(({ peerUrls }) => peerUrls);
   }
-  const invited = authority.joinToken === null ? [] : decodeJoinToken(authority.joinToken).peers;
-  const places = authority.autoBootstrap?.seeds ?? [];
-  const named = places.map(({ host, port }) => `${isIPv6(host) ? `[${host}]` : host}:${port}`);
+  const invited = builtInCa.joinToken === null ? [] : decodeJoinToken(builtInCa.joinToken).peers;
+  const seeds = builtInCa.autoBootstrap?.seeds ?? [];
+  const named = seeds.map(({ host, port }) => `${isIPv6(host) ? `[${host}]` : host}:${port}`);
   return [...invited, ...named].map((peer) => `https://${peer}`);
 }
 

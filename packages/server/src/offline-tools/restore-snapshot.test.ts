@@ -90,14 +90,14 @@ async function attempt(bytes: Uint8Array, more: Partial<RestoreOptions> = {}): P
 test("a file cut short anywhere, or altered at any byte, is refused, and nothing is left behind", async () => {
   const whole = await snapshotBytes();
   const { length } = whole;
-  const places = [0, 1, 31, 32, 33, 511, 512, 543, 544, 4095, 4096, 4097, 4128, length - 33, length - 32, length - 1];
-  for (let at = 100; at < length; at += 997) places.push(at);
-  for (const at of places) {
+  const seeds = [0, 1, 31, 32, 33, 511, 512, 543, 544, 4095, 4096, 4097, 4128, length - 33, length - 32, length - 1];
+  for (let at = 100; at < length; at += 997) seeds.push(at);
+  for (const at of seeds) {
     const altered = Buffer.from(whole);
     altered[at]! ^= 0x10;
     assert.equal(await attempt(altered), "Digest", `byte ${at}`);
   }
-  for (const at of places) assert.equal(await attempt(whole.subarray(0, at)), "Digest", `cut at ${at}`);
+  for (const at of seeds) assert.equal(await attempt(whole.subarray(0, at)), "Digest", `cut at ${at}`);
   assert.equal(await attempt(Buffer.concat([whole, Buffer.alloc(512)])), "Digest", "longer than it was");
   assert.equal(await attempt(whole), null);
 });

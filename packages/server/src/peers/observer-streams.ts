@@ -30,11 +30,11 @@ const NULL_STREAM: ReplicationStream = { send: () => {}, flush: () => {}, waitin
 export function acceptObserverStream(
   request: IncomingMessage,
   response: ServerResponse,
-  feeds: PeerRequests["replicationSender"],
+  replicationSender: PeerRequests["replicationSender"],
 ): void {
   response.writeHead(200, { "content-type": "application/octet-stream" }).flushHeaders();
   const stream = new HttpReplicationStream(response);
-  stream.owner = feeds.accept(stream);
+  stream.owner = replicationSender.accept(stream);
   stream.read(request);
   response.on("close", () => stream.end("the connection was closed"));
 }

@@ -85,7 +85,7 @@ export class PeerHandler {
         this.#lease(
           call,
           (body) => LeaseInternalRequest.decode(body),
-          (pending) => this.#timeToLive(pending, call.respond),
+          (decodedRequest) => this.#timeToLive(decodedRequest, call.respond),
         ),
       downgradeEnabled: ({ respond }) => this.#downgrade(respond),
       filesFormat: ({ respond }) => respond(text(200, FILES_FORMAT)),
@@ -141,8 +141,8 @@ export class PeerHandler {
   }
 
   #observe({ request, response, respond }: PeerCall): void {
-    const { replicationSender: feeds } = this.#requests;
-    if (feeds.canAccept) acceptObserverStream(request, response, feeds);
+    const { replicationSender } = this.#requests;
+    if (replicationSender.canAccept) acceptObserverStream(request, response, replicationSender);
     else respond(text(503, `this member accepts no more observers: it has ${OBSERVERS_MAX}, or it is stopping\n`));
   }
 
@@ -265,17 +265,17 @@ export class PeerHandler {
     });
   }
 
-  #lease<Asked>(
+  #lease<Decoded>(
     { request, respond }: PeerCall,
-    decode: (body: Buffer) => Asked,
-    serve: (pending: Asked) => void,
+    decode: (body: Buffer) => Decoded,
+    serve: (decodedRequest: Decoded) => void,
   ): void {
     readSmallBody(request, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body, problem) => {
       if (problem === "too large") return respond(text(413, "request body too large\n"));
       if (body === null) return respond(text(400, "error reading body\n"));
-      const pending = decoded(() => decode(body));
-      if (pending === null) respond(text(400, "error unmarshalling request\n"));
-      else serve(pending);
+      const decodedRequest = decoded(() => decode(body));
+      if (decodedRequest === null) respond(text(400, "error unmarshalling request\n"));
+      else serve(decodedRequest);
     });
   }
 
@@ -298,9 +298,9 @@ export class PeerHandler {
     });
   }
 
-  #timeToLive({ LeaseTimeToLiveRequest: pending }: LeaseInternalRequest, respond: Respond): void {
-    const id = pending?.ID ?? 0n;
-    this.#requests.leaseTimeToLive(id, pending?.keys ?? false, (outcome) => {
+  #timeToLive({ LeaseTimeToLiveRequest: decodedRequest }: LeaseInternalRequest, respond: Respond): void {
+    const id = decodedRequest?.ID ?? 0n;
+    this.#requests.leaseTimeToLive(id, decodedRequest?.keys ?? false, (outcome) => {
       switch (outcome.kind) {
         case "found": {
           const { ttlSeconds: TTL, grantedTtlSeconds: grantedTTL, keys } = outcome;

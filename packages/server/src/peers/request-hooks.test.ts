@@ -9,7 +9,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { type PeerHooks, type PeerRequest, RequestTracker } from "./request-hooks.ts";
 
 /** What was heard, in words. Each request's slot carries its number from its beginning to its end. */
-class Notes implements PeerHooks {
+class RecordingHooks implements PeerHooks {
   readonly ended: string[] = [];
   readonly sizes: { readonly receivedBytes: number; readonly sentBytes: number }[] = [];
   #count = 0;
@@ -38,7 +38,7 @@ class Notes implements PeerHooks {
 
 test("both ends of a request are told once, with path, peer, status, sizes and duration", async (t) => {
   const world = new ManualPlatform();
-  const [here, there] = [new Notes(), new Notes()];
+  const [here, there] = [new RecordingHooks(), new RecordingHooks()];
   const incoming = new RequestTracker(world, silentLog, there);
   const server = createServer((request, response) => {
     incoming.incoming(request, response);

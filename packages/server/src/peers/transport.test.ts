@@ -264,7 +264,7 @@ test("a member that sends nonsense on a stream is cut off, and others are not", 
 });
 
 /** Dials the message stream of `node` as member 2 and reads nothing. */
-async function deafDialler(node: PeerNode, kind: "message" | "msgapp"): Promise<Socket> {
+async function nonReadingDialer(node: PeerNode, kind: "message" | "msgapp"): Promise<Socket> {
   const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
   socket.on("error", () => {});
   socket.write(
@@ -279,7 +279,7 @@ async function deafDialler(node: PeerNode, kind: "message" | "msgapp"): Promise<
 test("a member that does not read costs bounded memory, and is reported", async () => {
   const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  const socket = await deafDialler(a, "msgapp");
+  const socket = await nonReadingDialer(a, "msgapp");
   const data = Buffer.alloc(1024 * 1024, "z");
   const before = process.memoryUsage.rss();
   // A gigabyte in all, of one shared entry.
@@ -297,7 +297,7 @@ test("a member that does not read costs bounded memory, and is reported", async 
 test("a large entry is taken behind what waits, and does not keep out what follows it", async () => {
   const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  const socket = await deafDialler(a, "msgapp");
+  const socket = await nonReadingDialer(a, "msgapp");
   const large = Buffer.alloc(STREAM_QUEUE_BYTES + 1);
   // One is on its way, the other first in the queue, a third behind others, and more is too much.
   for (let i = 0; i < 2; i++) a.send(append(1n, 2n, i, [entry(i + 1, large)]));
@@ -313,10 +313,10 @@ test("a large entry is taken behind what waits, and does not keep out what follo
 test("a second stream of a member replaces the first", async () => {
   const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  const first = await deafDialler(a, "message");
+  const first = await nonReadingDialer(a, "message");
   const closed = once(first, "close");
   a.lines.length = 0;
-  const second = await deafDialler(a, "message");
+  const second = await nonReadingDialer(a, "message");
   first.resume();
   await closed;
   const arrived = new Promise<void>((resolve) => {
@@ -475,7 +475,7 @@ test("storage's own files go only to a member that says, before each transfer, t
 });
 
 // The limit of five seconds is half a second here.
-const HASTE = { speed: 10 } as const;
+const FAST_CLOCK = { speed: 10 } as const;
 
 test("a stream on which nothing comes is given up, one with heartbeats lives", async () => {
   // Less haste: heartbeats have to come in time.
@@ -500,9 +500,9 @@ test("a stream on which nothing comes is given up, one with heartbeats lives", a
 });
 
 test("a member that stops reading is cut off, and its memory with it", async () => {
-  const a = await start({ id: 1n, ...HASTE });
+  const a = await start({ id: 1n, ...FAST_CLOCK });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  const socket = await deafDialler(a, "message");
+  const socket = await nonReadingDialer(a, "message");
   const closed = once(socket, "close");
   const proposal = new Message(MessageType.Prop, 2n, 1n);
   proposal.entries = [entry(0, Buffer.alloc(8 * 1024 * 1024))];
@@ -547,7 +547,7 @@ test("how long a stream may be silent is the read timeout, and three heartbeats 
   a.transport.removePeer(3n);
   mute.close();
 
-  const socket = await deafDialler(a, "msgapp");
+  const socket = await nonReadingDialer(a, "msgapp");
   const heardMs: number[] = [];
   const head = once(socket, "data");
   socket.resume();
@@ -567,24 +567,24 @@ test("how long a write may get nowhere is the write timeout, whatever the read t
   const speed = 50;
   const proposal = new Message(MessageType.Prop, 2n, 1n);
   proposal.entries = [entry(0, Buffer.alloc(8 * 1024 * 1024))];
-  const cutAfterMs = async (timeouts: Partial<PeerNodeOptions>): Promise<number> => {
+  const disconnectAfterMs = async (timeouts: Partial<PeerNodeOptions>): Promise<number> => {
     const a = await start({ id: 1n, speed, ...timeouts });
     a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-    const socket = await deafDialler(a, "message");
+    const socket = await nonReadingDialer(a, "message");
     a.send(proposal);
     const tookMs = await msUntil(a, speed, "lost TCP streaming connection with remote peer");
     socket.destroy();
     return tookMs;
   };
   // What is under way is four times the backlog, and may take as much longer.
-  const patientMs = await cutAfterMs({ writeTimeoutMs: 10_000 });
+  const patientMs = await disconnectAfterMs({ writeTimeoutMs: 10_000 });
   assert.ok(patientMs > 40_000, `${patientMs} ms`);
-  const impatientMs = await cutAfterMs({ readTimeoutMs: 600_000 });
+  const impatientMs = await disconnectAfterMs({ readTimeoutMs: 600_000 });
   assert.ok(impatientMs > 20_000 && impatientMs < 600_000, `${impatientMs} ms`);
 });
 
 test("a snapshot that stalls is cut off and leaves no file, and costs its slot no longer", async () => {
-  const b = await start({ id: 2n, ...HASTE });
+  const b = await start({ id: 2n, ...FAST_CLOCK });
   const port = Number(new URL(b.url).port);
   for (let i = 1; i <= 2; i++) {
     const socket = connect(port, "127.0.0.1");
@@ -605,7 +605,7 @@ test("a snapshot that stalls is cut off and leaves no file, and costs its slot n
 });
 
 test("a member whose probes fail is named in the log", async () => {
-  const a = await start({ id: 1n, ...HASTE });
+  const a = await start({ id: 1n, ...FAST_CLOCK });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   await a.until("a warning", () => a.logged("prober detected unhealthy status").length > 0);
   assert.equal(a.logged("prober detected unhealthy status")[0]!.fields["remote-peer-id"], "2");

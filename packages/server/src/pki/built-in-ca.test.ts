@@ -117,10 +117,10 @@ for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
 
 test("a client file made with the clock ahead is valid at once, also before the member has reissued an earlier CA certificate", () => {
   const aheadMs = START_MS + 3 * DAY_MS;
-  const authority = begun(aheadMs);
-  rewriteAsLegacy(authority);
-  assert.match(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), /not yet valid/);
-  const [own, ca] = certificatesIn(authority.identify("app", DAY_MS, at(aheadMs)));
+  const builtInCa = begun(aheadMs);
+  rewriteAsLegacy(builtInCa);
+  assert.match(verdictOf(builtInCa, memberPem(builtInCa), "server", HOST, START_MS), /not yet valid/);
+  const [own, ca] = certificatesIn(builtInCa.identify("app", DAY_MS, at(aheadMs)));
   const authorities = new Authorities([readCertificate(ca!)]);
   assert.ok("chain" in judge([own!], { authorities, purpose: "client", wallMs: START_MS }, null));
   assert.equal(issuedAtMsOf(own!), aheadMs);
@@ -139,11 +139,11 @@ test("a CA that is adopted from another voter's copy keeps this member's certifi
 
 test("every kind of certificate passes OpenSSL's strict checks", { skip: without("openssl") }, () => {
   const now = at(Date.now());
-  const authority = begun(Date.now());
-  rewriteAsLegacy(authority);
-  const [earlierCa, earlierMember] = [authority.certificatePem, memberPem(authority)];
+  const builtInCa = begun(Date.now());
+  rewriteAsLegacy(builtInCa);
+  const [earlierCa, earlierMember] = [builtInCa.certificatePem, memberPem(builtInCa)];
   const verified = (ca: string, pem: string, purpose: string): string => {
-    const [caFile, file] = [join(authority.directory, "ca"), join(authority.directory, "checked")];
+    const [caFile, file] = [join(builtInCa.directory, "ca"), join(builtInCa.directory, "checked")];
     writeFileSync(caFile, ca);
     writeFileSync(file, pem);
     const flags = ["-x509_strict", "-purpose", purpose, "-CAfile", caFile, "-untrusted", file];
@@ -151,13 +151,13 @@ test("every kind of certificate passes OpenSSL's strict checks", { skip: without
     return status === 0 ? "good" : stdout + stderr;
   };
   assert.match(verified(earlierCa, earlierMember, "sslserver"), /Missing Authority Key Identifier/);
-  assert.equal(authority.renew(HOST, now), "renewed");
-  const observer = authority.certifyObserver(createPublicKey(authority.memberKey()), [HOST], now);
+  assert.equal(builtInCa.renew(HOST, now), "renewed");
+  const observer = builtInCa.certifyObserver(createPublicKey(builtInCa.memberKey()), [HOST], now);
   // Clients of an upgraded cluster still hold the earlier CA certificate.
-  for (const ca of [earlierCa, authority.certificatePem]) {
+  for (const ca of [earlierCa, builtInCa.certificatePem]) {
     assert.equal(verified(ca, ca, "any"), "good");
-    assert.equal(verified(ca, authority.identify("app", DAY_MS, now), "sslclient"), "good");
-    for (const pem of [memberPem(authority), observer]) {
+    assert.equal(verified(ca, builtInCa.identify("app", DAY_MS, now), "sslclient"), "good");
+    for (const pem of [memberPem(builtInCa), observer]) {
       for (const purpose of ["sslserver", "sslclient"]) assert.equal(verified(ca, pem, purpose), "good");
     }
   }

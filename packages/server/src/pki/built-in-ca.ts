@@ -106,8 +106,8 @@ export class BuiltInCa {
 
   /** The code for any number of observers, and for no member. */
   inviteObservers(peerUrls: readonly string[], untilMs: number): string {
-    const places = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
-    return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...places }, this.joinTokenSecret);
+    const seeds = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
+    return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...seeds }, this.joinTokenSecret);
   }
 
   /** This machine is to join by `invitation`, with the certificate that it has. */

@@ -134,12 +134,12 @@ async function issueOwnJoinToken(
 }
 
 async function redeemJoinToken(config: Config, platform: Platform): Promise<boolean> {
-  const { directory, joinToken, autoBootstrap: gathering } = config.builtInCa!;
+  const { directory, joinToken, autoBootstrap } = config.builtInCa!;
   const obtainCertificate = (code: string): Promise<void> =>
     new JoiningMember(code, config.advertisePeerUrls[0]!, platform).obtainCertificate(new BuiltInCa(directory));
-  if (gathering !== null) {
+  if (autoBootstrap !== null) {
     const { findCluster } = await import("../bootstrap/secret-discovery.ts");
-    await findCluster(config, { gathering, knowsCluster: true, redeem: obtainCertificate }, platform);
+    await findCluster(config, { gathering: autoBootstrap, knowsCluster: true, redeem: obtainCertificate }, platform);
     return true;
   }
   if (joinToken === null) return false;
