@@ -1,4 +1,7 @@
-/** Fetches another member's database, for a repair or for an observer, and its checkpoint. database-transfer.ts describes the requests. */
+/**
+ * Downloads another member's database and key index checkpoint, for a repair or for an observer. database-transfer.ts
+ * describes the protocol.
+ */
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
@@ -12,28 +15,31 @@ import { FILES_FORMAT, ROUTES } from "./routes.ts";
 export interface DatabaseRequest {
   readonly urls: readonly string[];
   readonly local: LocalIdentity;
-  /** The database must have applied this entry. */
+  /** The database must have applied at least this Raft log index. */
   readonly leastIndex: number;
-  /** No file may exist here. */
+  /** Where to write the database. The file must not exist yet. */
   readonly path: string;
   readonly signal?: AbortSignal;
 }
 
-/** What the donor says of its file. */
+/** The metadata that the donor (the sending member) reports about its database file. */
 export interface SavedDatabase {
   readonly index: number;
-  /** Null from a release without observers. */
+  /** Null if the donor runs a release without observers. */
   readonly metadata: SnapshotMetadata | null;
 }
 
-/** The longest pause within a database's file. */
+/** The idle timeout while a database file is being downloaded. */
 const DATABASE_IDLE_TIMEOUT_MS = 30_000;
 
 export function databaseHeaders(local: LocalIdentity, leastIndex: number): OutgoingHttpHeaders {
   return { ...requestHeaders(local), "X-Quorate-Least-Index": leastIndex, "X-Quorate-Format": FILES_FORMAT };
 }
 
-/** Tries the URLs in turn, and writes the database to `path`, not synced. Rejects with the last failure, and leaves no file then. */
+/**
+ * Tries the URLs in order, and writes the database to `path` without an fsync. If all URLs fail, rejects with the last
+ * error and leaves no file.
+ */
 export async function fetchDatabase(http: HttpClient, request: DatabaseRequest): Promise<SavedDatabase> {
   const { urls, local, leastIndex, path, signal } = request;
   const headers = databaseHeaders(local, leastIndex);
@@ -68,7 +74,10 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
   throw problem;
 }
 
-/** Resolves with the checkpoint of the member at `url`; with null if that gives none, falls silent, or `signal` ends the transfer. */
+/**
+ * Downloads the key index checkpoint of the member at `url`. Resolves with null if the member has none, the transfer
+ * stalls, or `signal` aborts it.
+ */
 export function fetchCheckpoint(
   http: HttpClient,
   url: ServiceUrl,

@@ -1,19 +1,20 @@
 /**
- * A member whose database is damaged gets a whole one from another member, leader or not (recovery/database-repair.ts). So does an observer that
- * is too far behind for entries (observer-streams.ts), which asks with the id 0.
+ * Serves this member's database to others. A member with a corrupt database downloads an intact one from any other
+ * member, the donor (recovery/database-repair.ts). So does an observer that lags too far to catch up from the Raft log
+ * (observer-streams.ts); observers use the member ID 0.
  *
- *   GET  /members/database   could you give one?   200; 409: not yet; anything else: no, and the body says why
- *   POST /members/database   the same, and with 200 the file follows, with a trailer X-Quorate-Crc32
+ *   GET  /members/database   is a database available?   200: yes; 409: not yet; anything else: no, with the reason in the body
+ *   POST /members/database   the same, and a 200 is followed by the file, with the trailer X-Quorate-Crc32
  *
- * Both carry the headers of raft's requests and pass the same checks. X-Quorate-Least-Index names the entry that the database must
- * have applied. The file is bbolt, unless X-Quorate-Format names the format of the giver's own files. The answer's
- * X-Quorate-Snapshot has raft's description of it, in base64.
+ * Both requests carry the same headers as Raft requests and pass the same checks. X-Quorate-Least-Index is the minimum
+ * applied index of the database. The file is in bbolt format, unless X-Quorate-Format names the donor's native storage
+ * format. The response header X-Quorate-Snapshot holds the Raft snapshot metadata, in base64.
  *
- * A new observer also asks for the member's checkpoint of the key index (member/src/state-machine/index-checkpoint.ts). It then reads only the newer
- * records, as the member itself would at a start. A checkpoint is a cache with checksums of its own, and its reader checks it against the
- * database, so no failure of this request is more than a slower start.
+ * A new observer also downloads the member's key index checkpoint (member/src/state-machine/index-file.ts), so that it
+ * has to read only the newer records, as the member would at startup. A checkpoint is a cache with its own checksums,
+ * and its reader validates it against the database, so a failure of this request only slows down the start.
  *
- *   GET  /members/key-index  200 and the file as it is; anything else: there is none to be had
+ *   GET  /members/key-index  200 with the unmodified file; anything else: no checkpoint is available
  */
 import { createReadStream } from "node:fs";
 import { open } from "node:fs/promises";
@@ -30,20 +31,20 @@ import type { PeerCall } from "./router.ts";
 import { FILES_FORMAT } from "./routes.ts";
 import type { TransportDeps } from "./transport-deps.ts";
 
-/** The status of a member that has not applied enough yet. */
+/** The HTTP status with which a member responds if it has not applied the requested index yet. */
 export const STATUS_LAGGING = 409;
 const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index\n");
 
 export class DatabaseDonor {
   readonly #deps: TransportDeps;
   readonly #requests: PeerRequests;
-  /** One transfer for each member: a second one ends the first. */
+  /** The transfer in progress for each member. A second request by the same member aborts the first. */
   readonly #responses = new Map<NodeId, ServerResponse>();
   readonly #checkpointPath: string | null;
   #observerCount = 0;
   #checkpointCount = 0;
 
-  /** `checkpointPath`: where the member keeps its checkpoint; null if it keeps none. */
+  /** `checkpointPath` is the member's key index checkpoint file, or null if the member writes no checkpoints. */
   constructor(deps: TransportDeps, requests: PeerRequests, checkpointPath: string | null) {
     this.#checkpointPath = checkpointPath;
     this.#deps = deps;
@@ -77,7 +78,7 @@ export class DatabaseDonor {
     const { log, timers, timeouts } = this.#deps;
     const { metadata } = snapshot.message.snapshot!;
     const { index } = metadata;
-    // The id is only what the caller claims.
+    // The caller's member ID is not authenticated, so its address is logged too.
     const { remoteAddress, remotePort } = request.socket;
     const fields = {
       "remote-peer-id": idText(to),
@@ -114,7 +115,7 @@ export class DatabaseDonor {
   async handleCheckpoint({ response, respond }: PeerCall): Promise<void> {
     if (this.#checkpointPath === null || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
     this.#checkpointCount++;
-    // A newer checkpoint takes the name of this one, and never changes its bytes.
+    // A newer checkpoint replaces this file by a rename, so the open file never changes.
     const handle = await open(this.#checkpointPath).catch(() => null);
     try {
       const sizeBytes = (await handle?.stat())?.size ?? 0;

@@ -1,9 +1,10 @@
 /**
- * Sends HTTP requests to other members, over TLS or not as the URL says, with a limit on the time that connecting may
- * take. Each request gets a connection of its own, unless it brings an agent from {@link Dialer.keepAlive}. Redirects
- * are never followed, so that no answer can send our requests to an address of its choice.
+ * Sends HTTP requests to other members, with or without TLS according to the URL, and with a connect timeout. Each
+ * request uses its own connection, unless it passes an agent from {@link Dialer.keepAlive}. Redirects are never
+ * followed, so a response cannot direct our requests to an arbitrary address.
  *
- * node:http is loaded at the first request, not imported: an import evaluates all its exports (http/listener.ts).
+ * node:http is loaded at the first request instead of being imported, because an import evaluates all its exports
+ * (http/listener.ts).
  */
 import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, RequestOptions } from "node:http";
 import { connect, type OnReadOpts, type Socket } from "node:net";
@@ -21,7 +22,7 @@ interface DialRequest {
   readonly method: "GET" | "POST" | "DELETE";
   readonly path: string;
   readonly headers: OutgoingHttpHeaders;
-  /** Default: a connection for this request alone, closed after the answer. */
+  /** Default: a dedicated connection that is closed after the response. */
   readonly agent?: Agent;
 }
 
@@ -30,14 +31,14 @@ export class Dialer {
   readonly #tls: Credentials | ServerCheck;
   readonly #dialMs: number;
   readonly #tracker: RequestTracker | null;
-  /** The local address of our connections; without one the system chooses. */
+  /** The source address of outgoing connections. If it is absent, the operating system chooses one. */
   readonly #from: { readonly localAddress?: string };
   readonly #isObserver: boolean;
 
   /**
-   * With a {@link ServerCheck} as `tls`, connections show no certificate.
-   * `followed` is told of every request. `localAddress` is the address of this machine that our connections come from;
-   * null leaves that to the system. With `isObserver` connections carry {@link OBSERVER_MARK}.
+   * If `tls` is a {@link ServerCheck}, connections present no client certificate. `followed` is notified of every
+   * request. `localAddress` is the source address of the connections; with null the operating system chooses it. With
+   * `isObserver`, connections carry {@link OBSERVER_MARK}.
    */
   constructor(
     tls: Credentials | ServerCheck,
@@ -55,7 +56,7 @@ export class Dialer {
     this.timers = timers;
   }
 
-  /** Begins a request, which the caller has to end. Failures come as its "error" event. */
+  /** Starts a request, on which the caller must call `end`. Failures are emitted as its "error" event. */
   request(url: ServiceUrl, request: DialRequest): ClientRequest {
     const { agent } = request;
     return this.#request(
@@ -65,7 +66,9 @@ export class Dialer {
     );
   }
 
-  /** Like {@link request}, for an answer whose body the caller reads from the {@link ResponseSocket}, past http. */
+  /**
+   * Like {@link request}, but the caller reads the response body from the {@link ResponseSocket}, bypassing node:http.
+   */
   stream(url: ServiceUrl, request: DialRequest): { readonly request: ClientRequest; readonly answer: ResponseSocket } {
     const answer = new ResponseSocket((onread) => this.#connect(url, onread));
     return { request: this.#request(url, request, { createConnection: () => answer }), answer };
@@ -85,8 +88,8 @@ export class Dialer {
   }
 
   /**
-   * An agent for frequent requests to one URL. It keeps up to `maxSockets` connections
-   * until they have been idle a while.
+   * Returns a keep-alive agent for frequent requests to one URL. It pools up to `maxSockets` connections, and closes
+   * idle ones after a timeout.
    */
   keepAlive(url: ServiceUrl, maxSockets: number): Agent {
     const { Agent } = process.getBuiltinModule("node:http");
@@ -129,7 +132,7 @@ export class Dialer {
   }
 }
 
-/** null if there are none, or if one of them is no URL. */
+/** Parses the URLs. Returns null if the list is empty or any URL is invalid. */
 export function urlsOf(texts: readonly string[]): ServiceUrl[] | null {
   try {
     const urls = parseUrls(texts.join(","));
@@ -146,16 +149,17 @@ function hostOf(url: ServiceUrl): string {
 type BodyProblem = "too large" | "truncated";
 
 interface BodyLimits {
-  /** The longest pause before the next bytes arrive. */
+  /** The longest allowed time between two chunks of the body. */
   readonly idleTimeoutMs: number;
-  /** Default SMALL_BODY_BYTES. */
+  /** The maximum body size. Default: SMALL_BODY_BYTES. */
   readonly sizeBytes?: number;
 }
 
 /**
- * Reads small bodies of requests and answers as a whole, up to a limit in size and with a limit on pauses.
+ * Reads a small request or response body into memory, with a size limit and an idle timeout.
  *
- * `done` is called once: with the body, or with null and why there is none. The rest of such a body is not read.
+ * `done` is called once: with the body, or with null and the reason for the failure. After a failure the rest of the
+ * body is not read.
  */
 export function readSmallBody(
   message: IncomingMessage,
@@ -170,7 +174,7 @@ export function readSmallBody(
     if (isDone) return;
     isDone = true;
     socket.off("timeout", silent);
-    // By now a keep-alive agent may have taken the connection back and set its own time limit.
+    // A keep-alive agent may already have reclaimed the connection and set its own timeout.
     if (message.socket === socket) socket.setTimeout(0);
     done(body, problem);
   };

@@ -1,12 +1,13 @@
 /**
- * Moves a file between members as the body of a request or a response: the leader's snapshot, and the database or checkpoint that a
- * member or an observer fetches. The trailer X-Quorate-Crc32 has the CRC-32 of the whole body, as eight hex digits. etcd neither sends
- * nor reads it, and a body with a Content-Length has no trailers.
+ * Transfers a file between members as the body of a request or response: the leader's snapshot, or the database or
+ * checkpoint that a member or observer downloads. The trailer X-Quorate-Crc32 holds the CRC-32 of the entire body, as
+ * eight hex digits. etcd neither sends nor reads this trailer, and a body with a Content-Length has no trailers.
  *
  * Invariants:
- *  - the sender holds one chunk in memory. The receiver holds two pieces: one that is being written, and one that gathers meanwhile;
- *  - a file whose size is not the expected one gets no trailer and no end, so the receiver cannot take it for whole;
- *  - a transfer that stalls fails, on both sides.
+ * - the sender holds one chunk in memory. The receiver holds two buffers: one is being written while the other fills;
+ * - if the file does not have the expected size, the body gets no trailer and is not terminated, so the receiver cannot
+ *   mistake it for complete;
+ * - a stalled transfer fails on both sides.
  */
 import type { FileHandle } from "node:fs/promises";
 import type { IncomingMessage, OutgoingMessage } from "node:http";
@@ -18,17 +19,20 @@ import { SNAPSHOT_PIECE_BYTES, SNAPSHOT_PIECE_CHUNKS } from "./limits.ts";
 export const CHECKSUM_TRAILER = "X-Quorate-Crc32";
 
 export interface OutgoingFile {
-  /** Is destroyed when the transfer ends. */
+  /** The stream to send. It is destroyed when the transfer finishes or fails. */
   readonly file: Readable;
   readonly sizeBytes: number;
-  /** Is sent before the file. Default: nothing. */
+  /** Bytes to send before the file. Default: none. */
   readonly prefix?: Buffer;
   readonly timers: Timers;
-  /** The longest time in which the connection takes no bytes. */
+  /** The transfer fails if the connection accepts no bytes for this long. */
   readonly stallMs: number;
 }
 
-/** Resolves when the system has taken the whole body. Rejects with what went wrong, and the caller destroys `out` then. */
+/**
+ * Sends the file, and resolves when the entire body has been handed to the operating system. If it rejects, the caller
+ * must destroy `out`.
+ */
 export function sendFile(
   out: OutgoingMessage,
   { file, sizeBytes, prefix, timers, stallMs }: OutgoingFile,
@@ -70,7 +74,7 @@ export class BrokenBody extends Error {
   readonly kind = "BrokenBody";
 }
 
-/** A silence is measured in this many steps, so that no chunk costs a timer. */
+/** The idle timeout is measured in this many timer ticks, so that no timer has to be reset for each chunk. */
 const IDLE_TIMEOUT_STEPS = 5;
 
 /** Reads a body chunk by chunk and computes its checksum. Call {@link done} after use. */
@@ -78,11 +82,11 @@ export class IncomingBody {
   readonly #message: IncomingMessage;
   readonly #chunks: AsyncIterator<Buffer>;
   #timer: Timer;
-  /** How many steps we have waited for the next bytes; null while we are not reading. */
+  /** The number of ticks spent waiting for the next chunk, or null while no read is pending. */
   #idleSteps: number | null = null;
   #checksum = 0;
 
-  /** A pause longer than `idleTimeoutMs` breaks the connection. */
+  /** Destroys the connection if no data arrives for `idleTimeoutMs`. */
   constructor(message: IncomingMessage, timers: Timers, idleTimeoutMs: number) {
     this.#message = message;
     this.#chunks = message.iterator({ destroyOnReturn: false });
@@ -93,7 +97,7 @@ export class IncomingBody {
     this.#timer = timers.after(idleTimeoutMs / IDLE_TIMEOUT_STEPS, watch);
   }
 
-  /** null: the end. Rejects with {@link BrokenBody}. */
+  /** Resolves with the next chunk, or with null at the end of the body. Rejects with {@link BrokenBody}. */
   async next(): Promise<Buffer | null> {
     this.#idleSteps = 0;
     let next: IteratorResult<Buffer>;
@@ -109,11 +113,12 @@ export class IncomingBody {
   }
 
   /**
-   * Writes `first`, which was read already, and the rest of the body to a new file, not synced, and resolves with its size. Rejects with
-   * {@link BrokenBody}, with the system's error, or if the checksum differs; the caller removes the file then.
+   * Writes the already read chunks `first` and the rest of the body to a new file, without an fsync, and resolves with
+   * the file's size. Rejects with {@link BrokenBody}, a file system error or a checksum mismatch; the caller must then
+   * remove the file.
    */
   async saveTo(path: string, checksum: "required" | "optional", first: readonly Buffer[] = []): Promise<number> {
-    // Importing it would load node:readline with every start.
+    // A static import of this module would load node:readline at every startup.
     const file = await process.getBuiltinModule("node:fs/promises").open(path, "wx", 0o600);
     const pieces = new BufferedFileWriter(file);
     try {
@@ -140,25 +145,28 @@ function checksumText(checksum: number): string {
   return checksum.toString(16).padStart(8, "0");
 }
 
-/** Writes chunks to a file in pieces: while one is being written the next gathers. A failure is thrown by a later call. */
+/**
+ * Writes chunks to a file with double buffering: one batch fills while the other is being written. A write error is
+ * thrown by a later call.
+ */
 class BufferedFileWriter {
   readonly #file: FileHandle;
   #buffered: Buffer[] = [];
   #bufferedBytes = 0;
   #writing: Promise<void> = Promise.resolve();
-  /** The size of all chunks so far. */
+  /** The total size of all chunks added so far. */
   sizeBytes = 0;
 
   constructor(file: FileHandle) {
     this.#file = file;
   }
 
-  /** Takes over the chunk; waits while both pieces are full. */
+  /** Takes ownership of the chunk. Waits while both buffers are full. */
   async add(chunk: Buffer): Promise<void> {
     this.sizeBytes += chunk.length;
     this.#buffered.push(chunk);
     this.#bufferedBytes += chunk.length;
-    // A chunk costs memory beside its bytes, however few they are.
+    // The number of chunks is limited too, because each chunk has a memory overhead, however small it is.
     const isFull = this.#bufferedBytes >= SNAPSHOT_PIECE_BYTES || this.#buffered.length >= SNAPSHOT_PIECE_CHUNKS;
     if (isFull) await this.#writeBuffered();
   }
@@ -169,7 +177,7 @@ class BufferedFileWriter {
     await this.#writing;
   }
 
-  /** Waits until nothing is being written, whatever became of it. */
+  /** Waits until the pending write has finished or failed. */
   async settled(): Promise<void> {
     await this.#writing.catch(() => {});
   }
@@ -180,7 +188,7 @@ class BufferedFileWriter {
     this.#buffered = [];
     this.#bufferedBytes = 0;
     this.#writing = writeAll(this.#file, piece);
-    // A failure is thrown where the write is waited for.
+    // Prevents an unhandled rejection. The error is thrown where the write is awaited.
     this.#writing.catch(() => {});
   }
 }
@@ -189,7 +197,7 @@ async function writeAll(file: FileHandle, piece: readonly Buffer[]): Promise<voi
   let rest = piece;
   while (rest.length > 0) {
     let { bytesWritten } = await file.writev(rest);
-    // The system may take less than it was given.
+    // writev may write fewer bytes than requested.
     let whole = 0;
     while (whole < rest.length && bytesWritten >= rest[whole]!.length) bytesWritten -= rest[whole++]!.length;
     rest = rest.slice(whole);

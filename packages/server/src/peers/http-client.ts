@@ -1,7 +1,8 @@
 /**
- * The HTTP client for requests to a peer port that get one response: with the member's certificate, or for a machine that joins, without
- * any. Raft's own traffic uses the {@link Dialer} below it. Each request takes a connection of its own, except that frequent ones share a
- * few. A redirect is not followed, and no response is read beyond its limit.
+ * The HTTP client for request-response calls to a peer port. It presents the member's certificate, or none if the
+ * machine is still joining. Raft traffic uses the underlying {@link Dialer} directly. Each request opens its own
+ * connection, except that frequent requests share a small pool. Redirects are not followed, and response sizes are
+ * limited.
  */
 import type { Agent, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import type { TLSSocket } from "node:tls";
@@ -15,16 +16,19 @@ export interface RequestSpec {
   readonly method: "GET" | "POST" | "DELETE";
   readonly path: string;
   readonly headers?: OutgoingHttpHeaders;
-  /** Further headers that depend on the TLS connection. The request waits for the handshake. */
+  /**
+   * Returns additional headers that depend on the TLS session. With this option the request is sent only after the
+   * handshake.
+   */
   readonly boundHeaders?: (socket: TLSSocket) => Record<string, string>;
   readonly body?: Uint8Array;
-  /** Connecting, the handshake and the response may each take this long. */
+  /** The timeout for each phase: connecting, the TLS handshake and the response. */
   readonly timeoutMs: number;
-  /** Default 4 MiB, which is enough for a list of thousands of members. */
+  /** The maximum response size. Default: 4 MiB, which is enough for a list of thousands of members. */
   readonly limitBytes?: number;
-  /** The connection is kept for the next such request. Default false. */
+  /** If true, the connection is kept alive and reused by later such requests. Default: false. */
   readonly isFrequent?: boolean;
-  /** Ends the request, also while its response is read. */
+  /** Aborts the request, even while its response is being read. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -34,16 +38,16 @@ export interface BufferedResponse {
   readonly body: Buffer;
 }
 
-/** The longest pause in a response's body. */
+/** The idle timeout while a response body is being read. */
 const RESPONSE_IDLE_TIMEOUT_MS = 5_000;
 const RESPONSE_BYTES = 4 * 1024 * 1024;
-/** URLs whose connections are kept: more than clusters have members. */
+/** The maximum number of URLs with a connection pool. No cluster has that many members. */
 const AGENTS = 32;
 
 export class HttpClient {
   readonly dialer: Dialer;
   readonly timers: Timers;
-  /** By URL: keep connections to the members that were sent frequent requests, the latest last. */
+  /** The keep-alive agents for frequent requests, by URL, with the most recently used one last. */
   readonly #agents = new Map<string, Agent>();
 
   constructor(dialer: Dialer) {
@@ -52,8 +56,8 @@ export class HttpClient {
   }
 
   /**
-   * Tries the URLs in turn until one answers. `read` returns null for a response that does not fit the request, and throws if it cannot
-   * be decoded. A failure is a value, never a rejected promise.
+   * Tries the URLs in order until one responds. `read` returns null for a response that does not match the request, and
+   * throws if it cannot decode the response. Failures are returned as values, never as a rejected promise.
    */
   async request<T>(
     urls: readonly string[],
@@ -80,14 +84,17 @@ export class HttpClient {
     return { kind: "unreachable", message, ...(isStranger ? { isOtherService: isStranger } : {}) };
   }
 
-  /** Resolves with the whole response, whatever its status. Rejects with the connection's error, or when a limit is exceeded. */
+  /**
+   * Resolves with the complete response, whatever its status. Rejects on a connection error, a timeout or an oversized
+   * response.
+   */
   exchange(url: ServiceUrl, spec: RequestSpec): Promise<BufferedResponse> {
     return this.#send(url, spec, false, (response) => readResponse(response, spec.limitBytes));
   }
 
   /**
-   * For a body that may take any time: `timeoutMs` ends with the response's head, and `read` has to limit the pauses in the body. The
-   * connection is closed when `read` has settled.
+   * Sends a request whose response body may take arbitrarily long. The timeout applies only up to the response head, so
+   * `read` must enforce its own idle timeout. The connection is closed when `read` settles.
    */
   download<T>(url: ServiceUrl, spec: RequestSpec, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
     return this.#send(url, spec, true, (response) => read(response).finally(() => response.destroy()));
@@ -112,10 +119,12 @@ export class HttpClient {
         timer.cancel();
         timer = this.timers.after(timeoutMs, timedOut);
       };
-      // Connecting, the handshake and the request take a round trip each. A member on a slow link must not be taken for one that is down.
+      // Connecting, the handshake and the request each take a round trip and get their own timeout, so that a member on
+      // a slow link does not appear to be down.
       if (!spec.isFrequent)
         request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
-      // Once there is a response, `read` notices a broken connection itself, and has closed its files when it rejects.
+      // Once the response has started, `read` detects a broken connection itself, and closes its files before it
+      // rejects.
       let hasResponse = false;
       request.on("error", (error) => hasResponse || reject(error));
       request.on("close", () => {
@@ -142,13 +151,13 @@ export class HttpClient {
     const agent = this.#agents.get(url.text) ?? this.dialer.keepAlive(url, RENEWAL_CONNECTIONS);
     this.#agents.delete(url.text);
     this.#agents.set(url.text, agent);
-    // A forgotten agent's connections are closed when they have been idle for a while.
+    // The connections of an evicted agent are closed by their idle timeout.
     if (this.#agents.size > AGENTS) this.#agents.delete(this.#agents.keys().next().value!);
     return agent;
   }
 }
 
-/** Reads a response whole. Rejects, and closes the connection, if its body is cut off or too large. */
+/** Reads a complete response into memory. Rejects and closes the connection if the body is truncated or too large. */
 export function readResponse(response: IncomingMessage, sizeBytes: number = RESPONSE_BYTES): Promise<BufferedResponse> {
   return new Promise((resolve, reject) => {
     readSmallBody(response, { idleTimeoutMs: RESPONSE_IDLE_TIMEOUT_MS, sizeBytes }, (body, problem) => {

@@ -1,4 +1,4 @@
-/** The server's side of POST /members/identity (lifecycle/src/identity/inquiry.ts). */
+/** The handler of POST /members/identity (lifecycle/src/identity/inquiry.ts). */
 import { type Answer, INQUIRY_BYTES_MAX, type Question, questionIn } from "@quorate/lifecycle/identity/inquiry";
 import { json, text } from "../http/responses.ts";
 import { readSmallBody } from "./dialer.ts";
@@ -6,7 +6,7 @@ import type { PeerCall } from "./router.ts";
 
 const IDLE_TIMEOUT_MS = 5000;
 
-/** `answer` returns null if the member is stopping. */
+/** Creates the route handler. `answer` returns null if the member is stopping. */
 export function identityRoute(answer: (question: Question) => Promise<Answer> | null): (call: PeerCall) => void {
   return ({ request, respond }) => {
     readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS, sizeBytes: INQUIRY_BYTES_MAX }, (body) => {

@@ -1,4 +1,6 @@
-/** The requests that a follower passes to the leader for its clients. What goes wrong is a value, never a rejected promise. */
+/**
+ * Forwards client requests from a follower to the leader. Failures are returned as values, never as a rejected promise.
+ */
 import type { OutgoingHttpHeaders } from "node:http";
 import {
   LeaseInternalRequest,
@@ -20,7 +22,7 @@ import { type HttpClient, type RequestSpec, textOf } from "./http-client.ts";
 import { extraValuesIn, LeaseRenewals, withExtraValues } from "./lease-renewals.ts";
 import { ROUTES } from "./routes.ts";
 
-/** The largest answer that lists all keys of a lease; etcd's limit. */
+/** The maximum size of a response that lists all keys of a lease. This is etcd's limit. */
 const LEASE_RESPONSE_BYTES = 100 * 1024 * 1024;
 const PROTOBUF: OutgoingHttpHeaders = { "Content-Type": "application/protobuf" };
 
@@ -31,7 +33,10 @@ export class LeaderClient {
     this.#http = http;
   }
 
-  /** `token`: the auth token of the client that asked us; null if it sent none. */
+  /**
+   * Asks the leader to promote a learner. `token` is the auth token of the original client, or null if the client sent
+   * none.
+   */
   promote(
     urls: readonly string[],
     id: bigint,
@@ -100,8 +105,8 @@ export class LeaderClient {
 }
 
 /**
- * Requests that only the leader can answer. Each fails after `timeoutMs`; services try again for as long as their callers may
- * wait.
+ * Returns the link for requests that only the leader can serve. Each request fails after `timeoutMs`; the services
+ * retry until their caller's deadline.
  */
 export function leaderLinkOf(http: HttpClient, timeoutMs: number): LeaderLink {
   const client = new LeaderClient(http);

@@ -1,22 +1,25 @@
 /**
- * Carries renewals of leases to the leader, many in one request. etcd's `POST /leases` names one lease, so a member that is 50 ms from the
- * leader could renew 20 a second on each connection. Further leases travel in a field that etcd and earlier releases skip, and the
- * leader answers for as many of them as it can renew without a wait (`renewInTurn`).
+ * Forwards lease renewals to the leader in batches. etcd's `POST /leases` renews one lease, so a member 50 ms away from
+ * the leader could renew only 20 leases per second and connection. Additional lease IDs are sent in a field that etcd
+ * and earlier releases ignore, and the leader responds for as many as it can renew without waiting (`renewInTurn`).
  *
- *   renewals ─▶ a queue for each leader ─▶ at most 16 requests ─▶ answered: the callers are told
- *                        ▲───────────────────────────────────────── not among the answers: first in the queue again
+ *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ in the response: the caller's callback runs
+ *                        ▲───────────────────────────────────── not in the response: back to the front of the queue
  */
 import { type KeepAliveOutcome, RENEWALS_PER_REQUEST_MAX } from "@quorate/member";
 import type { Timer, Timers } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 
-/** Requests that are under way to the leader at once, each on a connection that is kept. */
+/** The maximum number of concurrent renewal requests to the leader, each on a keep-alive connection. */
 export const RENEWAL_CONNECTIONS = 16;
 
-/** Field 2000, a varint that is repeated: in a request the ids of further leases, in the answer their TTLs. */
+/**
+ * Protobuf field 2000, a repeated varint. It holds the IDs of additional leases in a request, and their TTLs in a
+ * response.
+ */
 const EXTRA_VALUES_TAG = 2000 << 3;
 
-/** `message`, followed by these values. */
+/** Returns the encoded `message` with `values` appended in the extra field. */
 export function withExtraValues(message: Uint8Array, values: readonly bigint[]): Uint8Array {
   const writer = new Writer(message.length + 12 * values.length);
   writer.raw(message, 0, message.length);
@@ -27,7 +30,7 @@ export function withExtraValues(message: Uint8Array, values: readonly bigint[]):
   return writer.bytes();
 }
 
-/** Throws MalformedMessage. */
+/** Returns the values in the extra field of an encoded message. Throws MalformedMessage. */
 export function extraValuesIn(message: Uint8Array): bigint[] {
   const reader = new Reader();
   reader.reset(message, 0, message.length);
@@ -40,13 +43,13 @@ export function extraValuesIn(message: Uint8Array): bigint[] {
   return values;
 }
 
-/** Makes one request. It never rejects. */
+/** Sends one renewal request. Never rejects. */
 type Send = (urls: readonly string[], ids: readonly bigint[]) => Promise<KeepAliveOutcome>;
 
 interface Renewals {
   readonly ids: readonly bigint[];
   readonly limit: Timer;
-  /** Null once it has been called. */
+  /** The caller's callback, or null once it has been called. */
   done: ((outcome: KeepAliveOutcome) => void) | null;
 }
 
@@ -56,14 +59,20 @@ interface Queue {
   inFlight: number;
 }
 
-/** A request names this many times the leases that the last one got answers for, so that few wait in vain on a leader which renews one. */
+/**
+ * A request carries this many times as many leases as the previous response covered, so that few renewals wait in vain
+ * on a leader that renews only one per request.
+ */
 const GROWTH = 4;
 
 export class LeaseRenewals {
   readonly #send: Send;
   readonly #timers: Timers;
   readonly #timeoutMs: number;
-  /** By the leader's URLs, while requests are under way. Those to a leader that is gone hold up none to its successor. */
+  /**
+   * One queue per leader, keyed by its URLs, while requests are in flight. Requests to a dead leader thus do not delay
+   * those to the new leader.
+   */
   readonly #queues = new Map<string, Queue>();
   #idsMax: number = GROWTH;
 
@@ -73,7 +82,7 @@ export class LeaseRenewals {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** As `LeaderLink.leaseKeepAlive`. `done` is called within `timeoutMs`. */
+  /** Implements `LeaderLink.leaseKeepAlive`. `done` is called within the timeout. */
   renew(urls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void {
     const name = urls.join();
     const queue = this.#queues.get(name) ?? { urls, waiting: [], inFlight: 0 };
@@ -102,7 +111,7 @@ export class LeaseRenewals {
     const ids = taken.flatMap((each) => each.ids).slice(0, this.#idsMax);
     queue.inFlight++;
     const outcome = await this.#send(queue.urls, ids);
-    // Any other outcome is about the first lease alone.
+    // Any outcome other than "renewed" applies to the first lease only.
     let completedCount = 1;
     if (outcome.kind === "renewed") {
       const ttls = [outcome.ttlSeconds, ...(outcome.furtherTtlsSeconds ?? [])].slice(0, ids.length);

@@ -1,15 +1,15 @@
-/** How much other members can make us keep, and how long they can make us wait. Where etcd has a limit, it is etcd's. */
+/** Memory limits and timeouts of the peer transport. Where etcd has a corresponding limit, the value is etcd's. */
 import { ENTRY_BYTES_MAX } from "@quorate/wal";
 
 /**
- * How long a connection between members may stand still before it counts as dead: --raft-read-timeout and
- * --raft-write-timeout. All members should have the same values, because the writer of a stream derives the interval of
- * its heartbeats from its own read timeout.
+ * How long a connection between members may be idle before it is considered dead: --raft-read-timeout and
+ * --raft-write-timeout. All members should use the same values, because a stream's writer derives its heartbeat
+ * interval from its own read timeout.
  */
 export interface LinkTimeouts {
-  /** The longest silence while reading; in it the other side sends three heartbeats. */
+  /** The idle timeout for reads. The peer sends three heartbeats within this time. */
   readonly readMs: number;
-  /** The longest time in which the other side takes nothing of what we write. */
+  /** A write times out if the peer accepts no bytes for this long. */
   readonly writeMs: number;
 }
 
@@ -18,69 +18,97 @@ export function linkHeartbeatMs({ readMs }: LinkTimeouts): number {
   return readMs / 3;
 }
 
-/** A stream reader dials at most this often. */
+/** The minimum interval between two dials of a stream reader. */
 export const DIAL_INTERVAL_MS = 100;
-/** And this often at a member that says we were removed, while the others do not agree. */
+/** The dial interval for a peer that reports this member as removed while the other peers do not. */
 export const REMOVED_INTERVAL_MS = 5_000;
-/** Added to the election timeout: how long a connection may take to come about. */
+/** The connect timeout is the election timeout plus this value. */
 export const DIAL_EXTRA_MS = 1_000;
-/** A TLS handshake may take this much on top of the dial; etcd's limit. */
+/** The TLS handshake timeout, in addition to the connect timeout. This is etcd's limit. */
 export const TLS_HANDSHAKE_MS = 10_000;
 
-/** Messages waiting for one stream. */
+/** The maximum number of messages queued for one stream. */
 export const STREAM_QUEUE_MESSAGES = 4096;
-/** Bytes of the messages waiting for one stream. Most are shared with the log, so a slow follower costs less than this. */
+/**
+ * The maximum size of the messages queued for one stream. Most of that memory is shared with the Raft log, so a slow
+ * follower costs less.
+ */
 export const STREAM_QUEUE_BYTES: number = 64 * 1024 * 1024;
-/** Encoded bytes of one write: what a busy leader gathers in a turn, and the most that a stream holds as a copy. */
+/**
+ * The maximum size of one encoded write: about what a busy leader produces per event-loop turn, and the most that a
+ * stream holds as a copy.
+ */
 export const STREAM_WRITE_BYTES: number = 1024 * 1024;
-/** The data of an entry this large is sent from where it is, instead of being copied for every member. */
+/** Entries of at least this size are sent without copying their data for each peer. */
 export const LARGE_ENTRY_BYTES: number = STREAM_WRITE_BYTES;
-/** No further message is encoded while the socket still has this much to send. */
+/** Encoding pauses while the socket has this many unsent bytes. */
 export const STREAM_BACKLOG_BYTES: number = 2 * STREAM_WRITE_BYTES;
 
-/** Messages waiting to be posted to one peer, and how many are posted at once. */
+/** The maximum number of messages queued for one peer's pipeline, and the number of concurrent POST requests. */
 export const PIPELINE_QUEUE_MESSAGES = 64;
 export const PIPELINE_CONNECTIONS = 4;
-/** How long a posted message waits for its answer. etcd waits for ever, so that a lost answer occupies a connection. */
+/**
+ * The response timeout of a posted message. etcd has no timeout here, so there a lost response blocks a connection
+ * forever.
+ */
 export const PIPELINE_RESPONSE_TIMEOUT_MS = 10_000;
-/** etcd closes connections that were idle for 5 s; a request that crosses with that close is lost. */
+/**
+ * Shorter than the 5 s after which etcd closes idle connections, because a request that races with that close is lost.
+ */
 export const IDLE_CONNECTION_MS = 3_500;
 
 /**
- * One framed message: 512 MiB, etcd's limit, and also the log's limit for an entry, so that the log can take whatever
- * arrives. Memory grows with the bytes that have arrived, not with the length that a frame claims.
+ * The maximum size of a framed message: 512 MiB. This is etcd's limit and also the WAL's limit for an entry, so the WAL
+ * can store whatever arrives. Memory use grows with the bytes received, not with the length that a frame declares.
  */
 export const MESSAGE_BYTES: number = ENTRY_BYTES_MAX;
-/** A message posted alone. It is held whole while it arrives, and anyone who knows the cluster id can post one. */
+/**
+ * The maximum size of a message sent by a single POST. It is buffered in full, and anyone who knows the cluster ID can
+ * send one.
+ */
 export const POSTED_MESSAGE_BYTES: number = 64 * 1024 * 1024;
-/** All posted messages that are being read at one time; further ones are answered with 503. */
+/** The maximum total size of posted messages being read concurrently. Further requests get status 503. */
 export const POSTED_BYTES: number = 4 * POSTED_MESSAGE_BYTES;
-/** The message before the file in a snapshot's body; etcd's limit. A false length must not make us allocate more. */
+/**
+ * The maximum size of the message that precedes the file in a snapshot body. This is etcd's limit; it bounds the
+ * allocation for a forged length.
+ */
 export const SNAPSHOT_ENVELOPE_BYTES: number = 64 * 1024 * 1024;
-/** The body of a request about leases or hashes; etcd's limit. */
+/** The maximum body size of a lease or hash request. This is etcd's limit. */
 export const SMALL_BODY_BYTES: number = 64 * 1024;
 
-/** Snapshots being sent at one time, each to another member. */
+/** The maximum number of concurrent outgoing snapshots, each to a different member. */
 export const OUTGOING_SNAPSHOTS = 16;
-/** Snapshots being received at one time. Only a leader sends them, so more than one or two are an accident. */
+/**
+ * The maximum number of concurrent incoming snapshots. Only a leader sends snapshots, so more than one or two are
+ * unexpected.
+ */
 export const INCOMING_SNAPSHOTS = 4;
-/** How long the answer to a snapshot may take after its last byte: the receiver makes a database of the file first. */
+/**
+ * The response timeout after a snapshot's last byte. It is long because the receiver first builds a database from the
+ * file.
+ */
 export const SNAPSHOT_RESPONSE_TIMEOUT_MS = 300_000;
-/** Bytes read from the file at once. */
+/** The size of each read from a snapshot file. */
 export const SNAPSHOT_CHUNK_BYTES: number = 256 * 1024;
-/** Bytes written to the file at once. */
+/** The size of each write to a snapshot file. */
 export const SNAPSHOT_PIECE_BYTES: number = 1024 * 1024;
-/** The most chunks that gather for such a write, because a chunk costs memory however few its bytes. */
+/**
+ * The maximum number of chunks buffered for one write, because each chunk has a memory overhead, however small it is.
+ */
 export const SNAPSHOT_PIECE_CHUNKS = 1024;
-/** An observer keeps a checkpoint in memory and reads it within one turn. This is enough for some four million short keys. */
+/**
+ * The maximum size of a key index checkpoint, which an observer holds in memory and parses in one event-loop turn.
+ * Enough for about four million short keys.
+ */
 export const CHECKPOINT_BYTES: number = 256 * 1024 * 1024;
 export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
 
-/** Senders that are no members and have told us their URLs, so that we can answer them. */
+/** The maximum number of remotes: senders that are not known members, but have sent their URLs so that we can reply. */
 export const REMOTES = 128;
 
 export const PROBE_INTERVAL_MS = 4_000;
-/** An unhealthy member is logged at most this often. */
+/** The minimum interval between warnings about an unhealthy peer. */
 export const PROBE_WARN_MS = 5_000;
-/** Clocks of two members that differ by more are logged. */
+/** A warning is logged if the clocks of two members differ by more than this. */
 export const CLOCK_DRIFT_MS = 1_000;

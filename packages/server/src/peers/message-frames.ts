@@ -1,10 +1,11 @@
 /**
- * The frames in which members send messages: one kind for all messages, one that leaves out the header of most MsgApps (see
- * {@link AppendEncoder}). The message stream, and the message in front of a snapshot's file, are
+ * The wire framing of Raft messages between members. There are two formats: a general one, and one that omits the
+ * header of most MsgApps (see {@link AppendEncoder}). The message stream, and the message that precedes a snapshot
+ * file, use the general format:
  *
  *   u64be length | raftpb.Message      repeated
  *
- * A heartbeat of the link is a MsgHeartbeat from 0 to 0. Older members encode its zeros, newer ones leave them out.
+ * A link heartbeat is a MsgHeartbeat from 0 to 0. Older members encode its zero fields, and newer ones omit them.
  */
 import {
   decodeEntry,
@@ -26,35 +27,37 @@ import {
 import { MESSAGE_BYTES } from "./limits.ts";
 import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 
-/** Turns the messages of one connection into bytes. It may keep state, so it must get every message, in the order sent. */
+/** Encodes the messages of one connection. An encoder may be stateful, so it must see every message, in send order. */
 export interface FrameEncoder {
-  /** The most bytes `write` takes for a message of `messageSizeBytes`. */
+  /** Returns an upper bound on the frame size for a message whose encoded size is `messageBytes`. */
   maxBytes(message: Message, messageBytes: number): number;
-  /** Writes a message's frame at `at`, and returns the offset behind it. */
+  /** Writes the message's frame at offset `at`, and returns the offset after it. */
   write(message: Message, into: Buffer, at: number): number;
-  /** The frame of a message with one entry, without the entry's data, which belongs between the two parts. */
+  /** Returns the frame of a single-entry message in two parts, between which the caller sends the entry's data. */
   splitFrame(message: Message): SplitFrame;
   readonly linkHeartbeat: Buffer;
 }
 
-/** The parts of a frame before and after the data of an entry that is too large to be copied for every member. */
+/** The parts of a frame before and after the data of an entry that is too large to copy for each peer. */
 interface SplitFrame {
   readonly head: Buffer;
   readonly tail: Buffer;
 }
 
 /**
- * Turns the bytes of one connection into messages.
- * @throws FrameTooLarge, MalformedMessage or MalformedFrame; the rest of the stream cannot be read then.
+ * Decodes the bytes of one connection into messages.
+ * @throws FrameTooLarge, MalformedMessage or MalformedFrame, after which the rest of the stream is unreadable.
  */
 export interface FrameDecoder {
-  /** The chunk is transferred: messages are views of it. */
+  /** Takes ownership of the chunk, because decoded messages are views into it. */
   push(chunk: Buffer): void;
-  /** The next whole message; null until more arrives. */
+  /** Returns the next complete message, or null if more bytes are needed. */
   next(): Message | null;
 }
 
-/** Whether the message is a heartbeat of the link, which only says that the sender is alive. Raft never gets it. */
+/**
+ * True if the message is a link heartbeat, which only shows that the connection is alive. It is never passed to Raft.
+ */
 export function isLinkHeartbeat(message: Message): boolean {
   return message.type === MessageType.Heartbeat && message.from === 0n && message.to === 0n;
 }
@@ -104,18 +107,18 @@ export class MessageDecoder implements FrameDecoder {
     return decodeMessage(received.take(length));
   }
 
-  /** The bytes that arrived after the messages taken so far. */
+  /** Removes and returns the bytes that follow the last decoded message. */
   takeRest(): Buffer[] {
     return this.#received.takeRest();
   }
 
-  /** Whether nothing at all, or nothing since the last message, has arrived. */
+  /** True if no undecoded bytes are buffered. */
   get isEmpty(): boolean {
     return this.#received.length === 0;
   }
 }
 
-/** The frame of one message, in a buffer of its own. */
+/** Encodes the frame of one message into a new buffer. */
 export function encodeFrame(message: Message): Buffer {
   const length = messageSizeBytes(message);
   const into = Buffer.allocUnsafe(8 + length);
@@ -124,7 +127,7 @@ export function encodeFrame(message: Message): Buffer {
   return into;
 }
 
-/** Writes a number below 2^53 as eight bytes, big-endian; returns the offset behind them. */
+/** Writes a number below 2^53 as eight big-endian bytes, and returns the offset after them. */
 function writeUint64(into: Buffer, at: number, value: number): number {
   into.writeUInt32BE(Math.floor(value / 0x1_0000_0000), at);
   return into.writeUInt32BE(value % 0x1_0000_0000, at + 4);
@@ -132,7 +135,7 @@ function writeUint64(into: Buffer, at: number, value: number): number {
 
 const FrameType = { LinkHeartbeat: 0, Entries: 1, Message: 2 } as const;
 
-/** A frame begins with a byte that etcd never writes there. */
+/** The first byte of a frame is not a frame type that etcd defines. */
 export class MalformedFrame extends Error {
   readonly kind = "MalformedFrame";
   constructor(type: number) {
@@ -142,9 +145,9 @@ export class MalformedFrame extends Error {
 }
 
 /**
- * Keeps the encoded entries of the last MsgApp, because the next follower mostly gets the same ones in the
- * same turn. The log is contiguous and its entries are shared objects, so two lists with the same first entry,
- * last entry and count are equal.
+ * Caches the encoded entries of the last MsgApp, because the next follower is usually sent the same entries in the same
+ * event-loop turn. The Raft log is contiguous and its entries are shared objects, so two lists with the same first
+ * entry, last entry and length are equal.
  */
 export class EncodedEntries {
   #first: Entry | null = null;
@@ -152,7 +155,7 @@ export class EncodedEntries {
   #count = 0;
   #bytes: Buffer = Buffer.alloc(0);
 
-  /** `bytes` must not change any more. */
+  /** Caches `bytes` as the encoding of `entries`. The caller must not modify `bytes` afterwards. */
   keep(entries: readonly Entry[], bytes: Buffer): void {
     this.#first = entries[0]!;
     this.#last = entries[entries.length - 1]!;
@@ -160,14 +163,14 @@ export class EncodedEntries {
     this.#bytes = bytes;
   }
 
-  /** The encoded entries; null if other ones were kept. */
+  /** Returns the cached encoding of `entries`, or null on a cache miss. */
   of(entries: readonly Entry[]): Buffer | null {
     const isSame =
       entries.length === this.#count && entries[0] === this.#first && entries[entries.length - 1] === this.#last;
     return isSame ? this.#bytes : null;
   }
 
-  /** Called at the end of a turn, so that the entries' memory can be released. */
+  /** Clears the cache. Called at the end of each event-loop turn, so that the entries can be garbage collected. */
   forget(): void {
     this.#first = null;
     this.#count = 0;
@@ -176,15 +179,16 @@ export class EncodedEntries {
 }
 
 /**
- * Encodes and decodes the msgapp stream (etcd's msgappv2), which leaves out the header of most MsgApps:
+ * The encoder of the msgapp stream (etcd's msgappv2), which omits the header of most MsgApps:
  *
- *   00                                               heartbeat of the link
- *   01 | u64be n | n x (u64be length | Entry) | u64be commit     a MsgApp that continues the one before
- *   02 | u64be length | raftpb.Message               any other
+ *   00                                                           link heartbeat
+ *   01 | u64be n | n x (u64be length | Entry) | u64be commit     a MsgApp that continues the previous one
+ *   02 | u64be length | raftpb.Message                           any other MsgApp
  *
- * Both ends remember a term and an index. A MsgApp continues the one before if its entries begin behind that index, and
- * both its own term and that of the entry before its first are that term (each entry carries its own term as well). A
- * frame 02 sets the state to the message's term and the index of its last entry; a frame 01 moves the index on by n.
+ * Both sides track a term and an index. A MsgApp continues the previous one if its entries start right after that
+ * index, and both its own term and the term of the preceding entry equal that term (each entry also carries its own
+ * term). Frame 02 sets the state to the message's term and the index of its last entry; frame 01 advances the index by
+ * n.
  */
 export class AppendEncoder implements FrameEncoder {
   readonly linkHeartbeat: Buffer = Buffer.from([FrameType.LinkHeartbeat]);
@@ -196,7 +200,10 @@ export class AppendEncoder implements FrameEncoder {
     this.#encoded = encoded;
   }
 
-  /** Beside its own bytes an entry takes at least two in a message and eight in a frame 01, hence six more for each. */
+  /**
+   * An entry's framing takes at least two bytes in a protobuf message and eight in a type 01 frame, hence six extra
+   * bytes per entry.
+   */
   maxBytes(message: Message, messageBytes: number): number {
     return 17 + messageBytes + 6 * message.entries.length;
   }
@@ -258,7 +265,7 @@ export class AppendDecoder implements FrameDecoder {
   readonly #remote: NodeId;
   #term = 0;
   #index = 0;
-  /** How many entries of the present frame 01 have yet to arrive; -1 between frames. */
+  /** The number of entries still missing from the current type 01 frame, or -1 between frames. */
   #missing = -1;
   #entries: Entry[] = [];
   #frameBytes = 0;
@@ -283,7 +290,7 @@ export class AppendDecoder implements FrameDecoder {
         return LINK_HEARTBEAT;
       case FrameType.Entries:
         if (received.length < 9) return null;
-        // An entry takes at least eight bytes, those of its length.
+        // Each entry takes at least the eight bytes of its length prefix.
         if (received.peekUint64(1) > MESSAGE_BYTES / 8) throw new FrameTooLarge();
         this.#missing = received.peekUint64(1);
         this.#frameBytes = 0;

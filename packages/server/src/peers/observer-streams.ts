@@ -1,11 +1,12 @@
 /**
- * Carries the lines between observers and members (member/src/observer/replication-stream.ts) over the peer port. A line is one request that never
- * ends, with the headers and checks of raft's requests, and its answer:
+ * Carries the replication streams between observers and members (member/src/observer/replication-stream.ts) over the
+ * peer port. A stream is one long-lived request and its response, with the same headers and checks as Raft requests:
  *
  *   POST /members/observe   ──▶  u64be length | frame, repeated
- *   200                     ◀──  the same                          404: the member is an etcd, or an earlier release
+ *   200                     ◀──  the same                          404: the member is etcd or an earlier release
  *
- * The observer dials, so it needs no peer port of its own, and may stand behind a firewall that lets nothing in.
+ * The observer opens the connection, so it needs no peer port and can run behind a firewall that blocks all inbound
+ * traffic.
  */
 
 import { rmSync } from "node:fs";
@@ -20,13 +21,16 @@ import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 import { ROUTES } from "./routes.ts";
 
 const LENGTH_BYTES = 8;
-/** Frames up to this size are copied together, so that one flush is one chunk of the body. */
+/** Frames up to this total size are concatenated, so that one flush produces one HTTP chunk. */
 const JOINED_BYTES = 64 * 1024;
 const REJECTION_TIMEOUT_MS = 5_000;
-/** Stands for the line to a member whose URLs cannot be dialled: it stays silent. */
+/** A no-op stream, used for a member whose URLs cannot be dialed. */
 const NULL_STREAM: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
-/** Gives a request whose cluster and version have been checked to the member, which has room for it. */
+/**
+ * Hands an observer's request to the member as a replication stream. The caller has checked the cluster ID, the version
+ * and the observer limit.
+ */
 export function acceptObserverStream(
   request: IncomingMessage,
   response: ServerResponse,
@@ -40,17 +44,17 @@ export function acceptObserverStream(
 }
 
 export interface UpstreamLinkOptions {
-  /** Its `memberId` is the observer's own id. */
+  /** The local identity, in which `memberId` is the observer's own ID. */
   readonly local: LocalIdentity;
-  /** See {@link UpstreamLink.seeds}. They may change, as DNS does. */
+  /** Returns the current seed URLs ({@link UpstreamLink.seeds}), which may change with DNS. */
   readonly seeds: () => readonly string[];
   readonly http: HttpClient;
-  /** Databases are fetched into this directory. */
+  /** The directory into which databases are downloaded. */
   readonly snapshotDirectory: string;
 }
 
 export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: UpstreamLinkOptions): UpstreamLink {
-  /** By a member's URLs, how often it was dialled: each dial takes the next of them. */
+  /** The number of dials per member, keyed by its URL list, so that dials rotate through the URLs. */
   const dials = new WeakMap<readonly string[], number>();
   let fetchCount = 0;
   return {
@@ -82,9 +86,10 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
     fetchDatabase: (urls, leastIndex, done) => {
       const path = `${snapshotDirectory}/tmp${process.pid}-${fetchCount++}`;
       const cancel = new AbortController();
-      // Members know an observer's request by the id 0.
+      // Members recognize an observer's request by the member ID 0.
       const requester = { ...local, memberId: 0n };
-      // Reading a checkpoint holds the loop, which an observer that has entries, and so may have clients, cannot afford.
+      // Only an empty observer fetches a checkpoint: parsing one blocks the event loop, and an observer with data may
+      // be serving clients.
       const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
       const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, requester, cancel.signal);
       const failed = (error: Error): void => {
@@ -113,7 +118,7 @@ function rejectionReasonOf(status: number | undefined, body: Buffer | null): str
 }
 
 class HttpReplicationStream implements ReplicationStream {
-  /** Null once the line is closed. */
+  /** Null once the stream is closed. */
   owner: ReplicationStreamListener | null = null;
   readonly #out: ClientRequest | ServerResponse;
   readonly #received = new ReceiveBuffer();
@@ -141,7 +146,7 @@ class HttpReplicationStream implements ReplicationStream {
     const pieces = this.#unflushedBytes <= JOINED_BYTES ? [Buffer.concat(this.#unflushed)] : this.#unflushed;
     this.#unflushed = [];
     this.#unflushedBytes = 0;
-    // Left to itself, node:http would write only after the rest of this turn's work.
+    // Without the explicit cork and uncork, node:http would delay the write until the end of this event-loop turn.
     const { socket } = this.#out;
     socket?.cork();
     for (const piece of pieces) this.#out.write(piece);

@@ -1,6 +1,6 @@
 /**
- * The small requests that we make of any member: who is in the cluster, which versions they run, the hash of their keys. The URLs given
- * are tried in turn until one answers. What goes wrong is a value (`unreachable`), never a rejected promise.
+ * The client for small requests to any member: the member list, versions, the key-value hash and others. The given URLs
+ * are tried in order until one responds. Failures are returned as values (`unreachable`), never as a rejected promise.
  */
 import type { SelfReport } from "@quorate/health";
 import type { LockAnswer } from "@quorate/lifecycle";
@@ -31,7 +31,7 @@ import { HttpClient, type RequestSpec, textOf } from "./http-client.ts";
 import type { RequestTracker } from "./request-hooks.ts";
 import { ROUTES } from "./routes.ts";
 
-/** Null unless `text` is a {@link Supersession} in JSON. */
+/** Parses a {@link Supersession} from JSON. Returns null if `text` is malformed. */
 export function supersessionIn(text: string): Supersession | null {
   try {
     const news = JSON.parse(text) as Supersession;
@@ -51,9 +51,9 @@ export type VersionOutcome =
   | {
       readonly kind: "answered";
       readonly server: string;
-      /** null: not decided yet. */
+      /** The cluster version, or null if it has not been decided yet. */
       readonly cluster: string | null;
-      /** null: the member does not know it, or is too old to say. */
+      /** The storage version, or null if the member does not know it or is too old to report it. */
       readonly storage: string | null;
     }
   | Unreachable;
@@ -62,7 +62,7 @@ export type KeyOutcome = { readonly kind: "answered"; readonly keyPem: string } 
 
 export type ReportOutcome =
   | { readonly kind: "reported"; readonly report: SelfReport }
-  /** The member is no Quorate, or an old one, and makes no reports. */
+  /** The member is etcd or an old Quorate release, and does not serve status reports. */
   | { readonly kind: "foreign"; readonly etcdVersion: string }
   | Unreachable;
 
@@ -70,7 +70,7 @@ export interface PeerClientOptions {
   readonly tls: Credentials;
   readonly electionTimeoutMs: number;
   readonly timers: Timers;
-  /** Is told of every request. Default: none is followed. */
+  /** Notified of every request. Default: requests are not tracked. */
   readonly followed?: RequestTracker;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
@@ -79,7 +79,7 @@ export interface PeerClientOptions {
 }
 
 const OFFER_MS = 2_000;
-/** The largest report of a member on itself, which has a line for each other member. */
+/** The maximum size of a member's status report, which has an item for each peer. */
 const REPORT_BYTES = 64 * 1024;
 
 export class PeerClient {
@@ -89,7 +89,7 @@ export class PeerClient {
     this.http = new HttpClient(new Dialer(tls, electionTimeoutMs, timers, followed, localAddress, isObserver));
   }
 
-  /** Who is in the cluster. The first URL that answers with a cluster id and at least one member is believed. */
+  /** Fetches the member list. Uses the first URL that responds with a cluster ID and at least one member. */
   members(urls: readonly string[], timeoutMs: number): Promise<MembersOutcome> {
     return this.http.request(
       urls,
@@ -118,7 +118,10 @@ export class PeerClient {
     });
   }
 
-  /** Whether a member serves observers. One that does takes only POST at that path; etcd and earlier releases do not know it. */
+  /**
+   * Checks whether a member supports observers. If so, it rejects a GET on the observer route with 405; etcd and
+   * earlier releases respond with 404.
+   */
   feedsObservers(
     urls: readonly string[],
     timeoutMs: number,
@@ -128,21 +131,21 @@ export class PeerClient {
     );
   }
 
-  /** The key of the cluster's own authority, as PEM. Voters have it. */
+  /** Fetches the private key of the built-in CA, as PEM. Only voters have it. */
   caKey(urls: readonly string[], timeoutMs: number): Promise<KeyOutcome> {
     return this.http.request(urls, { method: "GET", path: ROUTES.caKey.path, timeoutMs }, ({ status, body }) =>
       status === 200 ? { kind: "answered", keyPem: body.toString("latin1") } : null,
     );
   }
 
-  /** Has a member of a cluster with an authority of its own renew its certificate now. */
+  /** Asks a member of a cluster with the built-in CA to renew its certificate immediately. */
   renew(urls: readonly string[], timeoutMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
     return this.http.request(urls, { method: "POST", path: ROUTES.renew.path, timeoutMs }, ({ status }) =>
       status === 200 ? ({ kind: "renewed" } as const) : null,
     );
   }
 
-  /** Asks the leader to remove the member `id`, whose StatefulSet has `replicas`. */
+  /** Asks the leader to remove the member `id`, whose StatefulSet was scaled down to `replicas`. */
   leave(
     urls: readonly string[],
     id: bigint,
@@ -158,7 +161,10 @@ export class PeerClient {
     );
   }
 
-  /** Whether a voter keeps serving. One that does not answer within `timeoutMs`, or has another id, is "down". */
+  /**
+   * Asks a voter whether it is serving or about to stop. A voter that does not respond within `timeoutMs`, or has a
+   * different ID, counts as "down".
+   */
   async stopState({ id, peerUrls }: Pick<Member, "id" | "peerUrls">, timeoutMs: number): Promise<VoterState> {
     const spec: RequestSpec = { method: "GET", path: ROUTES.stopState.path, timeoutMs };
     const outcome = await this.http.request(peerUrls, spec, ({ status, body }): VoterState | null => {
@@ -169,7 +175,10 @@ export class PeerClient {
     return typeof outcome === "string" ? outcome : "down";
   }
 
-  /** Answered only by a member of a cluster that has taken the place of `clusterId`. */
+  /**
+   * Asks whether the cluster `clusterId` has been replaced by a rescue or restore. Only a member of the replacing
+   * cluster responds with details.
+   */
   supersession(
     urls: readonly string[],
     clusterId: bigint,
@@ -192,14 +201,18 @@ export class PeerClient {
     });
   }
 
-  /** Exchanges summaries with the process at `own.claimedUrl`. "unsupported": that is etcd, or an earlier release. */
+  /**
+   * Exchanges cluster summaries with the process at `own.claimedUrl`, for split-brain detection. "unsupported" means
+   * that the process is etcd or an earlier release.
+   */
   summary(
     own: CallerSummary,
     timeoutMs: number,
   ): Promise<
     { readonly kind: "answered"; readonly summary: Summary } | { readonly kind: "unsupported" } | Unreachable
   > {
-    // By this header a cluster that has replaced the caller's rejects it, and neither reports a split.
+    // This header lets a cluster that has replaced the caller's cluster reject the request, so that neither side
+    // reports a split brain.
     const headers = { "X-Etcd-Cluster-ID": own.clusterId };
     const spec: RequestSpec = {
       method: "POST",
@@ -216,7 +229,7 @@ export class PeerClient {
     });
   }
 
-  /** As `Inquire` of lifecycle/src/identity/inquiry.ts. */
+  /** Implements `Inquire` of lifecycle/src/identity/inquiry.ts. */
   async inquire(url: string, question: Question, timeoutMs: number): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
@@ -236,7 +249,7 @@ export class PeerClient {
     });
   }
 
-  /** Takes a member's recovery lock for the command that runs beside the member at `holderUrl`. */
+  /** Acquires a member's recovery lock for the command that runs on the machine of the member at `holderUrl`. */
   recoveryLock(
     peerUrls: readonly string[],
     clusterId: bigint,
@@ -246,7 +259,7 @@ export class PeerClient {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-PeerURLs": holderUrl };
     const spec: RequestSpec = { method: "POST", path: ROUTES.recoveryLock.path, headers, timeoutMs };
     return this.http.request(peerUrls, spec, ({ status, body }): LockAnswer | null => {
-      // A member of commit f942494b has no lock.
+      // A member of an earlier release has no recovery lock, and responds with 404.
       if (status === 200 || status === 404) return { kind: "granted" };
       if (status === 412 || (status === 403 && textOf(body) === SUPERSEDED_TEXT)) return { kind: "replaced" };
       const { holder, remainingMs } = (status === 409 ? objectIn(body) : null) ?? {};
@@ -255,7 +268,10 @@ export class PeerClient {
     });
   }
 
-  /** Tells a member that `memberId` holds entries which their cluster has lost, or no longer does (recovery/diverged-member-route.ts). */
+  /**
+   * Notifies a member that `memberId` holds entries which the cluster has lost, or, with `isMerged`, that they have
+   * been merged (recovery/diverged-member-route.ts).
+   */
   async announceDivergence(
     urls: readonly string[],
     { clusterId, memberId }: Pick<LocalIdentity, "clusterId" | "memberId">,
@@ -267,7 +283,7 @@ export class PeerClient {
     return { isRemoved: (await this.http.request(urls, spec, ({ status }) => status)) === 410 };
   }
 
-  /** Whether a member could give `local` a database that has applied `leastIndex` (database-transfer.ts). */
+  /** Asks whether a member could send `local` a database that has applied `leastIndex` (database-transfer.ts). */
   databaseOffer(urls: readonly string[], local: LocalIdentity, leastIndex: number): Promise<DatabaseOffer> {
     const spec: RequestSpec = {
       method: "GET",
@@ -282,7 +298,7 @@ export class PeerClient {
     });
   }
 
-  /** How a member is. One that makes no reports is asked for its version instead. */
+  /** Fetches a member's status report. If the member does not serve reports, fetches its version instead. */
   async report(
     { id, peerUrls }: Pick<Member, "id" | "peerUrls">,
     clusterId: bigint,
@@ -366,10 +382,12 @@ function numberIn(value: unknown): number {
   return typeof value === "number" ? value : 0;
 }
 
-/** How long the leader waits for each member's version when it asks all of them. */
+/** The timeout for each member when the leader collects all members' versions. */
 const VERSION_TIMEOUT_MS = 1000;
 
-/** Asks all members at once; a member that does not answer in time has the version null. */
+/**
+ * Returns a function that queries all members' versions concurrently. The version of a member that times out is null.
+ */
 export function versionFetcherOf(client: PeerClient): FetchVersions {
   return (members, done) => {
     const pending = fanOut(members, ({ peerUrls }) => client.version(peerUrls, VERSION_TIMEOUT_MS));
@@ -377,7 +395,7 @@ export function versionFetcherOf(client: PeerClient): FetchVersions {
   };
 }
 
-/** Asks one member for the hash of its keys at a revision, and waits up to `timeoutMs` for the answer. */
+/** Returns a function that fetches one member's key-value hash at a revision, with a timeout of `timeoutMs`. */
 export function hashFetcherOf(client: PeerClient, timeoutMs: number): FetchHash {
   return ({ peerUrls }, clusterId, revision, done) => {
     void client.hashKv(peerUrls, clusterId, revision, timeoutMs).then(done);

@@ -1,7 +1,8 @@
 /**
- * The handlers of the peer port's routes (routes.ts) that every member has: raft's messages, streams and snapshots, and the
- * small requests that members make of each other (member/src/peers/peer-requests.ts). The order of checks, the statuses and the
- * texts are etcd's. This file knows HTTP alone: messages and streams are handed to the transport, requests to the member.
+ * The handlers of the peer port routes (routes.ts) that every member serves: Raft messages, streams and snapshots, and
+ * the small requests between members (member/src/peers/peer-requests.ts). The order of checks, the status codes and the
+ * texts match etcd. This file handles only HTTP: it passes messages and streams to the transport, and requests to the
+ * member.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import {
@@ -29,13 +30,16 @@ import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { StreamKind } from "./stream-writer.ts";
 import type { Received, TransportDeps } from "./transport-deps.ts";
 
-/** What the peer port needs of the transport. */
+/** The operations that the peer port handlers need from the transport. */
 export interface PeerStreams {
   hasPeer(id: NodeId): boolean;
   isRemoved(id: NodeId): boolean;
-  /** A sender has told its id and URLs in its headers. Ignored if the sender is known or a URL is malformed. */
+  /**
+   * Registers a sender from the ID and URLs in its request headers. Ignored if the sender is already known or a URL is
+   * malformed.
+   */
   introduce(id: NodeId, urls: readonly string[]): void;
-  /** From now on the peer's messages are written to the response, whose head has been sent. */
+  /** Starts streaming messages for the peer into the response, whose headers have already been sent. */
   attach(id: NodeId, kind: StreamKind, response: ServerResponse): void;
 }
 
@@ -47,7 +51,7 @@ export class PeerHandler {
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
   readonly #donor: DatabaseDonor;
-  /** How much memory the messages that are being posted may take together. */
+  /** The memory reserved for the posted messages that are currently being read. */
   #reservedBytes = 0;
 
   constructor(
@@ -117,8 +121,8 @@ export class PeerHandler {
       }
       let message: Message;
       try {
-        // Entries keep views of this, and a short body may lie in Buffer's pool, which they
-        // would keep alive: hence a copy.
+        // Copy the body: decoded entries keep views into it, and would pin a slab of Buffer's pool if the body is
+        // short.
         message = decodeMessage(new Uint8Array(body));
       } catch (error) {
         if (!(error instanceof MalformedMessage)) throw error;
@@ -136,7 +140,7 @@ export class PeerHandler {
     const rejection = this.#rejectionOf(request);
     if (rejection !== null) return respond(rejection);
     this.#introduceSender(request);
-    // A rejection can only be a bug of ours. Nothing catches it, so that it ends the process.
+    // The promise rejects only on a bug. It is left unhandled so that the process crashes.
     void this.#snapshots.receive(request).then(respond);
   }
 
@@ -183,7 +187,10 @@ export class PeerHandler {
     this.#streams.attach(from, kind, response);
   }
 
-  /** Null if the gate admits the caller as the member `from`. etcd and earlier releases try again after 409. */
+  /**
+   * Returns the rejection response, or null if the identity gate admits the caller as member `from`. etcd and earlier
+   * releases retry after a 409.
+   */
   #rejectionOf({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): HttpResponse | null {
     const { gate } = this.#deps;
     if (gate === undefined || from === null || this.#streams.isRemoved(from)) return null;
@@ -331,9 +338,9 @@ export class PeerHandler {
 }
 
 /**
- * The answer to a message or snapshot. An etcd member ends itself when it reads 403, which is right for one that was
- * removed. For a message that was meant for another member etcd's code intends 403, too, but by a slip it sends 500,
- * and so do we: its sender should go on.
+ * Returns the response to a posted message or snapshot. An etcd member shuts down when it receives 403, which is
+ * correct for a removed member. For a message addressed to another member, etcd's code intends 403 too but sends 500 by
+ * mistake. We also send 500, because that sender should keep running.
  */
 export function responseFor(received: Received): HttpResponse {
   switch (received) {
@@ -354,7 +361,7 @@ function kindOf(path: string): StreamKind | null {
   return path === "/raft/stream/message" ? "stream Message" : null;
 }
 
-/** The decoded message; null if the bytes are malformed. */
+/** Returns the result of `decode`, or null if the bytes are malformed. */
 function decoded<T>(decode: () => T): T | null {
   try {
     return decode();
@@ -373,8 +380,8 @@ function membersJson(members: readonly Member[]): HttpResponse {
 }
 
 /**
- * The revision in a hash request; null if the request is malformed. Beyond 2^53 it is
- * rounded: it is a future one anyway.
+ * Parses the revision of a hash request. Returns null if the request is malformed. A value above 2^53 is rounded, which
+ * is harmless because it is a future revision anyway.
  */
 function revisionIn(body: string): number | null {
   try {
@@ -387,7 +394,7 @@ function revisionIn(body: string): number | null {
   }
 }
 
-/** The answer to a hash request, without fields that are 0, as Go writes it. */
+/** Encodes the response to a hash request. Zero fields are omitted, as in Go. */
 function hashJson({ revision, hash, compactRevision, hashRevision }: HashKv): string {
   return JSON.stringify({
     header: { revision: revision || undefined },
@@ -397,7 +404,7 @@ function hashJson({ revision, hash, compactRevision, hashRevision }: HashKv): st
   });
 }
 
-/** The memory that a posted message may take: its announced length, or the largest allowed if it announces none. */
+/** Returns the memory to reserve for a posted message: its Content-Length, or the maximum if it has none. */
 function reservationOf(request: IncomingMessage): number {
   const length = Number(request.headers["content-length"] ?? POSTED_MESSAGE_BYTES);
   return Math.min(Number.isNaN(length) ? POSTED_MESSAGE_BYTES : length, POSTED_MESSAGE_BYTES);

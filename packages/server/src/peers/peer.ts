@@ -1,12 +1,12 @@
 /**
- * Another member, and the ways messages take to it:
+ * The connections to one other member, and the routing of messages to them:
  *
- *   MsgSnap ─▶ a transfer of its own (snapshot-sender.ts)
+ *   MsgSnap ─▶ a dedicated transfer (snapshot-sender.ts)
  *   MsgApp ──▶ the msgapp stream ── if there is none ──┐
  *   others ────────────────────────────────────────────┴─▶ the message stream ── if there is none ──▶ single requests
  *
- * The member dials both streams (stream-writer.ts). Its own messages come over two streams
- * that we dial (stream-reader.ts).
+ * The peer dials both outgoing streams (stream-writer.ts). Its own messages arrive over two streams that we dial
+ * (stream-reader.ts).
  */
 
 import type { ClientRequest } from "node:http";
@@ -49,12 +49,15 @@ export class Peer {
     this.#prober = new Prober(id, deps, this.picker);
   }
 
-  /** What the last probes have found. */
+  /** The link status according to the latest probes. */
   get link(): Link {
     return this.#prober.results.link(idText(this.id), this.status.activeSinceMs !== null);
   }
 
-  /** Queues any message but a MsgSnap. One that finds the queue full is dropped, and raft learns that it may be lost. */
+  /**
+   * Queues any message except a MsgSnap. If the queue is full, the message is dropped and the peer is reported to Raft
+   * as unreachable.
+   */
   send(message: Message): void {
     const isTaken =
       message.type === MessageType.App && this.appendWriter.isAttached
@@ -80,7 +83,7 @@ export class Peer {
     this.messageWriter.closeIfStalled();
   }
 
-  /** The member has these URLs now. False if they are the ones it had. */
+  /** Updates the peer's URLs. Returns false if they have not changed. */
   move(urls: readonly ServiceUrl[]): boolean {
     if (!this.picker.update(urls)) return false;
     this.#appendReader.follow();
@@ -88,7 +91,7 @@ export class Peer {
     return true;
   }
 
-  /** Closes the streams that are open, in both directions. They are dialled again. */
+  /** Closes the open streams in both directions. They will be redialed. */
   disconnect(): void {
     this.#appendReader.disconnect();
     this.#messageReader.disconnect();
@@ -107,7 +110,7 @@ export class Peer {
   }
 }
 
-/** A sender that is no member of the cluster as far as we know (yet). Messages to it go by single requests. */
+/** A sender that is not (yet) in our member list. Messages to it are sent as individual requests. */
 export class Remote {
   readonly #deps: TransportDeps;
   readonly #status: PeerStatus;
@@ -142,8 +145,8 @@ function dropped(message: Message, status: PeerStatus, { local, log, metrics, ev
 }
 
 /**
- * Asks another member every few seconds whether it is there and what time it has. The result goes into the log, the metrics and the
- * member's report, and changes nothing else. The round trip is measured from the moment when the connection is established.
+ * Probes a peer every few seconds for liveness and clock skew. The results only feed the log, the metrics and the
+ * member's status report. The round-trip time is measured from when the connection is established.
  */
 class Prober {
   readonly results: ProbeResults = new ProbeResults();
@@ -232,7 +235,7 @@ class Prober {
   }
 }
 
-/** The member's time in a probe's answer; NaN if it holds none. */
+/** Parses the peer's wall-clock time from a probe response. Returns NaN if the response has none. */
 function timeIn(body: string): number {
   return Date.parse(/"Now":"([^"]*)"/.exec(body)?.[1] ?? "");
 }

@@ -1,6 +1,7 @@
 /**
- * Sends messages to a member by single requests, POST /raft: as long as it has not dialled a stream, and if it is no
- * member (yet). Several requests are under way at once, so messages may arrive in another order, which raft allows.
+ * Sends messages to a peer as individual POST /raft requests. This is used while the peer has not dialed a stream, and
+ * for senders that are not (yet) members. Requests run concurrently, so messages may be reordered, which Raft
+ * tolerates.
  */
 
 import type { Agent, ClientRequest } from "node:http";
@@ -22,7 +23,7 @@ export class Pipeline {
   readonly #series: PeerSeries;
   readonly #queue: Message[] = [];
   readonly #inFlight = new Set<ClientRequest>();
-  /** Keeps connections to one URL; replaced when another URL is picked. */
+  /** The connection pool for the current URL. It is replaced when another URL is selected. */
   #agent: { readonly url: ServiceUrl; readonly agent: Agent } | null = null;
 
   constructor(peer: NodeId, deps: TransportDeps, status: PeerStatus, picker: UrlPicker) {
@@ -33,7 +34,7 @@ export class Pipeline {
     this.#series = deps.metrics.of(peer);
   }
 
-  /** Sends the message, or queues it. False if the queue is full: the message is not taken. */
+  /** Sends or queues the message. Returns false, without queuing it, if the queue is full. */
   offer(message: Message): boolean {
     if (this.#inFlight.size < PIPELINE_CONNECTIONS) this.#post(message);
     else if (this.#queue.length < PIPELINE_QUEUE_MESSAGES) this.#queue.push(message);
@@ -82,8 +83,8 @@ export class Pipeline {
   }
 
   /**
-   * What the answer to a posted message or snapshot says went wrong; null if it was accepted. Status 403 says that we
-   * were removed from the cluster, which the owner hears.
+   * Returns the error described by the response to a posted message or snapshot, or null if it was accepted. Status 403
+   * means that this member was removed from the cluster, which is also reported to the transport.
    */
   problemOf(status: number, body: string, clusterId: string): string | null {
     const { local, log, events } = this.#deps;
@@ -125,7 +126,7 @@ export class Pipeline {
 
   #agentFor(url: ServiceUrl): Agent {
     if (this.#agent?.url === url) return this.#agent.agent;
-    // The old agent's connections are closed when they have been idle for a while.
+    // The old agent's connections are closed by their idle timeout.
     const agent = this.#deps.dialer.keepAlive(url, PIPELINE_CONNECTIONS);
     this.#agent = { url, agent };
     return agent;

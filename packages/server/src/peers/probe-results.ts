@@ -1,21 +1,27 @@
-/** What the last probes of another member (peer.ts) say about the way there and about its clock. */
+/** Derives a peer's reachability, round-trip time and clock skew from the latest probes (peer.ts). */
 import type { Link } from "@quorate/health";
 
 const ROUND_TRIPS_KEPT = 3;
-/** One probe may fail while a member restarts. */
+/**
+ * The number of consecutive failed probes after which a peer counts as partitioned. A single probe may fail during a
+ * restart.
+ */
 const FAILURES_UNTIL_PARTITIONED = 2;
 
 export class ProbeResults {
-  /** Since the last failure. */
+  /** The most recent round-trip times since the last failed probe. */
   readonly #roundTripsMs: number[] = [];
   #clockAheadMs = Number.NaN;
   #failureCount = 0;
 
-  /** `aheadMs`: the time in the answer less ours in the middle of the round trip; NaN if the answer has none. */
+  /**
+   * Records a successful probe. `aheadMs` is the peer's time minus our time at the midpoint of the round trip, or NaN
+   * if the response had no time.
+   */
   answered(roundTripMs: number, aheadMs: number): void {
     this.#failureCount = 0;
     if (this.#roundTripsMs.push(roundTripMs) > ROUND_TRIPS_KEPT) this.#roundTripsMs.shift();
-    // The other has read its clock at any moment of the round trip, so a slow answer alone is no difference of clocks.
+    // The peer may have read its clock at any point in the round trip, so latency alone must not count as clock skew.
     const certainMs = Math.round(Math.abs(aheadMs) - roundTripMs / 2);
     this.#clockAheadMs = certainMs <= 0 ? 0 : Math.sign(aheadMs) * certainMs;
   }
@@ -26,7 +32,7 @@ export class ProbeResults {
     this.#clockAheadMs = Number.NaN;
   }
 
-  /** `isActive`: a connection carries messages now. */
+  /** Returns the link status. `isActive` is true if a connection to the peer currently carries messages. */
   link(id: string, isActive: boolean): Link {
     return {
       id,

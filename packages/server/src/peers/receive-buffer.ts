@@ -1,11 +1,11 @@
 /**
- * Buffers the bytes of a stream of frames for its decoder: chunks go in as the network cut them, whole pieces come out.
+ * The receive buffer of a frame decoder: it accepts network chunks of any size, and returns contiguous byte ranges.
  *
- * Invariant: memory grows with the bytes that have arrived, not with the length that a frame claims. A large piece does
- * get a buffer of its full size early, but the system provides memory only for the part that has been written.
+ * Invariant: memory use grows with the bytes received, not with the length that a frame declares. A large range does
+ * get a full-size buffer early, but the operating system commits memory only for the part that has been written.
  */
 
-/** A frame claims to be longer than its decoder accepts. The text is etcd's. */
+/** A frame declares a length above the decoder's limit. The message is etcd's. */
 export class FrameTooLarge extends Error {
   readonly kind = "FrameTooLarge";
   constructor() {
@@ -14,27 +14,29 @@ export class FrameTooLarge extends Error {
   }
 }
 
-/** Pieces from this size on are put together while they arrive. */
+/** Ranges of at least this size are assembled incrementally as they arrive. */
 const LARGE_BYTES = 1024 * 1024;
-/** That begins when one in so many of a piece's bytes has arrived. */
+/** Assembly starts once 1/LARGE_SHARE of a range has arrived. */
 const LARGE_SHARE = 16;
 const TWO_TO_32 = 0x1_0000_0000;
 
 export class ReceiveBuffer {
   #chunks: Buffer[] = [];
-  /** How many bytes of the first chunk have been taken. */
+  /** The number of bytes already consumed from the first chunk. */
   #at = 0;
   #length = 0;
-  /** The buffer of a large piece that is still arriving, which is also the first chunk, and how much of it is filled. */
+  /**
+   * The buffer of a large range that is still arriving, which is also the first chunk, and the number of bytes filled.
+   */
   #assembled: Buffer | null = null;
   #filled = 0;
 
-  /** Bytes not taken yet. */
+  /** The number of unconsumed bytes. */
   get length(): number {
     return this.#length;
   }
 
-  /** Adds bytes that have arrived. The chunk is transferred. */
+  /** Appends received bytes, and takes ownership of the chunk. */
   push(chunk: Buffer): void {
     if (chunk.length === 0) return;
     this.#length += chunk.length;
@@ -49,9 +51,9 @@ export class ReceiveBuffer {
   }
 
   /**
-   * The decoder says that the next `count` bytes are one piece, of which only a part has arrived. If it is large, its
-   * bytes are copied together as they arrive from now on, and not all at once when the last ones are there. Always
-   * returns null, so that a decoder can return the call's result as its own "nothing yet".
+   * Announces that the next `count` bytes form one range that has arrived only in part. A large range is then copied
+   * into one buffer incrementally, instead of all at once at the end. Always returns null, so that a decoder can return
+   * the result as its own "need more data".
    */
   assemble(count: number): null {
     if (count < LARGE_BYTES || this.#assembled !== null || this.#length < count / LARGE_SHARE) return null;
@@ -65,7 +67,7 @@ export class ReceiveBuffer {
     return null;
   }
 
-  /** The byte `offset` after the next one, which must have arrived. */
+  /** Returns the byte at `offset` from the read position. That byte must have arrived. */
   peek(offset: number): number {
     let at = this.#at + offset;
     for (const chunk of this.#chunks) {
@@ -76,8 +78,8 @@ export class ReceiveBuffer {
   }
 
   /**
-   * The eight bytes, big-endian, that begin `offset` after the next one.
-   * @throws FrameTooLarge from 2^53 on, which no real length, count or index reaches.
+   * Returns the big-endian 64-bit number at `offset` from the read position.
+   * @throws FrameTooLarge for 2^53 or more, which no real length, count or index reaches.
    */
   peekUint64(offset: number): number {
     const [first] = this.#chunks;
@@ -105,7 +107,10 @@ export class ReceiveBuffer {
     }
   }
 
-  /** Takes `count` bytes, all of which have arrived: a view if they came in one piece, else a copy. Transferred. */
+  /**
+   * Consumes `count` bytes, which must all have arrived. Returns a view if they are in one chunk, and otherwise a copy.
+   * The caller owns the result.
+   */
   take(count: number): Buffer {
     const [first] = this.#chunks;
     const view = first?.subarray(this.#at, this.#at + count);
@@ -113,14 +118,14 @@ export class ReceiveBuffer {
       this.skip(count);
       return view;
     }
-    // Memory from Buffer's pool would keep a whole slab of it alive for as long as part of a message is kept.
+    // Avoid Buffer's pool: a retained part of a message would pin an entire slab.
     const whole = Buffer.allocUnsafeSlow(count);
     this.#copyTo(whole, count);
     this.skip(count);
     return whole;
   }
 
-  /** Copies the next `count` bytes, without taking them. */
+  /** Copies the next `count` bytes without consuming them. */
   #copyTo(into: Buffer, count: number): void {
     let filled = 0;
     let at = this.#at;
@@ -131,7 +136,7 @@ export class ReceiveBuffer {
     }
   }
 
-  /** Takes all bytes that have arrived, in the pieces they came in. */
+  /** Consumes all buffered bytes, and returns them in their original chunks. */
   takeRest(): Buffer[] {
     const rest = this.#chunks;
     if (rest.length > 0) rest[0] = rest[0]!.subarray(this.#at, this.#assembled === null ? undefined : this.#filled);

@@ -1,6 +1,6 @@
 /**
- * Reports requests between members, those that arrive at the peer port and those that we make, to hooks such as a
- * tracer's, and to the debug log. A stream of raft's messages is one request, for as long as it is open.
+ * Reports incoming and outgoing peer requests to hooks, such as a tracer's, and to the debug log. A Raft message stream
+ * counts as one request for as long as it is open.
  *
  *    peerRouter ◀─ incoming ── a member      Dialer ── outgoing ─▶ a member
  *        └──────────── requestStarted … requestEnded ────┘
@@ -14,29 +14,29 @@ import { remoteOf } from "../system/sockets.ts";
 export interface PeerRequest {
   readonly direction: "incoming" | "outgoing";
   readonly method: string;
-  /** Without a query. */
+  /** The URL path, without the query string. */
   readonly path: string;
-  /** Where it came from, or the URL of the member that is asked. */
+  /** The remote address of an incoming request, or the target URL of an outgoing one. */
   readonly remote: string;
-  /** When it began, on the monotonic clock. */
+  /** The start time, on the monotonic clock. */
   readonly startedMs: number;
-  /** The answer's HTTP status; 0 as long as there is no answer. */
+  /** The HTTP status of the response, or 0 while there is no response. */
   readonly status: number;
-  /** Bytes on the connection since the request began, heads included. */
+  /** The bytes received on the connection since the request started, including headers. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
-  /** For the hooks to keep something of their own, such as a span. */
+  /** Storage for the hooks' own state, such as a tracing span. */
   trace: unknown;
 }
 
 /** Called synchronously; must be quick and must not throw. */
 export interface PeerHooks {
   requestStarted?(request: PeerRequest): void;
-  /** Called once, however the request ended; its `status` is 0 if there was no answer. */
+  /** Called once, whether the request succeeded or failed. `status` is 0 if there was no response. */
   requestEnded?(request: PeerRequest, endedMs: number): void;
 }
 
-/** Calls the hooks, if there are any, when a request begins and ends, and tells the log at level debug when it ends. */
+/** Calls the hooks, if any, when a request starts and finishes, and logs each finished request at debug level. */
 export class RequestTracker {
   readonly #clock: Clock;
   readonly #log: Log;
@@ -56,7 +56,7 @@ export class RequestTracker {
     if (!this.isTracking) return;
     const { socket, method = "", url = "" } = request;
     const tracked = this.#begin("incoming", method, url, remoteOf({ socket }));
-    // The head has been read already.
+    // The request headers have already been read, so they are not counted.
     tracked.over(socket);
     response.once("close", () => {
       tracked.status = response.headersSent ? response.statusCode : 0;
@@ -100,7 +100,7 @@ class TrackedRequest implements PeerRequest {
   status = 0;
   trace: unknown = undefined;
   #socket: Socket | null = null;
-  /** How many bytes the connection had carried before this request. */
+  /** The connection's byte counters when this request started. */
   #readBefore = 0;
   #writtenBefore = 0;
 

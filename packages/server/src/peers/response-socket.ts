@@ -1,35 +1,41 @@
 /**
- * A connection for one HTTP request, on which the caller can read the answer's body itself instead of getting it from
- * node:http. http still writes the request and reads the head of the answer. A stream between members is a body without
- * end, and http would pass each of its small pieces through a parser and a queue; without these, a put to three members
- * takes a few per cent less time (docs/internals/decisions/0007-stream-bodies-past-http.md).
+ * A socket for one HTTP request that lets the caller read the response body directly, bypassing node:http. node:http
+ * still writes the request and parses the response head. A stream between members is an endless body, and node:http
+ * would pass each small chunk through a parser and a queue. Bypassing both makes a put to three members a few percent
+ * faster (docs/decisions/0007-stream-bodies-past-http.md).
  *
- *   head ── CRLF CRLF ──▶ undecided ──┬─ takeBody ──▶ taken: every further byte is the taker's
- *   (bytes go to http)                ├─ leaveBody ─▶ leaving ── next tick ──▶ left: http's for good
+ *   head ── CRLF CRLF ──▶ undecided ──┬─ takeBody ──▶ taken: all further bytes go to the consumer
+ *   (bytes go to http)                ├─ leaveBody ─▶ leaving ── next tick ──▶ left: all further bytes go to http
  *                                     └─ neither, during http's "response" event: destroyed
  *
- * http sees every byte up to the end of the first head, and all or nothing of what follows. If the connection breaks,
- * the request emits "error" and "close" as usual, whoever reads the body.
+ * node:http sees every byte up to the end of the first head, and either all or none of the rest. If the connection
+ * breaks, the request emits "error" and "close" as usual, regardless of who reads the body.
  */
 import type { OnReadOpts, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { ChunkedBody } from "@quorate/rpc";
 
 export interface BodyConsumer {
-  /** Gets a piece of the body, transferred. Returns false to get no more; it has then ended the request itself. */
+  /**
+   * Receives a chunk of the body and takes ownership of it. Returns false to stop reading, after it has destroyed the
+   * request itself.
+   */
   received(piece: Buffer): boolean;
   /**
-   * The body is complete ("EOF"), or the other side closed the connection inside it ("unexpected EOF"), or it is
-   * malformed. Called at most once. Destroying the request is left to the taker.
+   * Called at most once, when the body is complete ("EOF"), the peer closed the connection mid-body ("unexpected EOF"),
+   * or the body is malformed. The consumer must destroy the request.
    */
   ended(reason: string): void;
 }
 
-/** Opens the connection. What it reads comes through `onread` if its kind of socket can do that, else as "data" events. */
+/**
+ * Opens the connection. Incoming data is delivered through `onread` if the socket type supports it, and otherwise as
+ * "data" events.
+ */
 export type Connect = (onread: OnReadOpts) => Socket;
 
 const READ_BYTES = 64 * 1024;
-/** Small reads are copied into shared pieces of memory of this size. */
+/** Small reads are copied into shared slabs of this size. */
 const SLAB_BYTES = 16 * 1024;
 
 type State = "head" | "undecided" | "taken" | "leaving" | "left";
@@ -37,11 +43,11 @@ type State = "head" | "undecided" | "taken" | "leaving" | "left";
 export class ResponseSocket extends Duplex {
   readonly #socket: Socket;
   #state: State = "head";
-  /** How many bytes of CR LF CR LF the last bytes matched. */
+  /** The number of bytes of CR LF CR LF that the most recent input has matched. */
   #matched = 0;
-  /** Bytes after the head that arrived before it was decided who reads the body. */
+  /** Body bytes that arrived before the caller chose who reads the body. */
   #waiting: Buffer[] = [];
-  /** The other side sends nothing more. */
+  /** True once the peer has closed its side of the connection. */
   #isEnded = false;
   #consumer: BodyConsumer | null = null;
   #slab: Buffer = Buffer.alloc(0);
@@ -67,14 +73,14 @@ export class ResponseSocket extends Duplex {
     socket.on("end", () => this.#ended());
     socket.on("error", (error) => this.destroy(error));
     socket.on("close", () => {
-      // After a proper end http may still have to read what was pushed.
+      // After a clean EOF, node:http may still have to read the buffered bytes.
       if (!this.#isEnded) this.destroy();
     });
   }
 
   /**
-   * Gives the body, which must be in chunked encoding, to the taker. Call it during http's "response" event. If http
-   * emitted that before the head had ended, the connection is destroyed with an error.
+   * Hands the body, which must use chunked encoding, to the consumer. Call it during the "response" event. If node:http
+   * emitted that event before the head was complete, the connection is destroyed with an error.
    */
   takeBody(consumer: BodyConsumer): void {
     if (this.#state !== "undecided") return void this.destroy(new Error(NO_HEAD));
@@ -83,7 +89,7 @@ export class ResponseSocket extends Duplex {
     for (const bytes of this.#waiting.splice(0)) this.#read(bytes);
   }
 
-  /** Leaves the body to http, which gets it once its "response" event, during which this is called, is over. */
+  /** Leaves the body to node:http. Call it during the "response" event; the body is delivered after that event. */
   leaveBody(): void {
     if (this.#state !== "undecided") return;
     this.#state = "leaving";
@@ -113,9 +119,9 @@ export class ResponseSocket extends Duplex {
   }
 
   /**
-   * Memory for the bytes of one read. Small reads of this connection share a slab, because they are mostly kept
-   * and released together. Buffer's own pool is shared by everything, and the longest kept entry of the log
-   * would keep a slab of it alive.
+   * Allocates memory for one read. Small reads of this connection share a slab, because they are usually retained and
+   * released together. Buffer's own pool is shared by the whole process, so a long-lived Raft log entry would pin one
+   * of its slabs.
    */
   #allocate(length: number): Buffer {
     if (length > SLAB_BYTES / 4) return Buffer.allocUnsafeSlow(length);
@@ -128,7 +134,10 @@ export class ResponseSocket extends Duplex {
     return this.#slab.subarray(start, this.#slabUsed);
   }
 
-  /** Nothing to do: bytes are pushed as they arrive, because heads and the bodies that are left to http are small. */
+  /**
+   * Does nothing: bytes are pushed as they arrive, without backpressure, because heads and the bodies left to node:http
+   * are small.
+   */
   override _read(): void {}
 
   override _write(bytes: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
@@ -154,18 +163,21 @@ export class ResponseSocket extends Duplex {
     else this.#readHead(bytes);
   }
 
-  /** http emits "response" while it is given the last byte of the head; it is then that the request's owner decides. */
+  /**
+   * node:http emits "response" synchronously when it receives the last byte of the head. The caller chooses the body's
+   * reader in that event.
+   */
   #readHead(bytes: Buffer): void {
     const end = this.#headEnd(bytes);
     if (end < 0) return void this.push(bytes);
     this.#state = "undecided";
     if (end < bytes.length) this.#waiting.push(bytes.subarray(end));
     this.push(bytes.subarray(0, end));
-    // For an answer that only announces another one (1xx), http emits no "response", so nobody has decided.
+    // For an informational response (1xx), node:http emits no "response" event, so no reader was chosen.
     if (this.#state === "undecided") this.destroy(new Error(NO_HEAD));
   }
 
-  /** The offset behind the head's end; -1 if these bytes do not hold it. */
+  /** Returns the offset just past the end of the response head, or -1 if the head does not end in these bytes. */
   #headEnd(bytes: Buffer): number {
     for (let i = 0; i < bytes.length; i++) {
       const byte = bytes[i]!;

@@ -1,9 +1,9 @@
 /**
- * Dispatches the requests that arrive at the peer port by the table in routes.ts. The statuses and texts are etcd's.
+ * Dispatches peer port requests according to the table in routes.ts. The status codes and texts match etcd.
  *
- *   fence ─▶ not from a web page ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ handler
+ *   fencing ─▶ not from a browser ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ handler
  *
- * Invariant: a handler sees only requests that have the credential, the method and the headers that its row asks for.
+ * Invariant: a handler sees only requests that have the credential, method and headers which its route requires.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { headerOf, incompatibilityOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
@@ -15,30 +15,36 @@ import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameO
 
 export interface PeerCall {
   readonly request: IncomingMessage;
-  /** For a response that is streamed. Otherwise use `respond`. */
+  /** The raw response, for streaming. Use `respond` otherwise. */
   readonly response: ServerResponse;
-  /** Without a query. */
+  /** The URL path, without the query string. */
   readonly path: string;
-  /** Does nothing if the response has begun or the connection is closed. */
+  /** Sends a complete response. Does nothing if the response has already started or the connection is closed. */
   readonly respond: (answer: HttpResponse) => void;
 }
 
-/** A route without a handler is answered like an unknown path. */
+/** The handlers by route name. A route without a handler is treated like an unknown path. */
 export type RouteHandlers = { readonly [Name in RouteName]?: (call: PeerCall) => void };
 
-/** The peer port of a running member, for callers that have passed its TLS settings. */
+/** The peer port of a running member, for callers that have passed its TLS checks. */
 export interface PeerPort {
   readonly handlers: RouteHandlers;
   readonly local: LocalIdentity;
   readonly timers: Timers;
   readonly log: Log;
-  /** Is called first. With false the connection is closed without a response. */
+  /** Called first for each request. If it returns false, the connection is closed without a response. */
   readonly accepts: (request: IncomingMessage, response: ServerResponse) => boolean;
-  /** Hears that a request to this route was rejected for its credential, its method or its headers. */
+  /** Called when a request to this route is rejected because of its credential, method or headers. */
   readonly rejected: (name: RouteName) => void;
-  /** The response for a caller that is fenced off, whatever it asks; null for all others. Default: no caller is fenced off. */
+  /**
+   * Returns the response for a fenced caller, regardless of the route, or null for any other caller. Default: no caller
+   * is fenced.
+   */
   readonly fence?: (call: PeerCall) => HttpResponse | null;
-  /** Returns the role that the caller's certificate proves. Default: "member", because only the cluster's own CA has roles. */
+  /**
+   * Returns the role that the caller's certificate proves. Default: "member", because only certificates from the
+   * built-in CA carry roles.
+   */
   readonly roleOf?: (request: IncomingMessage) => "observer" | "member" | "voter";
 }
 
@@ -49,7 +55,10 @@ export interface AnonymousPort {
   readonly provesJoinSecret: (request: IncomingMessage) => boolean;
 }
 
-/** If we respond before a request has ended, its rest is read and discarded for this long, and then the connection is cut. */
+/**
+ * If we respond before the request body is complete, the rest is read and discarded for this long, and then the
+ * connection is closed.
+ */
 const LINGER_MS = 500;
 export const NOT_FOUND: HttpResponse = text(404, "404 page not found\n");
 const FROM_PAGE: HttpResponse = text(403, "web pages may not ask members' ports\n");
@@ -61,7 +70,8 @@ export function peerRouter(port: PeerPort): RequestListener {
     const call = callOf(request, response, port.timers);
     const fenced = port.fence?.(call) ?? null;
     if (fenced !== null) return call.respond(fenced);
-    // Browsers send this header with all that could change something. By DNS rebinding a page could otherwise pass for a member.
+    // Browsers send Origin with every request that could change state. Without this check, a web page could use DNS
+    // rebinding to impersonate a member.
     if (request.headers.origin !== undefined) return call.respond(FROM_PAGE);
     const name = routeNameOf(request.method ?? "", call.path);
     const handler = name === null ? undefined : port.handlers[name];
@@ -73,7 +83,10 @@ export function peerRouter(port: PeerPort): RequestListener {
   };
 }
 
-/** Every rejection is an empty 403, so a stranger learns nothing. A connection serves one request. */
+/**
+ * Creates the router for callers without a certificate. Every rejection is an empty 403, so that it reveals nothing.
+ * Each connection serves one request.
+ */
 export function anonymousRouter({ handlers, timers, provesJoinSecret }: AnonymousPort): RequestListener {
   return (request, response) => {
     const call = callOf(request, response, timers);
@@ -98,7 +111,7 @@ function rejectionOf(name: RouteName, { request, response }: PeerCall, port: Pee
   const route = ROUTES[name];
   if (!hasCertificate(route.credential, request, port)) return text(403, `this route needs a ${route.credential}\n`);
   if (!allows(route, request.method ?? "")) {
-    // etcd's lease routes do not name the allowed method.
+    // etcd's lease routes send no Allow header.
     if (!route.path.startsWith("/leases"))
       response.setHeader("allow", route.methods.filter((each) => each !== "HEAD").join(", "));
     return METHOD_NOT_ALLOWED;
@@ -142,5 +155,5 @@ function callOf(request: IncomingMessage, response: ServerResponse, timers: Time
   return { request, response, path: (request.url ?? "").replace(/\?.*$/s, ""), respond };
 }
 
-/** A connection that breaks emits "close" as well, and that is what the handlers listen to. */
+/** Ignores connection errors: a broken connection also emits "close", which the handlers listen for. */
 function ignoreReset(): void {}

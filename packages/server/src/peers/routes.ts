@@ -1,19 +1,20 @@
 /**
- * All routes of the peer port. router.ts checks a request against its row before the handler of the row's name sees it, and the
- * clients take their paths from here. docs/guides/security.md lists the same rows for users.
+ * The table of all peer port routes. router.ts checks each request against its route before the handler runs, and the
+ * clients take their paths from here. docs/guides/security.md lists the same routes for users.
  */
 import { FORMAT } from "@quorate/mvcc";
 
 /**
- * What a caller has to present. The first three are for callers without a certificate.
+ * The credential that a caller must present. The first three kinds are for callers without a certificate.
  *
- *  - none: the route is served to callers with a certificate and without, and what they send changes nothing
- *  - join token: in the body, where the join service judges it (lifecycle/src/join/join-service.ts). An observer may instead sign the
- *    request with the key of its earlier certificate.
- *  - join secret: a proof of --join-secret that is bound to the TLS connection
- *  - peer certificate: whatever the port's TLS settings accept, a member's or an observer's. Without TLS this is nothing.
- *  - member certificate: the same, but not an observer's from the cluster's own CA
- *  - voter certificate: a member certificate from the cluster's own CA for the host of a current voter
+ * - none: the route is open to callers with or without a certificate, and changes no state
+ * - join token: sent in the body, and validated by the join service (lifecycle/src/join/join-service.ts). An observer
+ *   may instead sign the request with the key of its previous certificate.
+ * - join secret: a proof of --join-secret that is bound to the TLS session
+ * - peer certificate: any member or observer certificate that the port's TLS settings accept. Without TLS, nothing is
+ *   required.
+ * - member certificate: the same, except for observer certificates from the built-in CA
+ * - voter certificate: a member certificate from the built-in CA that is valid for the host of a current voter
  */
 export type Credential =
   | "none"
@@ -23,17 +24,20 @@ export type Credential =
   | "member certificate"
   | "voter certificate";
 
-/** What a caller's headers have to match. A cluster ID is no secret: it prevents accidents. */
+/**
+ * The request headers that must match this member's values. The cluster ID is not a secret; the check only prevents
+ * accidents.
+ */
 export type Match = "cluster ID and version" | "cluster ID" | "cluster ID, if sent" | "nothing";
 
 export interface Route {
-  /** Empty: any method. */
+  /** The allowed HTTP methods. An empty list allows any method. */
   readonly methods: readonly string[];
   /** A path that ends with a slash also matches everything below it. */
   readonly path: string;
   readonly credential: Credential;
   readonly match: Match;
-  /** What the headers of each response tell of this member, as etcd's do. Default: nothing. */
+  /** The facts about this member that each response carries in its headers, as in etcd. Default: none. */
   readonly responseHeaders?: "cluster ID and version" | "cluster ID";
 }
 
@@ -43,14 +47,14 @@ export type RouteName =
   | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
   | ("identity" | "leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
-/** The format of storage's own files, as members name it to each other. */
+/** The name of the native storage format, as used in peer requests. */
 export const FILES_FORMAT: string = FORMAT.replace(" ", "-");
 
 const FILES_PATH = `/raft/snapshot/${FILES_FORMAT}`;
 const RAFT: Match = "cluster ID and version";
 
 export const ROUTES: Readonly<Record<RouteName, Route>> = {
-  // etcd has the routes of this group, too.
+  // etcd also serves the routes in this group.
   message: route("POST", "/raft", "member certificate", RAFT, "cluster ID"),
   stream: route("GET", "/raft/stream/", "member certificate", RAFT, "cluster ID and version"),
   snapshot: route("POST", "/raft/snapshot", "member certificate", RAFT, "cluster ID"),
@@ -70,7 +74,7 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   checkpoint: route("GET HEAD", "/members/key-index", "peer certificate", RAFT),
   observe: route("POST", "/members/observe", "peer certificate", RAFT),
   stopState: route("GET", "/members/stop-state", "peer certificate"),
-  // This route has no handler, because only members of a replaced cluster get an answer, from PeerPort.fence.
+  // This route has no handler. Only members of a replaced cluster get a response, which comes from PeerPort.fence.
   lineage: route("GET", "/members/lineage", "peer certificate"),
   identity: route("POST", "/members/identity", "member certificate"),
   leave: route("POST", "/members/leave", "member certificate"),
@@ -85,7 +89,10 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
 
 const NAMES = Object.keys(ROUTES) as readonly RouteName[];
 
-/** The route for `path` that allows `method`, or else any route for `path`; null if there is none. `path` has no query. */
+/**
+ * Returns the route for `path` that allows `method`, or else any route for `path`, or null if there is none. `path` has
+ * no query string.
+ */
 export function routeNameOf(method: string, path: string): RouteName | null {
   let found: RouteName | null = null;
   for (const name of NAMES) {

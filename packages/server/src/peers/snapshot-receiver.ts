@@ -1,14 +1,15 @@
 /**
- * Receives snapshots from the leader, the body of POST /raft/snapshot (format: snapshot-sender.ts):
+ * Receives snapshots from the leader as the body of POST /raft/snapshot (see snapshot-sender.ts for the format):
  *
- *   message ──▶ checks ──▶ file tmpN, piece by piece ──▶ checksum ──▶ <index>.snap.db ──▶ owner
+ *   message ──▶ checks ──▶ file tmpN, chunk by chunk ──▶ checksum ──▶ <index>.snap.db ──▶ member
  *
  * Invariants:
- *  - a file with the final name is whole; a transfer that fails, or whose snapshot is rejected, leaves no file;
- *  - there is one transfer per index and INCOMING_SNAPSHOTS in all; one that stalls is cut off.
+ * - a file with the final name is complete; a failed transfer or a rejected snapshot leaves no file;
+ * - there is at most one transfer per index, and INCOMING_SNAPSHOTS in total; a stalled transfer is aborted.
  *
- * The file is not synced, and most of it never reaches the disk: the owner makes a database of it, which is synced, and
- * removes it (member/src/snapshots/snapshot-installation.ts). A file that is left after a crash is removed at the next start.
+ * The file is not fsynced, and most of it never reaches the disk: the member builds a database from it, fsyncs that,
+ * and removes the file (member/src/snapshots/snapshot-installation.ts). A file left by a crash is removed at the next
+ * start.
  */
 import type { IncomingMessage } from "node:http";
 import { idText } from "@quorate/membership";
@@ -22,12 +23,12 @@ import { MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
 import type { TransportDeps } from "./transport-deps.ts";
 
-/** Whether the message before the file can be accepted: null if it can, else the answer that refuses it. */
+/** Validates the message that precedes the file. Returns null to accept it, or the response that rejects it. */
 export type SnapshotCheck = (message: Message) => HttpResponse | null;
 export type SnapshotInstaller = (message: Message, path: string, done: (error: Error | null) => void) => void;
 
 export interface SnapshotReceiverOptions {
-  /** The directory for the files, which exists. */
+  /** The directory for received files. It must exist. */
   readonly directory: string;
   readonly check: SnapshotCheck;
   readonly install: SnapshotInstaller;
@@ -36,7 +37,7 @@ export interface SnapshotReceiverOptions {
 export class SnapshotReceiver {
   readonly #deps: TransportDeps;
   readonly #options: SnapshotReceiverOptions;
-  /** Indexes of the snapshots that are arriving or being taken. */
+  /** The Raft log indexes of the snapshots that are being received or installed. */
   readonly #indexes = new Set<number>();
   #count = 0;
   #files = 0;
@@ -46,7 +47,10 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
-  /** Resolves with what to answer; the body may not have been read to its end then. */
+  /**
+   * Receives one snapshot, and resolves with the response to send. The request body may not have been fully read by
+   * then.
+   */
   async receive(request: IncomingMessage): Promise<HttpResponse> {
     const { metrics, timers, timeouts } = this.#deps;
     if (this.#count >= INCOMING_SNAPSHOTS) {
@@ -130,7 +134,7 @@ export class SnapshotReceiver {
         metrics.databaseReceivedSeconds.observe((endedMs - startedMs) / 1000);
         return { status: 204, headers: {}, body: "" };
       }
-      // A member that stopped during the transfer never took the file over.
+      // A member that stopped during the transfer never took ownership of the file.
       await process.getBuiltinModule("node:fs/promises").rm(saved.path, { force: true });
       this.#warn("failed to process Raft message", message, problem.message);
       return text(500, `failed to process raft message (${problem.message})\n`);
@@ -153,7 +157,7 @@ export class SnapshotReceiver {
     first: readonly Buffer[],
     index: number,
   ): Promise<{ readonly path: string; readonly sizeBytes: number }> {
-    // Importing it would load node:readline with every start.
+    // A static import of this module would load node:readline at every startup.
     const { rename, rm } = process.getBuiltinModule("node:fs/promises");
     const { directory } = this.#options;
     const temporary = `${directory}/tmp${process.pid}-${this.#files++}`;
@@ -173,7 +177,7 @@ export class SnapshotReceiver {
 async function envelopeOf(body: IncomingBody, decoder: MessageDecoder): Promise<Message> {
   for (;;) {
     const chunk = await body.next();
-    // The texts are Go's.
+    // These error texts match Go's.
     if (chunk === null) throw new BrokenBody(decoder.isEmpty ? "EOF" : "unexpected EOF");
     decoder.push(chunk);
     const message = decoder.next();

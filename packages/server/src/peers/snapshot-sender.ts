@@ -1,14 +1,16 @@
 /**
- * Sends snapshots to members, POST /raft/snapshot. The body is the message and then the file (file-transfer.ts):
+ * Sends snapshots to members by POST /raft/snapshot. The body is the message followed by the file (file-transfer.ts):
  *
- *   u64be length | MsgSnap | bbolt file … end        trailer X-Quorate-Crc32: checksum of the whole body
+ *   u64be length | MsgSnap | bbolt file … end        trailer X-Quorate-Crc32: checksum of the entire body
  *
- * A member that reads storage's own files is sent those, packed into one, which saves both sides from rewriting every record. It is asked
- * before each transfer, and the files are posted to a path that names their format. So whatever has taken its place since it answered,
- * etcd or another release, refuses them by 404 and is sent bbolt the next time.
+ * A member that supports the native storage format is sent those files, packed into one, which saves both sides from
+ * rewriting every record. The format is negotiated before each transfer, and the files are posted to a path that names
+ * it. If the member has meanwhile been replaced by etcd or another release, it responds with 404 and is sent bbolt next
+ * time.
  *
- * There is one transfer per member, and OUTGOING_SNAPSHOTS in all. However a transfer ends, raft is told and the file
- * is released, once. A MsgSnap for a member that is being sent one already is dropped: raft hears when the first ends.
+ * There is at most one transfer per member, and OUTGOING_SNAPSHOTS in total. Whatever the outcome, Raft is notified and
+ * the file is released exactly once. A MsgSnap for a member with a transfer in progress is dropped; Raft is notified
+ * when that transfer finishes.
  */
 
 import { createReadStream } from "node:fs";
@@ -75,7 +77,7 @@ export class SnapshotSender {
     });
   }
 
-  /** Asks the member. Anything but a clear yes means bbolt. */
+  /** Asks the peer whether it supports the native format. Any other response, or a failure, selects bbolt. */
   async #formFor(peer: Peer): Promise<SnapshotForm> {
     const { dialer, local, timeouts } = this.#deps;
     const headers = requestHeaders(local);
@@ -84,7 +86,7 @@ export class SnapshotSender {
     return answer?.status === 200 && answer.body.toString() === FILES_FORMAT ? "files" : "bbolt";
   }
 
-  /** Ends the transfer to a member that was removed, or, with null, all transfers. */
+  /** Cancels the transfer to a removed member, or all transfers if `id` is null. */
   cancel(id: NodeId | null): void {
     for (const [each, slot] of [...this.#slots]) {
       if (id !== null && each !== id) continue;
@@ -94,9 +96,9 @@ export class SnapshotSender {
   }
 }
 
-/** A member's place among the transfers, from the request for the file to the end of the transfer. */
+/** A peer's transfer slot, held from the request for the snapshot file until the transfer finishes. */
 interface Slot {
-  /** null as long as the file is being written. */
+  /** Null while the snapshot file is still being written. */
   transfer: Transfer | null;
 }
 
@@ -162,8 +164,8 @@ class Transfer {
   }
 
   /**
-   * Ends the transfer: with null if the member has installed the snapshot, else with what went
-   * wrong. Only the first call counts.
+   * Finishes the transfer. `problem` is null if the peer has installed the snapshot, and otherwise describes the error.
+   * Only the first call has an effect.
    */
   finish(problem: string | null): void {
     if (this.#isFinished) return;

@@ -1,4 +1,7 @@
-/** The HTTP of split detection (lifecycle/src/identity/split-detector.ts), for both sides, with certificates and without. */
+/**
+ * The HTTP client and handler for split-brain detection (lifecycle/src/identity/split-detector.ts), with and without
+ * client certificates.
+ */
 import {
   type CallerSummary,
   callerSummaryIn,
@@ -20,7 +23,7 @@ import { ROUTES } from "./routes.ts";
 const SUMMARY_BYTES = 2048;
 const IDLE_TIMEOUT_MS = 5000;
 
-/** Answers the route `summary`. The caller needs no certificate. */
+/** Handles the `summary` route. The caller needs no certificate. */
 export function handleSummary(detector: SplitDetector, { request, respond }: PeerCall): void {
   readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS, sizeBytes: SUMMARY_BYTES }, (body) => {
     const caller = body === null ? null : callerSummaryIn(body.toString("utf8"));
@@ -29,7 +32,10 @@ export function handleSummary(detector: SplitDetector, { request, respond }: Pee
   });
 }
 
-/** Resolves with null if no cluster answers at `own.claimedUrl`. `timeoutMs` is for each round trip. Never rejects. */
+/**
+ * Exchanges cluster summaries with the process at `own.claimedUrl`. Resolves with null if no cluster responds there.
+ * `timeoutMs` applies to each round trip. Never rejects.
+ */
 export async function exchangeSummary(
   client: PeerClient,
   own: CallerSummary,
@@ -45,7 +51,10 @@ export async function exchangeSummary(
   return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;
 }
 
-/** Only a member with a built-in CA lets in callers without a certificate, so nothing is sent to any other server. */
+/**
+ * Retries the exchange without a client certificate. Only members that use a built-in CA accept such callers, so
+ * nothing is sent to any other server.
+ */
 async function exchangeWithoutCertificates(
   own: CallerSummary,
   timers: Timers,
@@ -53,7 +62,7 @@ async function exchangeWithoutCertificates(
 ): Promise<Summary | null> {
   const url = parseUrl(own.claimedUrl);
   if (url.path !== "") return null;
-  // An earlier release does not answer, but its certificate shows that it is a member of another cluster.
+  // An earlier release does not respond, but its certificate shows that it is a member of another cluster.
   let fallback: Summary | null = null;
   const check: ServerCheck = ([shown]) => {
     if (!shown?.subject.endsWith(`CN=${MEMBER_NAME}`)) return { text: "no member", code: "CERT_REJECTED" };

@@ -1,11 +1,11 @@
 /**
- * Reads one of the two streams of another member's messages: we send a GET, and the messages are the body of an answer
- * that never ends. When the stream breaks, it is dialled again.
+ * Reads one of the two message streams from a peer: we send a GET, and the messages arrive in an endless response body.
+ * A broken stream is redialed.
  *
- *   dialling ──200──▶ reading ── end, error, silence, a malformed frame ──▶ waiting ── 100 ms ──▶ dialling
- *       └── refused, unreachable: next URL of the member ──────────────────────────▶ waiting
+ *   dialing ──200──▶ reading ── EOF, error, idle timeout, malformed frame ──▶ waiting ── 100 ms ──▶ dialing
+ *       └── rejected or unreachable: select the peer's next URL ─────────────▶ waiting
  *
- * Only status 410 says that we were removed from the cluster. All other refusals may pass.
+ * Only status 410 means that this member was removed from the cluster. All other rejections may be temporary.
  */
 
 import type { ClientRequest, IncomingMessage } from "node:http";
@@ -38,15 +38,18 @@ export class StreamReader {
   readonly #picker: UrlPicker;
   readonly #receivedBytes: Counter;
   #request: ClientRequest | null = null;
-  /** The URL of the present request; null before the first. */
+  /** The URL of the current request, or null before the first dial. */
   #dialled: ServiceUrl | null = null;
   #retry: Timer | null = null;
   #idleTimer: Timer | null = null;
   #dialledMs = Number.NEGATIVE_INFINITY;
   #lastActivityMs = 0;
-  /** Called when the present request ends: first that is a failed dial, and once a stream is open, a lost one. */
+  /**
+   * Called when the current request fails or closes. It reports a failed dial until the stream is open, and a lost
+   * stream afterwards.
+   */
   #onEnd: (reason: string) => void = () => {};
-  /** The gate has accepted the stream of the present request. */
+  /** True if the identity gate has accepted the stream of the current request. */
   #isOpen = false;
   #isStopped = false;
 
@@ -74,7 +77,7 @@ export class StreamReader {
     if (this.#isOpen) this.#endOf(this.#request!, "another process answers as the member");
   }
 
-  /** The member's URLs have changed. A stream from a URL that it no longer has is closed and dialled anew. */
+  /** Call when the peer's URLs have changed. Closes and redials the stream if its URL is not one of them. */
   follow(): void {
     const request = this.#request;
     if (request === null || this.#picker.has(this.#dialled!)) return;
@@ -82,7 +85,7 @@ export class StreamReader {
     request.destroy();
   }
 
-  /** A stream has been open since the member's process was last reported to have ended. */
+  /** True if a stream has been open since the peer's process was last reported as gone. */
   #wasRead = false;
 
   #dial(): void {
@@ -103,7 +106,7 @@ export class StreamReader {
       },
     });
     this.#request = request;
-    // Silence counts from the dial on: a member may accept the connection and never answer.
+    // The idle timeout starts at the dial, because a peer may accept the connection and never respond.
     this.#lastActivityMs = this.#dialledMs;
     this.#onEnd = (reason) => this.#failed(request, url, reason);
     request.on("error", (error: NodeJS.ErrnoException) => {
@@ -134,7 +137,7 @@ export class StreamReader {
         request.destroy();
       } else {
         this.#isOpen = true;
-        // The gate may have learned of a new URL, which ends this request.
+        // The identity gate may have learned a new URL for the peer, which cancels this request.
         if (this.#request === request) this.#read(request, response, answer);
         else this.#noteClosed();
       }
@@ -150,7 +153,7 @@ export class StreamReader {
       const idleMs = this.#deps.clock.monotonicMs() - this.#lastActivityMs;
       const isConnecting = request.socket === null || request.socket.connecting;
       if (isConnecting || idleMs < readMs) {
-        // As long as we are connecting, the dialer's own limit applies.
+        // While the socket is still connecting, the dialer's own timeout applies.
         this.#watchIdleTime(request, url, isConnecting ? readMs : readMs - idleMs);
       } else {
         request.destroy(new Error("i/o timeout"));
@@ -168,7 +171,7 @@ export class StreamReader {
     this.#onEnd = (error) => {
       if (!this.#ended(request)) return;
       log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error });
-      // A member that ends the answer properly is alive.
+      // A peer that closes the response cleanly is still alive.
       if (error !== "EOF") this.#status.deactivate(`read ${this.#kind}`, error);
       request.destroy();
     };
@@ -186,7 +189,10 @@ export class StreamReader {
     });
   }
 
-  /** Hands on all messages that have arrived whole. Returns null, or why the rest of the stream cannot be decoded. */
+  /**
+   * Delivers all completely received messages. Returns null, or the reason why the rest of the stream cannot be
+   * decoded.
+   */
   #deliver(decoder: FrameDecoder, request: ClientRequest): string | null {
     while (this.#request === request) {
       let message: ReturnType<FrameDecoder["next"]>;
@@ -256,7 +262,7 @@ export class StreamReader {
     if (this.#request === request) this.#onEnd(reason);
   }
 
-  /** Marks the request as ended and schedules the next dial. False if it had ended before. */
+  /** Marks the request as finished and schedules the next dial. Returns false if the request had already finished. */
   #ended(request: ClientRequest): boolean {
     if (this.#request !== request) return false;
     this.#request = null;
@@ -289,7 +295,7 @@ export class StreamReader {
   }
 }
 
-/** Whether the body comes in chunks, as it does in every answer without an announced length. */
+/** True if the body uses chunked encoding, as every response without a Content-Length does. */
 function isChunked({ headers }: IncomingMessage): boolean {
   return headers["transfer-encoding"]?.toLowerCase() === "chunked";
 }

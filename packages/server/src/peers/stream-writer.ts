@@ -1,14 +1,15 @@
 /**
- * Writes one of the two streams of messages to another member: the member has sent us a GET, and our messages are the
- * body of an answer that never ends.
+ * Writes one of the two message streams to a peer: the peer sends a GET, and our messages form the endless response
+ * body.
  *
- *   detached ── attach ──▶ attached: offer … flush, offer … flush, heartbeat … ── error, silence, detach ──▶ detached
+ *   detached ── attach ──▶ attached: offer … flush, offer … flush, heartbeat … ── error, timeout, detach ──▶ detached
  *
- * The messages of a turn are encoded into one buffer and written once. While the socket is full they wait, up to
- * STREAM_QUEUE_MESSAGES and, not counting proposals, STREAM_QUEUE_BYTES. Further ones are refused, and raft learns that
- * the member is unreachable. So a member that does not read costs no more than the queue and STREAM_BACKLOG_BYTES.
+ * The messages of one event-loop turn are encoded into one buffer and written once. While the socket is full they are
+ * queued, up to STREAM_QUEUE_MESSAGES and, not counting proposals, STREAM_QUEUE_BYTES. Further messages are rejected,
+ * and the peer is reported to Raft as unreachable. So a peer that stops reading costs no more memory than the queue
+ * plus STREAM_BACKLOG_BYTES.
  *
- * `offer` runs once per message and `flush` once per turn; neither makes a closure or a promise.
+ * `offer` runs once per message and `flush` once per turn, so neither allocates a closure or a promise.
  */
 import type { ServerResponse } from "node:http";
 import { idText } from "@quorate/membership";
@@ -36,14 +37,16 @@ export class StreamWriter {
   #response: ServerResponse | null = null;
   #encoder: FrameEncoder;
 
-  /** Waiting messages and their encoded sizes, from `#head` on. */
+  /** The queued messages and their encoded sizes, starting at index `#head`. */
   readonly #messages: Message[] = [];
   readonly #sizes: number[] = [];
   #head = 0;
-  /** The sizes of the waiting messages together, not counting proposals; see {@link #boundedBytes}. */
+  /** The total size of the queued messages, excluding proposals; see {@link #boundedBytes}. */
   #queuedBytes = 0;
 
-  /** The sizes of the writes that the socket has not finished, in order; their sum; when it last finished one. */
+  /**
+   * The sizes of the unfinished socket writes, in order; then their sum, and the time at which a write last finished.
+   */
   readonly #pending: number[] = [];
   #pendingBytes = 0;
   #lastProgressMs = 0;
@@ -69,7 +72,7 @@ export class StreamWriter {
     return this.#response !== null;
   }
 
-  /** Writes to this response from now on, whose head has been sent. The connection that was used before is closed. */
+  /** Switches the stream to this response, whose headers have been sent. Closes the previous connection, if any. */
   attach(response: ServerResponse): void {
     if (this.#response !== null) {
       this.#deps.log.warn("closed TCP streaming connection with remote peer", this.#fields());
@@ -87,13 +90,15 @@ export class StreamWriter {
     this.#deps.log.info("established TCP streaming connection with remote peer", this.#fields());
   }
 
-  /** Queues a message until the next flush; only while attached. False if the queue is full: the message is not taken. */
+  /**
+   * Queues a message until the next flush. Call it only while attached. Returns false, without queuing the message, if
+   * the queue is full.
+   */
   offer(message: Message): boolean {
     const size = this.#encoder.maxBytes(message, messageSizeBytes(message));
     const count = this.#messages.length - this.#head;
-    // The limit applies to the messages behind the first, and not to the new one. A single message may hold an
-    // entry larger than the limit, and if the queue refused the messages after it, raft would think the member
-    // unreachable and send all again.
+    // The byte limit excludes the first queued message and the new one. A single entry may exceed the limit, and if the
+    // queue then rejected the following messages, Raft would consider the peer unreachable and resend everything.
     const behindFirst = count > 0 ? this.#queuedBytes - this.#boundedBytes(this.#head) : 0;
     if (count >= STREAM_QUEUE_MESSAGES || behindFirst > STREAM_QUEUE_BYTES) return false;
     this.#messages.push(message);
@@ -103,8 +108,8 @@ export class StreamWriter {
   }
 
   /**
-   * How much a waiting message counts towards the limit. Proposals count nothing: they are limited where they are made,
-   * and nobody sends them again, so that one refused here would be lost.
+   * Returns how many bytes a queued message counts toward the limit. Proposals count as zero: they are limited at their
+   * source and never resent, so a proposal rejected here would be lost.
    */
   #boundedBytes(at: number): number {
     return this.#messages[at]!.type === MessageType.Prop ? 0 : this.#sizes[at]!;
@@ -119,7 +124,7 @@ export class StreamWriter {
     }
   }
 
-  /** Called at the interval of the link's heartbeats. Writes one if nothing else is being written. */
+  /** Writes a link heartbeat, unless another write is pending. Called at the heartbeat interval. */
   heartbeat(): void {
     const response = this.#response;
     if (response === null || this.#pending.length > 0) return;
@@ -129,7 +134,10 @@ export class StreamWriter {
     this.#write(response, chunkOf(into, CHUNK_HEAD_BYTES + linkHeartbeat.length));
   }
 
-  /** Called at intervals. Closes the connection if a write has got nowhere for too long; large writes may take longer. */
+  /**
+   * Closes the connection if a write has made no progress within the timeout, which scales with the pending bytes.
+   * Called periodically.
+   */
   closeIfStalled(): void {
     const response = this.#response;
     if (response === null || this.#pending.length === 0) return;
@@ -138,7 +146,7 @@ export class StreamWriter {
     if (clock.monotonicMs() - this.#lastProgressMs > timeoutMs) this.#lost(response, "i/o timeout");
   }
 
-  /** Closes the connection, if there is one, and loses what was queued. */
+  /** Closes the connection, if any, and drops the queued messages. */
   close(): void {
     if (this.#response === null) return;
     this.#deps.log.warn("closed TCP streaming connection with remote peer", this.#fields());
@@ -197,7 +205,10 @@ export class StreamWriter {
     this.#pendingBytes += chunkBytes;
   }
 
-  /** Writes to the socket itself: http would write each part of a chunk separately, at a cost that is felt per message. */
+  /**
+   * Writes directly to the socket, because node:http would write each part of a chunk separately, at a measurable cost
+   * per message.
+   */
   #write(response: ServerResponse, chunk: Buffer): void {
     const { socket } = response;
     // The connection is gone, and its "close" event is about to come.
@@ -222,7 +233,10 @@ export class StreamWriter {
     this.#detach(response);
   }
 
-  /** Gives up the connection. All messages not delivered are lost; raft is told, and sends what is needed again. */
+  /**
+   * Drops the connection and all undelivered messages. The peer is reported as unreachable, so Raft resends what is
+   * needed.
+   */
   #detach(response: ServerResponse): void {
     this.#response = null;
     this.#messages.length = 0;
@@ -244,7 +258,9 @@ export class StreamWriter {
   }
 }
 
-/** HTTP's frame around a chunk: before it its size as eight hex digits and CR LF, after it CR LF. */
+/**
+ * The overhead of HTTP chunked encoding: the size as eight hex digits plus CR LF before a chunk, and CR LF after it.
+ */
 const CHUNK_HEAD_BYTES = 10;
 const CHUNK_END_BYTES = 2;
 
@@ -256,7 +272,10 @@ function isLarge({ entries }: Message): boolean {
   return entries.length === 1 && entries[0]!.data.length >= LARGE_ENTRY_BYTES;
 }
 
-/** `into` holds the piece in [CHUNK_HEAD_BYTES, end), with room after it for the end of the chunk. */
+/**
+ * Adds the chunk framing around the payload at `into[CHUNK_HEAD_BYTES, end)`. `into` must have space for the trailing
+ * CR LF.
+ */
 function chunkOf(into: Buffer, end: number): Buffer {
   into.write(chunkHead(end - CHUNK_HEAD_BYTES), 0, "latin1");
   into.write("\r\n", end, "latin1");

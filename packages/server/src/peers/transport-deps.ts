@@ -1,6 +1,6 @@
 /**
- * What all parts of one transport share: clock, timers and log, our identity, the dialer, time limits, metrics, and the
- * {@link PeerEvents} to which they report what other members send and whether they can be reached.
+ * The dependencies that all parts of one transport share: clock, timers, log, local identity, dialer, timeouts,
+ * metrics, and the {@link PeerEvents} listener for received messages and peer reachability.
  */
 
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
@@ -23,37 +23,49 @@ export interface TransportDeps {
   readonly timeouts: LinkTimeouts;
   readonly metrics: PeerMetrics;
   readonly events: PeerEvents;
-  /** Judges who is at the other end of each request and stream. Default: every process passes for the member that it names. */
+  /**
+   * Verifies the identity of the process behind each request and stream. Default: every process is accepted as the
+   * member it claims to be.
+   */
   readonly gate?: PeerGate | undefined;
-  /** How far this member has come, for a cluster that has replaced its own (unmerged-writes.ts). Default: it does not say. */
+  /**
+   * Returns this member's data position, which is sent to peers in case a recovered cluster has replaced this one
+   * (unmerged-writes.ts). Default: none is sent.
+   */
   readonly position?: (() => string) | undefined;
 }
 
-/** What became of a message that came in. `mismatched`: it was addressed to another member. */
+/** The result of handling an incoming message. `mismatched` means that it was addressed to another member. */
 export type Received = "stepped" | "removed sender" | "mismatched" | "refused";
 
 /**
- * What the streams and requests report to the transport, which passes it on to the member: never while the member is
- * calling the transport, so that its own turn is not interrupted, and not after the transport has stopped.
+ * The events that streams and requests report to the transport. The transport forwards them to the member, but never
+ * reentrantly while the member is calling the transport, and never after the transport has stopped.
  */
 export interface PeerEvents {
-  /** Checks the message and hands it to raft. `via`: the member at the other end of the stream, null if not known. */
+  /**
+   * Validates the message and passes it to Raft. `via` is the peer whose stream delivered it, or null if that is
+   * unknown.
+   */
   received(message: Message, via: NodeId | null): Received;
   /** Messages to this member may have been lost. */
   unreachable(id: NodeId): void;
-  /** The member could be reached before, and now its address refuses connections: its process has ended. */
+  /** The member was reachable before and now refuses connections, so its process has exited. */
   gone(id: NodeId): void;
-  /** The transfer of a snapshot to this member has ended. */
+  /** A snapshot transfer to this member has finished or failed. */
   snapshotEnded(id: NodeId, status: "finished" | "failed"): void;
-  /** Asks the member for the file to send in place of a MsgSnap. */
+  /** Asks the local member for the snapshot file to send with a MsgSnap. */
   openSnapshot(
     message: Message,
     form: SnapshotForm,
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
   ): void;
-  /** This member has rejected our stream with 410. `supersession` is the header by which a new cluster says so, or "". */
+  /**
+   * The peer `by` rejected our stream with 410. `supersession` is the header with which a replacing cluster identifies
+   * itself, or "".
+   */
   streamRejected(by: NodeId, supersession: string): void;
-  /** This member has told us that we were removed. */
+  /** The peer `by` reported that this member was removed from the cluster. */
   removedFromCluster(by: NodeId): void;
 }
 
@@ -67,10 +79,7 @@ type PeerAction =
   | "write pipeline"
   | "post sendMsgSnap";
 
-/**
- * Whether another member can be reached. The last attempt to dial it, to read from it or to write to it decides; only
- * changes are logged, as etcd logs them.
- */
+/** Tracks whether a peer is reachable, based on the last dial, read or write. Like etcd, it logs only changes. */
 export class PeerStatus {
   readonly #id: bigint;
   readonly #clock: Clock;
@@ -85,7 +94,7 @@ export class PeerStatus {
     this.#series = metrics.of(id);
   }
 
-  /** Since when the member has been reachable without a break, on the monotonic clock; null if it is not. */
+  /** The monotonic time since which the peer has been continuously reachable, or null if it is unreachable. */
   get activeSinceMs(): number | null {
     return this.#activeSinceMs;
   }
@@ -97,7 +106,9 @@ export class PeerStatus {
     this.#log.info("peer became active", { "peer-id": idText(this.#id) });
   }
 
-  /** We stop talking to this member. That is no lost connection: neither logged nor counted as one. */
+  /**
+   * Marks the peer as inactive because we are shutting its link down. This is not logged or counted as a disconnection.
+   */
   end(): void {
     this.#activeSinceMs = null;
     this.#series.active.set(0);
@@ -119,17 +130,20 @@ export class PeerStatus {
   }
 }
 
-/** Picks the URL to reach a member at: the same one until it turns out unreachable, then the next. */
+/** Selects one of a peer's URLs. It sticks with a URL until that proves unreachable, and then moves to the next. */
 export class UrlPicker {
   #urls: readonly ServiceUrl[];
   #picked = 0;
 
-  /** `urls` holds at least one. */
+  /** `urls` must not be empty. */
   constructor(urls: readonly ServiceUrl[]) {
     this.#urls = urls;
   }
 
-  /** The member has these URLs now. False if nothing changed. A URL that stays keeps its object, and stays picked. */
+  /**
+   * Replaces the peer's URLs, and returns false if nothing changed. An unchanged URL keeps its object identity and
+   * stays selected.
+   */
   update(urls: readonly ServiceUrl[]): boolean {
     const before = this.#urls;
     const picked = this.pick();
@@ -138,7 +152,7 @@ export class UrlPicker {
     return this.#urls.length !== before.length || this.#urls.some((url) => !before.includes(url));
   }
 
-  /** Whether a URL that was picked before is still one of the member's. */
+  /** True if a previously selected URL is still one of the peer's URLs. */
   has(url: ServiceUrl): boolean {
     return this.#urls.includes(url);
   }
@@ -147,7 +161,7 @@ export class UrlPicker {
     return this.#urls[this.#picked]!;
   }
 
-  /** Moves on to the next URL. Several requests may find the same URL unreachable; that moves on only once. */
+  /** Advances to the next URL. If several requests report the same URL as unreachable, it advances only once. */
   unreachable(url: ServiceUrl): void {
     if (url === this.#urls[this.#picked]) this.#picked = (this.#picked + 1) % this.#urls.length;
   }

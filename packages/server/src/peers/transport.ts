@@ -1,15 +1,17 @@
 /**
- * Carries raft's messages between members over sockets, as etcd's rafthttp does: one {@link Peer} for each other
+ * Carries Raft messages between members over sockets, like etcd's rafthttp. It has one {@link Peer} for each other
  * member, and a {@link PeerHandler} for the requests that arrive at the peer port.
  *
- *   Member ── send, flush ──▶ PeerTransport ─▶ Peer ─▶ streams they dialled, single requests, snapshots ~~▶ members
- *   Member ◀── step … ─────── PeerTransport ◀─ streams we dialled, the peer port ◀~~~~~~~~~~~~~~~~~~~~~~~~ members
+ *   Member ── send, flush ──▶ PeerTransport ─▶ Peer ─▶ streams they dialed, single requests, snapshots ~~▶ members
+ *   Member ◀── step … ─────── PeerTransport ◀─ streams we dialed, the peer port ◀~~~~~~~~~~~~~~~~~~~~~~~~ members
  *
  * Invariants:
- *  - the owner is never called while it calls us: it hears in the next turn what we know at once;
- *  - raft gets a message only if it is addressed to us, its type is one that crosses the network, its sender was not
- *    removed, and the stream it came by is its sender's; any other is logged and dropped, and its connection goes on;
- *  - after {@link stop} the owner is not called any more.
+ * - the member's callbacks are never called reentrantly: events that occur while it calls the transport are delivered
+ *   in the next event-loop turn;
+ * - a message reaches Raft only if it is addressed to this member, its type is a network type, its sender was not
+ *   removed, and it arrived on its sender's stream. Any other message is logged and dropped, and its connection stays
+ *   open;
+ * - no callback is called after {@link stop}.
  */
 
 import type { ServerResponse } from "node:http";
@@ -49,7 +51,7 @@ import type { PeerEvents, Received, TransportDeps } from "./transport-deps.ts";
 
 export interface PeerTransportOptions extends LocalIdentity {
   readonly owner: PeerNetworkCallbacks;
-  /** Answers what other members ask besides raft's messages. */
+  /** Handles the peer requests other than Raft messages. */
   readonly requests: PeerRequests;
   readonly timers: Timers;
   readonly clock: Clock;
@@ -57,27 +59,30 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly metrics: PeerMetrics;
   readonly electionTimeoutMs: number;
   readonly timeouts: LinkTimeouts;
-  /** For members at https URLs. */
+  /** The TLS credentials for peers with https URLs. */
   readonly tls: Credentials;
-  /** The directory for snapshots that arrive. It must exist when the first one does. */
+  /** The directory for incoming snapshots. It must exist by the time the first one arrives. */
   readonly snapshotDirectory: string;
-  /** The checkpoint of the key index, which new observers ask for. Default: there is none. */
+  /** The key index checkpoint file, which new observers download. Default: none. */
   readonly checkpointPath?: string;
-  /** Is told of every request between members. Default: none is followed. */
+  /** Notified of every peer request. Default: requests are not tracked. */
   readonly followed?: RequestTracker;
-  /** See {@link PeerNews.streamRejected}. Default: nothing. */
+  /** See {@link PeerEvents.streamRejected}. Default: the event is ignored. */
   readonly streamRejected?: PeerEvents["streamRejected"];
   /** See {@link PeerSurroundings.gate}. */
   readonly gate?: TransportDeps["gate"];
   /** See {@link PeerSurroundings.position}. */
   readonly position?: () => string;
-  /** Hears of a follower that has committed entries beyond this leader's log. Default: its message is logged as refused. */
+  /**
+   * Called for a follower whose commit index is beyond this leader's Raft log. Default: the follower's message is
+   * logged as rejected.
+   */
   readonly followerAhead?: (id: NodeId) => void;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
 }
 
-/** What a leader or a candidate sends. */
+/** The message types that a leader or a candidate sends. */
 const SENT_BY_LEADERS: ReadonlySet<MessageType> = new Set([
   MessageType.App,
   MessageType.Heartbeat,
@@ -98,17 +103,17 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   readonly #peers = new Map<NodeId, Peer>();
   /** The peers' URLs in the member list. */
   readonly #listedUrls = new Map<NodeId, readonly string[]>();
-  /** All peers as a list, because every turn walks through them. */
+  /** The peers as an array, because every event-loop turn iterates over them. */
   #peerList: readonly Peer[] = [];
   readonly #remotes = new Map<NodeId, Remote>();
   readonly #intervals: Intervals;
   #isStopped = false;
-  /** Those that have said that we were removed. */
+  /** The peers that have reported this member as removed. */
   readonly #removers = new Set<NodeId>();
-  /** Removed members whose messages were rejected, which is logged once for each. */
+  /** The removed members whose messages were rejected, so that the rejection is logged only once per member. */
   readonly #rejected = new Set<NodeId>();
 
-  /** What the owner is to hear in the next turn: members that could not be reached, and transfers that have ended. */
+  /** The events to deliver in the next event-loop turn: unreachable peers and finished snapshot transfers. */
   readonly #unreachable = new Set<NodeId>();
   readonly #ended: { readonly id: NodeId; readonly status: "finished" | "failed" }[] = [];
   #isNotifyScheduled = false;
@@ -214,7 +219,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     }
     const known = this.#peers.get(id);
     if (known !== undefined) {
-      // Every start and every snapshot names the members again, and a change of one names it alone.
+      // Known peers are added again at every start, after every snapshot, and when a peer's URLs change.
       if (known.move(parsed)) log.info("updated remote peer", fields);
       return;
     }
@@ -260,7 +265,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     log.info("removed remote peer", fields);
   }
 
-  /** What the probes of the other members have found. */
+  /** The link status of each peer, according to the latest probes. */
   get links(): Link[] {
     return this.#peerList.map(({ link }) => link);
   }
@@ -281,12 +286,13 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#remotes.clear();
   }
 
-  /** @internal For the parts of the transport, as are the methods below. */
+  /** @internal Called by the transport's streams and handlers, like the methods below. */
   received(message: Message, via: NodeId | null): Received {
     if (this.#isStopped) return "refused";
     const { local, log } = this.#deps;
     if (this.#owner.isRemoved(message.from)) {
-      // Members that go on without one that was forced into a cluster of its own send it heartbeats for ever.
+      // Logged only once: after --force-new-cluster, the old members that still run keep sending heartbeats to this
+      // one.
       if (!this.#rejected.has(message.from)) {
         this.#rejected.add(message.from);
         log.warn("rejected Raft message from removed member", {
@@ -316,8 +322,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   }
 
   /**
-   * Why a message is refused if its sender is no member that we know; null if it is taken. A member that was added
-   * while we were away may lead or stand for election, so strangers may send what leaders and candidates send.
+   * Returns why a message from a sender outside the member list is rejected, or null to accept it. A member that was
+   * added while this one was down may be the leader or a candidate, so unknown senders may send those message types.
    */
   #unknownSenderProblem({ type, from }: Message): string | null {
     if (this.#peers.has(from)) return null;
@@ -366,7 +372,10 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     });
   }
 
-  /** Hands the message to raft. Returns what raft finds wrong with it, or null; any other error is a bug and thrown. */
+  /**
+   * Passes the message to Raft. Returns the reason if Raft rejects it, or null. Any other error is a bug and is
+   * rethrown.
+   */
   #step(message: Message): string | null {
     try {
       this.#owner.step(message);
@@ -419,7 +428,9 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     else this.#owner.receiveSnapshot(message, path, done);
   }
 
-  /** A sender tells us its id and URLs. Anyone who knows the cluster's id can do that, so nonsense is just ignored. */
+  /**
+   * Registers a sender's ID and URLs. Anyone who knows the cluster ID can send these, so invalid values are ignored.
+   */
   #introduce(id: NodeId, urls: readonly string[]): void {
     if (id !== 0n && !this.#owner.isRemoved(id)) this.addRemote(id, urls);
   }
@@ -435,14 +446,17 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   }
 }
 
-/** Why a message cannot have come from the sender that it names, or not over the network at all; null if it can. */
+/**
+ * Returns why the message cannot have come from its claimed sender, or from the network at all. Returns null if it is
+ * plausible.
+ */
 function problemOf(message: Message, via: NodeId | null, local: NodeId): string | null {
   const { from, type } = message;
   if (isLocalType(type)) return "the message is of a type that does not cross the network";
   if (type === MessageType.Snap) return "a snapshot came without its file";
   if (from === NO_NODE) return "the message names no sender";
   if (from === local) return "the message names us as its sender";
-  // Members pass these on for others: `from` then names the member that the message is about.
+  // Members forward these types on behalf of others, so `from` names the original member and not the forwarder.
   const isForwarded =
     type === MessageType.Prop || type === MessageType.ReadIndex || type === MessageType.TransferLeader;
   if (via !== null && from !== via && !isForwarded) return "the message names another sender than sent it";
