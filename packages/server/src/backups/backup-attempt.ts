@@ -1,10 +1,10 @@
 /**
- * One attempt at a backup. Only the second step happens in the member's process.
+ * Runs one backup attempt. Only the second step runs in the member's process.
  *
- *   prepare the place ─▶ copy and hash the database ─▶ try a restore ─▶ claim a name ─▶ store, read back ─▶ remove what has expired
+ *   prepare the destination ─▶ snapshot and hash the database ─▶ test restore ─▶ claim a name ─▶ upload, read back ─▶ delete expired backups
  *
- * The place comes first, so that one which refuses costs no snapshot. Expired backups are removed at that point too, so that a shorter
- * --backup-keep mends a place that is full.
+ * The destination is prepared first, so that no snapshot is wasted on an unusable one. Expired backups are also deleted
+ * at that point, so that shortening --backup-keep frees space in a full destination.
  */
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -18,40 +18,40 @@ import type { CallWorker } from "./worker-process.ts";
 
 export interface AttemptDeps {
   readonly config: BackupConfig;
-  /** A folder on the member's disk that belongs to backups alone. It is made if it is missing. */
+  /** A directory on the member's disk that only backups use. It is created if it is missing. */
   readonly scratch: string;
   readonly callWorker: CallWorker;
   readonly log: Log;
-  /** What the cluster knows to have written. */
+  /** The ledger's records of the backups that this cluster has written. */
   readonly records: readonly BackupSeries[];
   position(): ClusterPosition;
-  /** Those of a listing that are to be removed. */
+  /** Returns the listed backups that should be deleted. */
   expired(listed: readonly Backup[]): readonly Backup[];
-  /** Names a snapshot that is about to be stored, and records it as the cluster's. */
+  /** Assigns a name to a snapshot that is about to be stored, and records it in the ledger as this cluster's. */
   record(snapshot: Omit<Backup, "name" | "series">, listed: readonly Backup[]): Promise<Backup>;
   capture(path: string): Promise<Capture>;
 }
 
 export interface AttemptResult {
   readonly backup: Backup;
-  /** What the place holds afterwards. */
+  /** The backups in the destination after the attempt. */
   readonly listed: readonly Backup[];
-  /** Why expired backups are still there; null if they are gone. */
+  /** The error that prevented deleting expired backups, or null if they were deleted. */
   readonly removalProblem: string | null;
 }
 
-/** For a listing or a removal. */
+/** The timeout for listing or deleting backups. */
 export const SHORT_TIMEOUT_MS = 60_000;
 /**
- * Trying and storing may each take this long, and a second more for each of {@link SLOWEST_BYTES_PER_SECOND}. For S3 that time begins
- * again whenever bytes move.
+ * The timeout for the test restore and for the upload, plus one second per {@link SLOWEST_BYTES_PER_SECOND} bytes. For
+ * S3 the timeout restarts whenever the transfer makes progress.
  */
 const LONG_TIMEOUT_MS = 5 * 60_000;
 const SLOWEST_BYTES_PER_SECOND = 256 * 1024;
 const CAPTURES_MAX = 5;
 const CLAIMS_MAX = 20;
 
-/** Rejects with an Error that says which step has failed, and why. */
+/** Makes one backup. Rejects with an Error that names the failed step and the cause. */
 export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
   const { config, scratch, callWorker } = deps;
   const listed = await callWorker(
@@ -71,7 +71,7 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
   } finally {
-    // What stays is removed with the scratch folder, when the member stops or starts.
+    // Leftovers are removed with the scratch directory when the member stops or starts.
     await rm(directory, { recursive: true, force: true }).catch(() => {});
   }
 }
@@ -95,7 +95,10 @@ async function verifiedSnapshot(
   throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
 }
 
-/** A clone may back up the same revision in the same second. The backup then gets the name of a later second. */
+/**
+ * Claims a unique backup name. If a cloned cluster has backed up the same revision in the same second, the name of a
+ * later second is used.
+ */
 async function claimedBackup(
   deps: AttemptDeps,
   path: string,
@@ -111,7 +114,10 @@ async function claimedBackup(
   );
 }
 
-/** Goes on after a refusal: one backup that is locked must not keep all later ones there. */
+/**
+ * Deletes expired backups. Continues after a failure, so that one locked backup does not block the deletion of all
+ * later ones.
+ */
 async function removeExpired(
   deps: AttemptDeps,
   backups: readonly Backup[],

@@ -1,13 +1,16 @@
 /**
- * What a member with --backup-to does about backups. At its start it looks into its place for the latest one. When that is an interval
- * old it asks the other members, and either hears of a newer one, or waits for whoever's turn it is (schedule.ts), or makes one (backup-attempt.ts).
+ * Schedules the backups of a member with --backup-to. At startup it lists the destination to find the latest backup.
+ * When that is one interval old, it polls the other members. It then learns of a newer backup, waits for the member
+ * that is next in turn (schedule.ts), or makes the backup itself (backup-attempt.ts).
  *
  * Invariants:
- *  - the member's process never touches the place, and its stop never waits for it;
- *  - only a member whose state a majority has just confirmed makes a backup or removes one;
- *  - only a backup that the ledger records counts as the cluster's latest, or is removed (backup-ownership.ts);
- *  - whatever has a backup's name was restored, had the member's hash, and was whole when it got that name.
- * The second is asserted here and the third in backup-ownership.ts. tests/backups.test.ts checks the first, and backup-attempt.test.ts the last.
+ * - the member's process never accesses the destination, and shutdown never waits for it;
+ * - a member creates or deletes a backup only right after a quorum has confirmed its state;
+ * - only a backup that the ledger records counts as the cluster's latest, or is deleted (backup-ownership.ts);
+ * - every file with a backup's name has passed a test restore, matched the member's hash, and was complete when it got
+ *   that name.
+ * The second is asserted here and the third in backup-ownership.ts. tests/backups.test.ts checks the first, and
+ * backup-attempt.test.ts the last.
  */
 import { rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -41,7 +44,7 @@ import { BackupWorkers, type CallWorker } from "./worker-process.ts";
 export interface BackupControllerOptions {
   readonly config: BackupConfig;
   readonly dataDirectory: string;
-  /** --force-new-cluster. */
+  /** True if the member was started with --force-new-cluster. */
   readonly isForked: boolean;
   readonly member: MemberView;
   readonly client: Pick<PeerClient, "report">;
@@ -50,10 +53,10 @@ export interface BackupControllerOptions {
 
 const POLL_INTERVAL_MS_MAX = 2000;
 const REPORT_TIMEOUT_MS = 2000;
-/** Causes travel in every report. */
+/** Error messages are truncated to this length, because they are included in every status report. */
 const CAUSE_LENGTH_MAX = 400;
 
-/** Times in its fields are monotonic, so that a clock that is set neither brings a backup about nor holds one back. */
+/** All times in this class are monotonic, so that a wall-clock change neither triggers nor delays a backup. */
 export class BackupController {
   readonly #options: BackupControllerOptions;
   readonly #scratch: string;
@@ -66,22 +69,31 @@ export class BackupController {
   #last: { readonly backup: Omit<LastBackup, "ageMs">; readonly atMs: number } | null = null;
   #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
   #removalProblem: string | null = null;
-  /** The latest listing of the place. */
+  /** The latest listing of the destination. */
   #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
     null;
-  /** Every other member has answered the latest request for its report. */
+  /** True if every other member responded to the latest request for its status report. */
   #hasAllReports = false;
   #failureCount = 0;
   #backoffUntilMs = 0;
-  /** How often in a row this member was killed during a backup while memory was tight, and until when it pauses for that. */
+  /**
+   * The number of consecutive times that this member was killed during a backup while memory was low, and the end of
+   * the resulting pause.
+   */
   #kills = { count: 0, pauseUntilMs: 0 };
-  /** A member may have died of a backup. Until then this one makes none if its own memory is tight. */
+  /**
+   * Until this time, this member skips backups if its memory is low, because a peer may have been OOM-killed during
+   * one.
+   */
   #cautiousUntilMs = 0;
-  /** The ids of the members with --backup-to that answered the latest request. */
+  /** The IDs of the members with --backup-to that responded to the latest poll. */
   #respondingIds: readonly string[] = [];
-  /** The first look into the place counts as work: the others have to wait for what it finds. */
+  /**
+   * When the current backup work started, or null if idle. The initial listing counts as work, because the other
+   * members must wait for its result.
+   */
   #workingSinceMs: number | null = null;
-  /** A linearizable read has succeeded since the work under way began. */
+  /** True if a linearizable read has succeeded since the current work started. */
   #isConfirmed = false;
   #isStarted = false;
   #isFetchingReports = false;
@@ -100,7 +112,7 @@ export class BackupController {
     this.#startedMs = this.#nowMs();
   }
 
-  /** Attempts that have failed since the start. */
+  /** The number of failed attempts since the member started. */
   get failureCount(): number {
     return this.#failureCount;
   }
@@ -127,7 +139,7 @@ export class BackupController {
     this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
   }
 
-  /** Gives up an attempt under way. Resolves when its files on the member's own disk are gone. */
+  /** Aborts any running attempt. Resolves when its temporary files on the member's disk have been removed. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#intervals.stop();
@@ -165,7 +177,7 @@ export class BackupController {
     };
   }
 
-  /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. */
+  /** Lists the backups in the destination. Concurrent callers share one listing. */
   readonly list = (done: (listing: BackupListing) => void): void => {
     const { destination } = this.#options.config;
     this.#listing ??= this.#withWorker(WORKER_BYTES, (callWorker) => callWorker(SHORT_TIMEOUT_MS, "list", destination))
@@ -199,7 +211,10 @@ export class BackupController {
     await this.#work(() => this.#backUp());
   }
 
-  /** Asks the other members after the listing, so that their records cover every listed backup that they made. */
+  /**
+   * Records a listing. The peers are polled after the listing, so that their ledger records cover every listed backup
+   * that they made.
+   */
   async #noteListing(listed: readonly Backup[]): Promise<void> {
     const atMs = this.#nowMs();
     await this.#fetchPeerReports();
@@ -216,8 +231,8 @@ export class BackupController {
   }
 
   /**
-   * Asks for the other members' reports, and adds their records to the ledger. Members of etcd, of earlier releases and without the flag
-   * tell nothing of backups, like those that do not answer.
+   * Fetches the other members' status reports, and merges their backup records into the ledger. Members that run etcd
+   * or an earlier release, lack --backup-to, or do not respond are left out of the result.
    */
   async #fetchPeerReports(): Promise<Candidate[]> {
     const { config, member, client } = this.#options;
@@ -237,7 +252,7 @@ export class BackupController {
     if (news.length > 0 && !this.#stopping.signal.aborted) {
       if (this.#lastListing !== null)
         this.#lastListing = { ...this.#lastListing, kept: this.#review(this.#lastListing.listed).kept };
-      // The next backup saves the ledger again, and fails with the cause.
+      // An error is ignored here: the next backup saves the ledger again and reports it.
       await this.#ledger.save().catch(() => {});
     }
     return candidates;
@@ -251,7 +266,7 @@ export class BackupController {
     const isCautious = isTight && this.#nowMs() < this.#cautiousUntilMs;
     this.#isConfirmed = !isCautious && (await isUpToDate(member));
     if (!this.#isConfirmed) {
-      // That is no failure of backups. The rest lets another member have its turn.
+      // This does not count as a failed backup. The backoff lets another member make the backup.
       this.#backoffUntilMs = this.#nowMs() + backoffMsAfter(1, config.everyMs);
       return;
     }
@@ -317,7 +332,7 @@ export class BackupController {
     return join(this.#scratch, "kills");
   }
 
-  /** Never rejects, except for a broken invariant. */
+  /** Runs `work`, and records and logs its failure. Rejects only for a broken invariant. */
   async #work(work: () => Promise<void>): Promise<void> {
     const { config, log } = this.#options;
     this.#workingSinceMs = this.#nowMs();
@@ -337,7 +352,10 @@ export class BackupController {
     }
   }
 
-  /** A backup that is known already keeps its age, or members that tell each other of it would keep it young. */
+  /**
+   * Records the latest backup. An already known backup keeps its timestamp; otherwise members that report it back and
+   * forth would keep it from aging.
+   */
   #learn({ ageMs, ...backup }: LastBackup): void {
     const atMs = this.#nowMs() - ageMs;
     if (this.#last === null || (backup.name !== this.#last.backup.name && atMs > this.#last.atMs))
@@ -377,7 +395,10 @@ function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"
   return { name, timeMs, revision };
 }
 
-/** Reports come from other releases too. One that makes no sense must neither end this member nor keep it from its turn. */
+/**
+ * Validates a report, which may come from another release. A malformed report must neither crash this member nor stop
+ * it from making backups.
+ */
 function isValidReport(backups: BackupsReport | undefined): backups is BackupsReport {
   if (typeof backups?.everyMs !== "number") return false;
   return [backups.last, backups.failure].every((each) => each === undefined || typeof each?.ageMs === "number");

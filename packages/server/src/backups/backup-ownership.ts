@@ -1,19 +1,19 @@
 /**
  * Decides which backups in a destination this cluster wrote, and which of those it may delete.
  *
- * The cluster id cannot tell: equal flags give equal ids, and so does a copy of the data directory. A cluster therefore puts a random
- * *series* into the owner markers of its backups (owner-markers.ts), and records how far it has written each series. Members store these records
- * (ledger.ts) and exchange them in their reports.
+ * The cluster ID is not enough, because identical flags or a copied data directory give the same ID. A cluster
+ * therefore writes a random *series* ID into the owner markers of its backups (owner-markers.ts), and records the last
+ * backup of each series. Members store these records (ledger.ts) and exchange them in their status reports.
  *
- * A clone of a disk has the records too, and cannot tell that it is a clone and not the original after a reboot. Records that have come
- * through either are *inherited*, unless a member that kept running confirms them.
+ * A cloned disk has the same records, and a clone cannot be distinguished from the original after a reboot. So records
+ * that have been through a reboot or a clone count as *inherited*, unless a member that kept running confirms them.
  *
  * Invariants:
- *  - a backup is deleted only if a record covers it;
- *  - an inherited series is never continued, so a clone's backups have another series than the original's;
- *  - a backup of an inherited series is deleted only if the settings under which it was written let it expire too, and the original has
- *    had two of its intervals to write another backup, and has not.
- * {@link review} asserts the first and the last, and ledger.ts the second. ledger.test.ts plays them through with clones.
+ * - a backup is deleted only if a record covers it;
+ * - an inherited series is never continued, so a clone's backups have a different series than the original's;
+ * - a backup of an inherited series is deleted only if it has also expired under the settings with which it was
+ *   written, and the original cluster has not written another backup for two of its intervals.
+ * {@link review} asserts the first and the last, and ledger.ts the second. ledger.test.ts tests them with clones.
  */
 
 import type { BackupSeries, KeptBackups } from "@quorate/health";
@@ -22,19 +22,22 @@ import type { Backup } from "../config/backup-names.ts";
 import type { RetentionPolicy } from "../config/backups.ts";
 import { type ClusterPosition, expiredOf } from "./retention.ts";
 
-/** --backup-every and --backup-keep. */
+/** The values of --backup-every and --backup-keep. */
 export interface Policy {
   readonly everyMs: number;
   readonly keep: RetentionPolicy;
 }
 
-/** The records travel in every report. Backups of older series are kept, and reported as such. */
+/**
+ * The maximum number of series records, which are included in every status report. Backups of older series are kept,
+ * and reported as kept.
+ */
 const SERIES_MAX = 64;
 const THINNED_MAX = 16;
-/** The original may be late by so much, on top of two intervals. */
+/** Extra time, on top of two intervals, that the original cluster gets to write its next backup. */
 const GRACE_MS = 60_000;
 
-/** Whether a record covers the backup. The caller compares the cluster id. */
+/** True if a ledger record covers the backup. The caller must compare the cluster ID. */
 export function isRecorded(backup: Backup, records: readonly BackupSeries[]): boolean {
   const record = records.find(({ id }) => id === backup.series);
   return record !== undefined && backup.timeMs <= record.lastTimeMs && backup.revision <= record.lastRevision;
@@ -43,11 +46,14 @@ export function isRecorded(backup: Backup, records: readonly BackupSeries[]): bo
 export interface Review {
   /** The backups to delete, the oldest first. */
   readonly expired: Backup[];
-  /** Those with the cluster's id that stay because another cluster may have written them, or may need them; null if there are none. */
+  /**
+   * A summary of the backups with this cluster's ID that are kept because another cluster may have written them or may
+   * need them. Null if there are none.
+   */
   readonly kept: Omit<KeptBackups, "ageMs"> | null;
 }
 
-/** Applies retention to a listing of the destination. `runningMs`: the time since this member's start, by its monotonic clock. */
+/** Applies retention to a listing of the destination. `runningMs` is this member's uptime, on its monotonic clock. */
 export function review(
   listed: readonly Backup[],
   records: readonly BackupSeries[],
@@ -86,7 +92,10 @@ export function review(
   return { expired, kept: kept.length === 0 ? null : summary };
 }
 
-/** Whether another cluster seems to have this record too: it has continued the series, or has written after an inherited one. */
+/**
+ * True if another cluster seems to have this record too: it has continued the series, or has written a backup after an
+ * inherited series.
+ */
 function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean {
   return foreign.some(
     ({ series, timeMs }) => series === record.id || (record.isInherited && timeMs >= record.lastTimeMs),
@@ -94,10 +103,11 @@ function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean 
 }
 
 /**
- * The series of the next backup; null if that has to begin a new one.
+ * Returns the series for the next backup, or null if a new series must be started.
  *
- * `hasAllReports`: every other member has just reported its records. A backup beyond them is then from a clone that was made with the
- * machine's memory. Otherwise it is taken for the last one of a member that has gone down since.
+ * `hasAllReports` is true if every other member has just reported its records. An unrecorded backup in our series must
+ * then come from a clone of the running machine, including its memory. Otherwise it is assumed to be the last backup of
+ * a member that has since gone down.
  */
 export function seriesToContinue(
   records: readonly BackupSeries[],
@@ -110,7 +120,7 @@ export function seriesToContinue(
   return latest === undefined || (hasAllReports && isForked(latest)) ? null : latest.id;
 }
 
-/** Joins two lists of records. The result has the most recently written series last. */
+/** Merges two lists of records. The most recently written series comes last. */
 export function merged(a: readonly BackupSeries[], b: readonly BackupSeries[]): BackupSeries[] {
   const byId = new Map<string, BackupSeries>();
   for (const record of [...a, ...b]) {
@@ -124,7 +134,7 @@ export function merged(a: readonly BackupSeries[], b: readonly BackupSeries[]): 
   return [...byId.values()].sort((x, y) => x.lastTimeMs - y.lastTimeMs || (x.id < y.id ? -1 : 1)).slice(-SERIES_MAX);
 }
 
-/** The well-formed records in parsed JSON, from a file or from another member. Never throws. */
+/** Returns the well-formed records in parsed JSON from the ledger file or another member. Never throws. */
 export function recordsIn(value: unknown): BackupSeries[] {
   if (!Array.isArray(value)) return [];
   return value.slice(-SERIES_MAX).flatMap((each: Partial<BackupSeries> | null): BackupSeries[] => {

@@ -1,6 +1,6 @@
 /**
- * The process that does all work on backups for a member (worker-process.ts): one order at a time, each with one answer. It ends when
- * its member lets go of it or dies.
+ * The child process that does a member's backup I/O (started by worker-process.ts). It handles one request at a time,
+ * with one response each, and exits when the member disconnects or dies.
  */
 import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
@@ -26,7 +26,7 @@ const COMMANDS: WorkerCommands = {
   },
   claim: async (destination, path, backup) => {
     if (await claim(await openDestination(destination), backup, await tailOf(path, DIGEST_BYTES))) return true;
-    // The next name has the next second. The jitter separates two writers that have both given way.
+    // Wait for the next second, which gives the next name. The jitter separates two writers that both backed off.
     await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
     return false;
   },
@@ -39,7 +39,9 @@ const COMMANDS: WorkerCommands = {
 const CLAIM_JITTER_MS = 500;
 const PROGRESS_EVERY_MS = 1000;
 
-/** Keeps the member from giving up a transfer that is slow and moves. */
+/**
+ * Returns a callback that sends progress messages, so that the member does not time out a slow but advancing transfer.
+ */
 function progressReporter(): () => void {
   let reportedAtMs = Number.NEGATIVE_INFINITY;
   return () => {
@@ -49,23 +51,23 @@ function progressReporter(): () => void {
   };
 }
 
-/** Lets the member have the processor first. */
+/** Lowers this process's CPU priority below the member's. */
 function lowerPriority(): void {
   try {
     setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
   } catch {
-    // Not every system allows it, and a backup is worth more.
+    // Some systems forbid changing the priority. The backup continues anyway.
   }
 }
 
 try {
-  // Has Linux kill this process instead of the member when memory runs out.
+  // Makes the Linux OOM killer choose this process instead of the member.
   writeFileSync("/proc/self/oom_score_adj", "1000");
 } catch {
-  // Other systems have no such file.
+  // The file exists only on Linux.
 }
 disableV8HelperThreads();
-// An orderly exit would wait for a thread that hangs in a file server's call.
+// SIGKILL, because a normal exit would wait for a thread that is blocked on a network file system.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 process.on("message", ({ kind, args }: WorkerRequest) => {
   const answer = (message: WorkerResponse): void => void process.send!(message, () => {});

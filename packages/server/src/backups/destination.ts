@@ -1,41 +1,51 @@
 /**
- * Where backups lie: a folder (directory-destination.ts) or a prefix in a bucket (s3-destination.ts). A place may hang for as long as it likes, so only commands
- * and the process of backup-worker.ts touch one, and never a member itself.
+ * The interface of a backup destination: a directory (directory-destination.ts) or a prefix in an S3 bucket
+ * (s3-destination.ts). A destination may block indefinitely, so only CLI commands and the worker process
+ * (backup-worker.ts) access it, and never the member itself.
  */
 import { createHash } from "node:crypto";
 import type { Backup } from "../config/backup-names.ts";
 
-/** All methods reject with an Error for people, which holds no credentials. */
+/** All methods reject with a user-facing Error that contains no credentials. */
 export interface BackupDestination {
-  /** An absolute path, or s3://BUCKET/PREFIX. A backup is found at this, a slash and its name. */
+  /** An absolute path, or s3://BUCKET/PREFIX. A backup's address is this text, a slash and the backup's name. */
   readonly text: string;
-  /** The backups of all clusters, the oldest first. Files with other names are left out. owner-markers.ts adds the series. */
+  /**
+   * Lists the backups of all clusters, oldest first, and ignores files with other names. owner-markers.ts adds the
+   * series.
+   */
   list(): Promise<Backup[]>;
   /** The names of all files that begin with `prefix`, in any order. */
   names(prefix: string): Promise<string[]>;
-  /** The last `lengthBytes` of a listed backup, or all of a shorter one; null if it is in an archive that cannot be read at once. */
+  /**
+   * Reads the last `lengthBytes` of a listed backup, or all of a shorter one. Resolves with null if the backup is in
+   * archive storage and not immediately readable.
+   */
   tail(backup: Backup, lengthBytes: number): Promise<Buffer | null>;
   /** Creates an empty file durably. */
   putEmpty(name: string): Promise<void>;
   /** Copies a backup to the new file `path`, which only its owner may read. */
   fetch(name: string, path: string): Promise<void>;
   /**
-   * Makes the place ready for backups of a cluster, and removes what attempts at them have left behind in a crash. `isOwn` says whether
-   * the attempt at a backup with that cluster id was this cluster's; default: yes.
+   * Prepares the destination for a cluster's backups, and removes what its crashed attempts have left behind. `isOwn`
+   * returns whether an attempt with that cluster ID belongs to this cluster; default: always true.
    */
   prepare(clusterId: string, nowMs: number, isOwn?: (backup: Backup) => boolean): Promise<void>;
   /**
-   * Stores the file at `path` durably, reads it back, and compares. A part of the file is never seen under `name`. `onProgress` may be
-   * called while bytes move.
+   * Stores the file at `path` durably, reads it back, and compares the two. A partial file is never visible under
+   * `name`. `onProgress` may be called during the transfer.
    */
   put(path: string, name: string, onProgress?: () => void): Promise<void>;
   remove(name: string): Promise<void>;
 }
 
-/** What backups leave free on a member's own disk, as its snapshots do. A member whose log finds no room ends. */
+/**
+ * The space that backups leave free on the member's own disk, as snapshots do. A member exits if its WAL runs out of
+ * space.
+ */
 export const RESERVE_BYTES: number = 256 * 1024 * 1024;
 
-/** Rejects unless both have the same bytes. */
+/** Rejects unless the written and the read-back stream have the same bytes. */
 export async function compare(
   sent: AsyncIterable<Uint8Array>,
   readBack: () => Promise<AsyncIterable<Uint8Array>>,

@@ -1,7 +1,7 @@
 /**
- * Backups in a folder, of this machine or of a file server.
+ * A backup destination in a directory, on a local or network file system.
  *
- *   NAME.RANDOM.partial: written, synced, read back ──link──▶ NAME
+ *   NAME.RANDOM.partial: written, fsynced, read back ──link──▶ NAME
  */
 import { randomBytes } from "node:crypto";
 import { constants, createReadStream, createWriteStream } from "node:fs";
@@ -14,9 +14,12 @@ import { freeBytes } from "../storage/storage-disk.ts";
 import { type BackupDestination, compare, RESERVE_BYTES } from "./destination.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
-/** An unfinished file that has not grown for so long has no writer any more. */
+/** A partial file that has not been modified for this long is abandoned. */
 const ABANDONED_MS = 60_000;
-/** Each stretch is synced by itself, so that a log on the same disk never waits behind gigabytes. */
+/**
+ * Files are fsynced after each chunk of this size, so that a WAL fsync on the same disk never waits for gigabytes of
+ * dirty pages.
+ */
 const SYNC_CHUNK_BYTES = 4 * 1024 * 1024;
 
 export class DirectoryDestination implements BackupDestination {
@@ -76,7 +79,7 @@ export class DirectoryDestination implements BackupDestination {
       await compare(createReadStream(path), async () => createReadStream(partial));
       await renameExclusively(partial, join(this.text, name));
     } catch (error) {
-      // If this fails too, `prepare` removes it.
+      // If the removal fails too, a later `prepare` removes the partial file.
       await rm(partial, { force: true }).catch(() => {});
       throw error;
     }
@@ -87,14 +90,19 @@ export class DirectoryDestination implements BackupDestination {
     return rm(join(this.text, name), { force: true });
   }
 
-  /** The file at `path` lies on the member's own disk. If the folder does too, backups must not take the room that the log needs. */
+  /**
+   * Checks the free space if the destination is on the member's own disk, like the file at `path`. Backups must not use
+   * up the space that the WAL needs.
+   */
   async #checkFreeSpace(path: string): Promise<void> {
     const [file, directory] = await Promise.all([stat(path), stat(this.text)]);
     if (file.dev === directory.dev) checkFreeSpace(this.text, "the backup", file.size);
   }
 }
 
-/** Throws unless `neededBytes` can be written in a directory of the member's own disk, with {@link RESERVE_BYTES} left. */
+/**
+ * Throws unless `neededBytes` can be written to a directory on the member's disk with {@link RESERVE_BYTES} left free.
+ */
 export function checkFreeSpace(directory: string, purpose: string, neededBytes: number): void {
   const free = freeBytes(directory);
   if (free >= neededBytes + RESERVE_BYTES) return;
@@ -106,13 +114,16 @@ export function checkFreeSpace(directory: string, purpose: string, neededBytes: 
   );
 }
 
-/** The last `lengthBytes` of a file, or all of a shorter one. Rejects with the system's error. */
+/** Reads the last `lengthBytes` of a file, or all of a shorter file. Rejects with file system errors. */
 export async function tailOf(path: string, lengthBytes: number): Promise<Buffer> {
   const { size } = await stat(path);
   return buffer(createReadStream(path, { start: Math.max(0, size - lengthBytes) }));
 }
 
-/** Rejects if `to` exists: an earlier release takes a name without claiming it (owner-markers.ts). */
+/**
+ * Renames a file, but rejects if `to` exists. This can happen because earlier releases use a name without claiming it
+ * (owner-markers.ts).
+ */
 async function renameExclusively(from: string, to: string): Promise<void> {
   try {
     await link(from, to);
@@ -136,20 +147,20 @@ async function copyDurably(from: string, to: string): Promise<void> {
   }
 }
 
-/** Makes the names in a directory durable. Rejects with the system's error. */
+/** Fsyncs a directory. Rejects with file system errors. */
 export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path);
   try {
     await directory.sync();
   } catch (error) {
-    // Some file servers make a rename durable by themselves, and do not know this call.
+    // Some network file systems make renames durable on their own, and do not support a directory fsync.
     if (!["EINVAL", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
   } finally {
     await directory.close();
   }
 }
 
-/** Another member may remove a file between a listing and a look at it. */
+/** Maps ENOENT to null, because another member may delete a file between our readdir and lstat. */
 function nullIfGone(error: NodeJS.ErrnoException): null {
   if (error.code !== "ENOENT") throw error;
   return null;

@@ -1,4 +1,4 @@
-/** Backups as commands see them: open a place, list what it holds, and fetch one. */
+/** The backup API for CLI commands: open a destination, list its backups, and download one. */
 
 import { parseDestination } from "../config/backup-names.ts";
 import type { BackupDestination } from "./destination.ts";
@@ -13,9 +13,9 @@ export { savedDestination } from "./settings-file.ts";
 export type { BackupDestination };
 
 /**
- * Opens a folder, or s3://BUCKET/PREFIX with the AWS_* variables of `environment`. `text` is taken literally: what people have typed
- * goes through `readSource` first. Nothing is read yet. Rejects with an Error for people
- * if `text` names no place, or a variable is missing.
+ * Opens a directory, or s3://BUCKET/PREFIX with the AWS_* variables in `environment`. Nothing is read yet. `text` is
+ * used literally, so user input must go through `readSource` first. Rejects with a user-facing Error if `text` is not a
+ * valid destination or a required variable is missing.
  */
 export async function openDestination(
   text: string,

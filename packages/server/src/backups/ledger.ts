@@ -1,13 +1,15 @@
 /**
- * A member's records of the backups that its cluster wrote (backup-ownership.ts), in the file `backup-ledger` of its data directory.
+ * The ledger: a member's records of the backups that its cluster wrote (backup-ownership.ts), stored in the file
+ * `backup-ledger` in the data directory.
  *
- * The file also says where it was written, by facts that a copy of the files does not take along. At a start these decide:
+ * The file also records where it was written, using properties that copying the files does not preserve. They are
+ * compared at startup:
  *
- *   the same directory, and no reboot since      a restart                              the records hold
- *   the same inode, path and machine name        a reboot, or a clone of the disk       the records are inherited
+ *   the same directory, and no reboot since      a restart                              the records stay valid
+ *   the same inode, path and host name           a reboot, or a clone of the disk       the records are inherited
  *   anything else, or --force-new-cluster        a copy                                 the records are dropped
  *
- * A member that was only moved gets its records back from the other members.
+ * A member that was merely moved gets its records back from the other members.
  */
 
 import { randomBytes } from "node:crypto";
@@ -21,18 +23,18 @@ import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
 import { syncDirectory } from "./directory-destination.ts";
 
-/** Where a ledger is. The texts are only compared. */
+/** Identifies where a ledger file is stored. The strings are only compared for equality. */
 export interface Location {
   /** The inode and birth time of `member/`, which change when the files are copied or replaced. */
   readonly directory: string;
-  /** The kernel's boot id and the device; "" where there is no boot id. */
+  /** The kernel's boot ID and the device number, or "" on systems without a boot ID. */
   readonly mount: string;
-  /** The host name, the machine id and the directory's path. */
+  /** The host name, the machine ID and the directory's path. */
   readonly machine: string;
 }
 
 export interface StoredLedger {
-  /** Hexadecimal. */
+  /** The cluster ID, in hexadecimal. */
   readonly clusterId: string;
   readonly location: Partial<Location>;
   readonly records: readonly BackupSeries[];
@@ -42,7 +44,7 @@ export interface LedgerOptions {
   readonly dataDirectory: string;
   readonly clusterId: string;
   readonly location: Location;
-  /** --force-new-cluster: the cluster that wrote the backups may go on elsewhere. */
+  /** True with --force-new-cluster, in which case the cluster that wrote the backups may still run elsewhere. */
   readonly isForked: boolean;
 }
 
@@ -52,7 +54,7 @@ export class Ledger {
   #savedText = "";
   #saving: Promise<void> = Promise.resolve();
 
-  /** Reads the file. One that is missing or corrupt has no records, so every backup is kept. */
+  /** Reads the ledger file. A missing or corrupt file gives an empty ledger, so no existing backup is deleted. */
   constructor(options: LedgerOptions) {
     this.#options = options;
     this.#records = recordsAtStart(readLedger(options.dataDirectory), options);
@@ -62,7 +64,7 @@ export class Ledger {
     return this.#records;
   }
 
-  /** Adds what another member has reported, in memory. Returns whether any of it was new. */
+  /** Merges the records that another member has reported, in memory only. Returns true if any were new. */
   learn(reported: unknown): boolean {
     const before = JSON.stringify(this.#records);
     this.#records = merged(this.#records, recordsIn(reported));
@@ -70,8 +72,8 @@ export class Ledger {
   }
 
   /**
-   * Names a backup and records it durably, before it is stored: no crash then leaves a backup that its cluster does not know.
-   * `listed` and `hasAllReports`: see {@link seriesToContinue}. Rejects with the system's error.
+   * Names a backup and records it durably before it is stored, so that a crash cannot leave a backup that the cluster
+   * does not recognize. See {@link seriesToContinue} for `listed` and `hasAllReports`. Rejects with file system errors.
    */
   async add(
     snapshot: Omit<Backup, "name" | "series">,
@@ -90,7 +92,7 @@ export class Ledger {
     return backup;
   }
 
-  /** Replaces the file durably, unless it is up to date. Rejects with the system's error. */
+  /** Atomically and durably replaces the ledger file, unless it is up to date. Rejects with file system errors. */
   save(): Promise<void> {
     const write = async (): Promise<void> => {
       const { dataDirectory, clusterId, location } = this.#options;
@@ -106,7 +108,7 @@ export class Ledger {
     return this.#saving;
   }
 
-  /** Resolves when no write of the file is under way. */
+  /** Resolves when no write of the ledger file is in progress. */
   settled(): Promise<void> {
     return this.#saving.catch(() => {});
   }
@@ -120,7 +122,7 @@ function recordsAtStart(stored: StoredLedger | null, options: LedgerOptions): re
   return stored.records.map((record) => ({ ...record, isInherited: true }));
 }
 
-/** The ledger as its member last wrote it; null if there is none, or it cannot be read. */
+/** Reads the ledger file. Returns null if it is missing or unreadable. */
 export function readLedger(dataDirectory: string): StoredLedger | null {
   try {
     const { clusterId, location, records } = JSON.parse(readFileSync(pathIn(dataDirectory), "utf8"));
@@ -130,13 +132,13 @@ export function readLedger(dataDirectory: string): StoredLedger | null {
   }
 }
 
-/** Throws the system's error if the data directory has no `member/`. */
+/** Returns the location of a data directory. Throws a file system error if it has no `member/`. */
 export function locationOf(dataDirectory: string): Location {
   const path = realpathSync(join(dataDirectory, "member"));
   const { dev, ino, birthtimeNs, ctimeNs } = statSync(path, { bigint: true });
   const bootId = textOf("/proc/sys/kernel/random/boot_id");
   return {
-    // Without the system call statx, Node reports the time of the last change as the birth time.
+    // Without the statx system call, Node reports the ctime as the birth time.
     directory: `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs}`,
     mount: bootId === "" ? "" : `${bootId} ${dev}`,
     machine: [hostname(), textOf("/etc/machine-id"), path].join(" "),

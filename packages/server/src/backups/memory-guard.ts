@@ -1,10 +1,10 @@
 /**
- * Keeps a backup from using the memory that its member needs. The kernel would prefer to kill the worker (backup-worker.ts), but
- * Kubernetes has it kill every process of the container. So the backup has to fail before the kernel steps in.
+ * Prevents a backup from using memory that its member needs. The OOM killer would choose the worker (backup-worker.ts),
+ * but on Kubernetes it kills every process in the container. So the backup must fail before the kernel intervenes.
  *
- *   before the work   the estimated need and a reserve must be free
- *   during the work   it is aborted when less than the reserve is free
- *   after a kill      a member that was killed during a backup with little memory pauses, and so do the others that have little
+ *   before the work   the estimated need plus a reserve must be free
+ *   during the work   the work is aborted when less than the reserve is free
+ *   after a kill      a member that was killed during a backup under low memory pauses, as do peers that are low on memory
  */
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -12,29 +12,29 @@ import { Backoff, type Timer, type Timers, throwIfBroken } from "@quorate/platfo
 import type { FreeMemory } from "../system/free-memory.ts";
 
 const MIB = 1024 * 1024;
-/** A worker that only lists or removes. */
+/** The estimated memory of a worker that only lists or deletes backups. */
 export const WORKER_BYTES: number = 24 * MIB;
-/** The worker with its threads, and the member's thread that writes the snapshot. */
+/** The base memory of an attempt: the worker with its threads, and the member's thread that writes the snapshot. */
 const ATTEMPT_BYTES = 56 * MIB;
-/** Buffers that wait for the garbage collector. They grow with the database, up to this. */
+/** The upper bound for buffers that await garbage collection, which grow with the database size. */
 const BUFFERS_BYTES_MAX = 64 * MIB;
-/** The reserve is a twentieth of the limit, within these bounds. */
+/** The reserve is 5% of the memory limit, clamped to these bounds. */
 const RESERVE_BYTES_MIN = 24 * MIB;
 const RESERVE_BYTES_MAX = 128 * MIB;
-/** Memory is checked again before it could be used up at this rate. */
+/** The assumed worst-case allocation rate. Free memory is rechecked before it could run out at this rate. */
 const GROWTH_BYTES_PER_MS = 2 * MIB;
 const CHECK_MS_MIN = 10;
 const CHECK_MS_MAX = 1000;
-/** With so many times the estimated need free, a member's death is not put down to its backup. */
+/** If at least this multiple of the estimated need is free, a member's death is not attributed to its backup. */
 const AMPLE_FACTOR = 4;
 const KILL_BACKOFF = new Backoff({ minMs: 5 * 60_000, maxMs: 6 * 3_600_000, factor: 4 });
 
-/** An estimate of what one attempt needs. The trial builds a second key index. */
+/** Estimates the memory that one backup attempt needs. The test restore builds a second key index. */
 export function attemptBytes(indexBytes: number, databaseBytes: number): number {
   return ATTEMPT_BYTES + indexBytes + Math.min(BUFFERS_BYTES_MAX, databaseBytes / 2);
 }
 
-/** How long backups pause after a member was killed during `killCount` of them in a row. */
+/** Returns how long backups pause after a member was killed during `killCount` consecutive backups. */
 export function pauseMsAfterKills(killCount: number): number {
   return KILL_BACKOFF.delayMs(killCount);
 }
@@ -48,15 +48,16 @@ export class MemoryGuard {
     this.#freeMemory = freeMemory;
   }
 
-  /** Whether work that needs so much could exhaust the memory if the estimate is wrong. */
+  /** True if work that needs `neededBytes` could exhaust the memory should the estimate be too low. */
   async isTight(neededBytes: number): Promise<boolean> {
     const free = await this.#freeMemory();
     return free !== null && free.freeBytes < AMPLE_FACTOR * neededBytes;
   }
 
   /**
-   * Runs `work`, which has to end soon after its signal is aborted. That happens when memory runs short, or `stopping` is aborted.
-   * Rejects with an Error for people that begins with "not enough memory", or with the error of `work`.
+   * Runs `work`, which must stop promptly when its signal is aborted. The signal is aborted when memory runs low or
+   * `stopping` is aborted. Rejects with a user-facing Error that begins with "not enough memory", or with the error of
+   * `work`.
    */
   async run<Result>(
     neededBytes: number,
@@ -99,7 +100,10 @@ export class MemoryGuard {
   }
 }
 
-/** Runs `work` with a file at `path` that only a kill leaves behind. It is not synced, because the page cache survives a kill. */
+/**
+ * Runs `work` while a marker file exists at `path`, so that the file remains only if the process is killed. It is not
+ * fsynced, because the page cache survives a kill.
+ */
 export async function withKillMarker<Result>(
   path: string,
   earlierKillCount: number,
@@ -114,7 +118,10 @@ export async function withKillMarker<Result>(
   }
 }
 
-/** How often in a row the process was killed in {@link withKillMarker}; 0 if it was not the last time. Never rejects. */
+/**
+ * Returns the number of consecutive times that the process was killed inside {@link withKillMarker}, or 0 if the last
+ * run finished. Never rejects.
+ */
 export async function killCountAt(path: string): Promise<number> {
   const text = await readFile(path, "utf8").catch(() => "");
   return /^\d{1,6}$/.test(text) ? Number(text) : 0;

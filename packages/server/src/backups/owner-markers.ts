@@ -1,49 +1,55 @@
 /**
- * Owner markers: an empty file beside each backup, whose name says which series (backup-ownership.ts) wrote the backup. The backup's own name is
- * part of our interface, and has no room for that.
+ * Owner markers: an empty file next to each backup, whose name records which series (backup-ownership.ts) wrote the
+ * backup. The backup's own name is a public format and cannot carry that information.
  *
  *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
  *    .owner-20261224T180000Z-rev4711-cdf818194e3a8c32-3fa9c27b-90b1c4e7a2d35f68
- *                                                     series   the start of the SHA-256 that ends the backup
+ *                                                     series   prefix of the SHA-256 at the end of the backup
  *
  * Invariants:
- *  - a marker is written before its backup and deleted after it, so no crash leaves a backup without its marker;
- *  - a writer lists a name's markers after it has written its own, and goes on only if there is no other, so two never share a name;
- *  - a backup with no marker, or with markers of several series, has no series and is never deleted;
- *  - a backup is deleted only if it has the digest in its marker: an earlier release ignores markers, and may have replaced the file.
- * backup-ownership.ts asserts the third. The others are about a destination that other writers change, so owner-markers.test.ts checks them.
+ * - a marker is written before its backup and deleted after it, so a crash never leaves a backup without its marker;
+ * - after writing its marker, a writer lists the markers for that name and proceeds only if there is no other, so two
+ *   writers never share a name;
+ * - a backup with no marker, or with markers of several series, has no series and is never deleted;
+ * - a backup is deleted only if its digest matches its marker, because an earlier release ignores markers and may have
+ *   replaced the file.
+ * backup-ownership.ts asserts the third. The others concern a destination with concurrent writers, so
+ * owner-markers.test.ts checks them.
  */
 import { type Backup, backupOf } from "../config/backup-names.ts";
 import type { BackupDestination } from "./destination.ts";
 
-/** A snapshot ends with its SHA-256. */
+/** The size of the SHA-256 digest at the end of a snapshot file. */
 export const DIGEST_BYTES = 32;
 
 const PREFIX = ".owner-";
 const MARKER = /^\.owner-(.+)-([0-9a-f]{8})-([0-9a-f]{16})$/;
-/** A marker without a backup may belong to an upload that is under way, until it has this age. */
+/** A marker without a backup counts as orphaned after this time. Until then its upload may still be in progress. */
 const ORPHANED_MS = 24 * 3_600_000;
-/** One call of {@link prepareAndList} deletes at most so many markers, because it has a time limit. */
+/**
+ * The maximum number of orphaned markers that one call of {@link prepareAndList} deletes, because the call has a
+ * timeout.
+ */
 const ORPHANS_MAX = 50;
 
 interface Marker {
   readonly name: string;
-  /** With the marker's series, and without a size. */
+  /** The backup that the marker refers to, with the marker's series and without a size. */
   readonly backup: Backup;
   readonly digest: string;
 }
 
-/** Like `destination.list()`, with the series of each backup. Rejects with the destination's error. */
+/** Like `destination.list()`, but includes the series of each backup. Rejects with the destination's error. */
 export async function listWithSeries(destination: BackupDestination): Promise<Backup[]> {
-  // In this order every listed backup has its marker already.
+  // List the backups before the markers, so that every listed backup already has its marker.
   const listed = await destination.list();
   const seriesOf = seriesLookup(await markersIn(destination, PREFIX));
   return listed.map((backup) => ({ ...backup, series: seriesOf(backup) }));
 }
 
 /**
- * Prepares the destination (see {@link Place.prepare}), and deletes the cluster's markers whose backups are gone. `isOwn` says whether
- * the cluster has recorded a backup with its id. Resolves like {@link listWithSeries}.
+ * Prepares the destination (see {@link BackupDestination.prepare}), and deletes this cluster's orphaned markers.
+ * `isOwn` returns whether the ledger records a backup that has this cluster's ID. Resolves like {@link listWithSeries}.
  */
 export async function prepareAndList(
   destination: BackupDestination,
@@ -65,8 +71,9 @@ export async function prepareAndList(
 }
 
 /**
- * Reserves the name of `backup` for its series. `digest`: the last {@link DIGEST_BYTES} of the file that will be stored. Resolves with
- * false if another writer has the name or wants it too; both may then get false. Rejects with the destination's error.
+ * Reserves the name of `backup` for its series. `digest` is the last {@link DIGEST_BYTES} of the file to be stored.
+ * Resolves with false if another writer holds the name or is claiming it concurrently, in which case both may get
+ * false. Rejects with the destination's error.
  */
 export async function claim(destination: BackupDestination, backup: Backup, digest: Buffer): Promise<boolean> {
   const prefix = prefixOf(backup);
@@ -79,8 +86,8 @@ export async function claim(destination: BackupDestination, backup: Backup, dige
 }
 
 /**
- * Deletes a listed backup and its marker. Resolves with false, and deletes only the marker, if the file is not the one that the marker
- * was written for. Rejects with the destination's error.
+ * Deletes a listed backup and its marker. If the file's digest does not match the marker, deletes only the marker and
+ * resolves with false. Rejects with the destination's error.
  */
 export async function expire(destination: BackupDestination, backup: Backup): Promise<boolean> {
   const markers = await markersIn(destination, `${prefixOf(backup)}${backup.series}-`);
@@ -113,12 +120,12 @@ function seriesLookup(markers: readonly Marker[]): (backup: Backup) => string {
   return ({ name }) => byName.get(name) ?? "";
 }
 
-/** Stops at the first failure, and never rejects. */
+/** Deletes the markers, up to the first failure. Never rejects. */
 async function removeMarkers(destination: BackupDestination, markers: readonly Pick<Marker, "name">[]): Promise<void> {
   try {
     for (const { name } of markers) await destination.remove(name);
   } catch {
-    // A later attempt deletes the markers that have no backup.
+    // A later attempt deletes the orphaned markers.
   }
 }
 
@@ -134,7 +141,7 @@ function shortened(digest: Buffer): string {
   return digest.toString("hex", 0, 8);
 }
 
-/** `prepare` creates the folder, or says what is in its way. */
+/** Treats a missing directory as empty. `prepare` later creates it, or reports why it cannot. */
 function noneIfMissing(error: NodeJS.ErrnoException): never[] {
   if (error.code !== "ENOENT" && error.code !== "ENOTDIR") throw error;
   return [];

@@ -1,4 +1,7 @@
-/** Tries a snapshot before it becomes a backup: restores it as `quorate utl snapshot restore` does, and hashes what has come of it. */
+/**
+ * Verifies a snapshot before it becomes a backup: restores it like `quorate utl snapshot restore`, and hashes the
+ * restored data.
+ */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { appendFile, rm, stat } from "node:fs/promises";
@@ -9,28 +12,33 @@ import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
 import { keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
 
-/** The member's own HashKV. */
+/** The result of HashKV on the running member. */
 export interface ExpectedHash {
   readonly hash: number;
   readonly hashRevision: number;
   readonly compactRevision: number;
 }
 
-/** "overtaken": a compaction came between the member's hash and its snapshot, so the two cannot be compared. */
+/**
+ * "overtaken" means that a compaction ran between the member's hash and its snapshot, so the two cannot be compared.
+ */
 export type Verdict = "same" | "overtaken";
 
-/** The restored member never runs, so nobody listens here. */
+/** A placeholder. The restored member never runs, so nothing listens at this URL. */
 const PEER_URL = "http://127.0.0.1:2380";
 const SEGMENT_BYTES = 1024 * 1024;
 
-/** Appends the SHA-256 that a member sends behind its database, without which no tool restores the file. */
+/** Appends the SHA-256 digest with which a snapshot file ends. Restore tools reject a file without it. */
 export async function appendDigest(path: string): Promise<void> {
   const hash = createHash("sha256");
   for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
   await appendFile(path, hash.digest());
 }
 
-/** Restores into a directory beside the file, and removes that again. Rejects if the restore fails or the hashes differ. */
+/**
+ * Restores the snapshot into a temporary directory next to the file, and compares its hash. Rejects if the restore
+ * fails or the hashes differ.
+ */
 export async function verifyByRestore(snapshotPath: string, expected: ExpectedHash): Promise<Verdict> {
   const dataDirectory = `${snapshotPath}.restored`;
   checkFreeSpace(dirname(snapshotPath), "verifying the backup", (await stat(snapshotPath)).size);
@@ -48,7 +56,7 @@ export async function verifyByRestore(snapshotPath: string, expected: ExpectedHa
         bumpRevision: 0,
         segmentBytes: SEGMENT_BYTES,
         isSynced: false,
-        // On Node 20 a lock needs the package koffi, which an upgrade may have removed.
+        // Skip locking: on Node 20 a lock needs the koffi package, which an upgrade may have removed.
         isPrivate: true,
       },
       silentLog,

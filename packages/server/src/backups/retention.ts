@@ -1,33 +1,34 @@
 /**
- * Decides which of a cluster's backups is the latest, and which have expired. backup-ownership.ts decides which backups are the cluster's.
+ * The retention policy: decides which of a cluster's backups is the latest, and which have expired. backup-ownership.ts
+ * decides which backups belong to the cluster.
  *
- * Time in which no backup was made does not count against the older ones: spans are also counted in backups and in days that have one.
- * So neither a month without backups nor a clock that jumps ahead empties a place.
+ * Periods without backups do not age the older ones out, because retention spans are also counted in backups and in
+ * days that have a backup. So neither a month without backups nor a clock jump empties the destination.
  */
 
 import { assert } from "@quorate/platform";
 import { type Backup, byTime } from "../config/backup-names.ts";
 import type { RetentionPolicy } from "../config/backups.ts";
 
-/** Who looks at a place, and when. */
+/** The cluster's ID, current revision and wall-clock time, against which backups are evaluated. */
 export interface ClusterPosition {
   readonly clusterId: string;
   readonly revision: number;
   readonly nowMs: number;
 }
 
-/** By so much may the clock of the member that has named a backup be ahead. */
+/** The tolerated clock skew: how far ahead the clock of the member that named a backup may be. */
 const CLOCK_SKEW_MS = 60_000;
 
 /**
- * The latest of the cluster's backups; null if it has none. The revision decides before the time, which a clock that was set back has
- * made ambiguous.
+ * Returns the cluster's latest backup, or null if it has none. Backups are ordered by revision first, because
+ * timestamps are ambiguous if a clock was set back.
  */
 export function latestOf(backups: readonly Backup[], position: ClusterPosition): Backup | null {
   return ownOf(backups, position).sort((a, b) => b.revision - a.revision || b.timeMs - a.timeMs)[0] ?? null;
 }
 
-/** The backups that `keep` does not cover, the oldest first. `everyMs`: the time between two backups. */
+/** Returns the backups that `keep` does not cover, oldest first. `everyMs` is the backup interval. */
 export function expiredOf(
   backups: readonly Backup[],
   position: ClusterPosition,
@@ -51,8 +52,8 @@ export function expiredOf(
 }
 
 /**
- * Those that count. One with a revision that the cluster has not reached holds writes that the cluster has lost.
- * One from the future has no age that could be trusted.
+ * Returns the backups that retention applies to. It excludes those with a revision that the cluster has not reached,
+ * which hold writes that the cluster has lost, and those dated in the future, whose age is unreliable.
  */
 function ownOf(backups: readonly Backup[], { clusterId, revision, nowMs }: ClusterPosition): Backup[] {
   return backups.filter(

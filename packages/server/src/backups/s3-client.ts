@@ -1,4 +1,4 @@
-/** Configures the AWS SDK's S3 client so that Amazon and the servers of other providers all accept its requests. */
+/** Configures the AWS SDK's S3 client so that both AWS and S3-compatible servers accept its requests. */
 
 import { createHash, getFips } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,11 +10,14 @@ import { BucketRequests, type Timeouts } from "./s3-request-handler.ts";
 import { cleanValue, settingsOf, variablesOf } from "./s3-settings.ts";
 
 export interface Timing extends Timeouts {
-  /** The pause before the first retry is at most so long. It doubles with each further one. */
+  /** The maximum delay before the first retry. It doubles with each further retry. */
   readonly backoffMs: number;
 }
 
-/** Two stalls in a row, after a third of one for abandoned uploads, end within the minute that a listing may take. */
+/**
+ * Chosen so that two stall timeouts, plus a third of one for aborting abandoned uploads, fit into the one-minute
+ * timeout of a listing.
+ */
 export const TIMING: Timing = {
   stallMs: 25_000,
   slowestBytesPerSecond: 32 * 1024,
@@ -30,7 +33,10 @@ export interface BucketClient {
   readonly secrets: ReadonlySet<string>;
 }
 
-/** Finds the credentials, and sends nothing to S3 yet. Rejects with an Error that names the setting which is missing or wrong. */
+/**
+ * Creates the client and resolves the credentials, without contacting S3. Rejects with an Error that names the missing
+ * or invalid setting.
+ */
 export async function openClient(
   bucket: string,
   environment: NodeJS.ProcessEnv,
@@ -44,7 +50,7 @@ export async function openClient(
   // OpenSSL has no MD5 in FIPS mode.
   const usesMd5 = !usesSdkChecksums && getFips() === 0;
   const s3 = new S3Client({
-    // The SDK takes only regions that can be part of a host name.
+    // The SDK accepts only region names that are valid in a host name.
     region: region.replaceAll("_", "-"),
     ...(endpoint === undefined ? {} : { endpoint, useDualstackEndpoint: false, useFipsEndpoint: false }),
     ignoreConfiguredEndpointUrls: true,
@@ -52,7 +58,7 @@ export async function openClient(
     credentials: credentials.provider(),
     requestHandler: requests,
     retryStrategy: retryStrategyOf(timing),
-    // The mode "auto" would ask the instance metadata service.
+    // The mode "auto" would query the instance metadata service.
     defaultsMode: "standard",
     // Many servers reject the SDK's default checksums, and some proxies reject Expect: 100-continue.
     requestChecksumCalculation: usesMd5 ? "WHEN_REQUIRED" : "WHEN_SUPPORTED",
@@ -65,22 +71,28 @@ export async function openClient(
   return { s3, requests, secrets: credentials.secrets };
 }
 
-/** Waits before a retry; `count` is the number of retries so far. Members that have failed together do not retry together. */
+/**
+ * Waits before a retry, with jitter so that members that failed together do not retry together. `count` is the number
+ * of retries so far.
+ */
 export function backOff({ backoffMs }: Timing, count: number): Promise<void> {
   const backoff = new Backoff({ minMs: backoffMs, maxMs: backoffMs * 2 ** RETRIES_MAX });
   return sleep(backoff.delayMs(count + 1) * (0.5 + Math.random() / 2));
 }
 
-/** The credential chain reads the variables of the process itself, so they are cleaned in place. */
+/** The SDK's credential chain reads `process.env` directly, so the AWS_* environment variables are cleaned in place. */
 function prepareProcessVariables(): void {
   for (const [name, value = ""] of Object.entries(process.env)) {
     if (name.startsWith("AWS_")) process.env[name] = cleanValue(value);
   }
-  // The warning is about later versions of the SDK than the one that is bundled.
+  // This warning concerns later SDK versions than the bundled one.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = "true";
 }
 
-/** A bucket with Object Lock rejects uploads without a checksum. Content-MD5 is the one that all servers know. */
+/**
+ * Adds Content-MD5 to uploads. A bucket with Object Lock rejects uploads without a checksum, and this is the only one
+ * that all servers support.
+ */
 function addContentMd5(s3: S3Client): void {
   s3.middlewareStack.add(
     (next) => (args) => {
@@ -94,7 +106,10 @@ function addContentMd5(s3: S3Client): void {
   );
 }
 
-/** Ceph and MinIO let a region have any name, and compare it with the one in the signature. */
+/**
+ * Signs requests with the original region name. Ceph and MinIO allow any region name, and compare it with the one in
+ * the signature.
+ */
 function signFor(s3: S3Client, signingRegion: string): void {
   const { endpointProvider } = s3.config;
   s3.config.endpointProvider = (parameters, context) => {
@@ -107,8 +122,8 @@ function signFor(s3: S3Client, signingRegion: string): void {
 type RetryStrategy = Extract<S3ClientConfig["retryStrategy"], { recordSuccess: unknown }>;
 
 /**
- * The SDK says which errors are transient. Its own strategy gives up on them within a fifth of a second, and has one budget for all
- * requests, which the parts of a large upload would use up.
+ * Returns a retry strategy for the errors that the SDK classifies as transient. The SDK's own strategy gives up within
+ * 200 ms, and shares one retry budget among all requests, which the parts of a large upload would exhaust.
  */
 function retryStrategyOf(timing: Timing): RetryStrategy {
   const tokenOf = (count: number) => ({ getRetryCount: () => count, getRetryDelay: () => 0 });

@@ -1,8 +1,10 @@
 /**
- * Finds the credentials for S3, and renews them. Keys in variables come first, as in the AWS CLI. All other sources are the SDK's default
- * chain: a profile, a web identity token (IRSA), the container's endpoint (ECS, EKS Pod Identity), and the instance's role.
+ * Resolves and refreshes the S3 credentials. Keys in environment variables take precedence, as in the AWS CLI.
+ * Otherwise the SDK's default chain is used: a profile, a web identity token (IRSA), the container endpoint (ECS, EKS
+ * Pod Identity), and the instance role.
  *
- * The chain is built again for each renewal, because it would keep the text of files that are rotated while a backup runs.
+ * The chain is rebuilt for each refresh, because it caches the contents of files that may be rotated while a backup
+ * runs.
  */
 import type { S3ClientConfig } from "@aws-sdk/client-s3";
 import { fromHttp } from "@aws-sdk/credential-provider-http";
@@ -15,15 +17,18 @@ type Chain = ReturnType<typeof defaultProvider>;
 type Caller = Parameters<Chain>[0];
 type Identity = Awaited<ReturnType<Chain>>;
 
-/** Credentials are renewed so long before they expire, or after half of their time if that is later. */
+/** Credentials are refreshed this long before they expire, or after half of their lifetime if that is later. */
 const RENEWAL_LEAD_MS = 5 * 60_000;
-/** A file does not say when its credentials expire, so it is read again after this time. */
+/** Credentials from a file have no expiry time, so the file is reread after this interval. */
 const UNDATED_MS = 60_000;
-/** For the whole chain, in which a credential_process has no limit of its own. A listing has to end within a minute. */
+/**
+ * The timeout for the entire credential chain, in which a credential_process has none of its own. A listing must finish
+ * within a minute.
+ */
 const SEARCH_MS = 55_000;
 
 export class BucketCredentials {
-  /** Every key and token that was used so far. No message may contain one. */
+  /** Every key and token used so far, so that they can be redacted from error messages. */
   readonly secrets: Set<string> = new Set();
   readonly #variables: Variables;
   #current: { readonly identity: Identity; readonly renewAtMs: number } | null = null;
@@ -33,7 +38,10 @@ export class BucketCredentials {
     this.#variables = variables;
   }
 
-  /** For the S3 client, which calls it for each request, and calls its `invalidate` before it repeats one that got ExpiredToken. */
+  /**
+   * Returns the credential provider for the S3 client. The client calls it for each request, and calls its `invalidate`
+   * before it retries after ExpiredToken.
+   */
   provider(): NonNullable<S3ClientConfig["credentials"]> {
     const invalidate = (): void => {
       this.#current = null;
@@ -52,7 +60,7 @@ export class BucketCredentials {
 
   async #renew(caller: Caller): Promise<Identity> {
     const identity = await this.#find(caller).catch((error) => {
-      // A source that is down does not stop an upload whose credentials are still valid.
+      // If the credential source is down, keep using the previous credentials while they are valid.
       const earlier = this.#current?.identity;
       if (earlier === undefined || (earlier.expiration?.getTime() ?? Number.POSITIVE_INFINITY) <= Date.now())
         throw error;
@@ -73,7 +81,8 @@ export class BucketCredentials {
       const token = AWS_SESSION_TOKEN === undefined ? {} : { sessionToken: AWS_SESSION_TOKEN };
       return checked({ accessKeyId, secretAccessKey, ...token }, (name) => name);
     }
-    // The chain would go on to another identity, such as the instance's role.
+    // With only one of the two keys set, the chain would silently fall back to another identity, such as the instance
+    // role.
     if (accessKeyId !== undefined || secretAccessKey !== undefined) {
       throw new CredentialsError("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not both set");
     }
@@ -98,7 +107,7 @@ async function fromChain(variables: Variables, profile: Profile, caller: Caller)
     awsContainerAuthorizationToken: tokenIn(containerFile, "the container's authorization token"),
   };
   const source = sourceOf(variables, profile);
-  // The chain's own error only says that no provider has credentials. Its log says why not.
+  // The chain's error only says that no provider has credentials. The reasons appear only in its log.
   const reasons: string[] = [];
   const ignore = (): void => {};
   const logger = { debug: (line: unknown) => reasons.push(String(line)), info: ignore, warn: ignore, error: ignore };
@@ -108,7 +117,7 @@ async function fromChain(variables: Variables, profile: Profile, caller: Caller)
   });
   try {
     const options = { ...profile.location, ...containerToken, logger };
-    // Inside the chain, what the container's endpoint answers is neither thrown nor logged.
+    // Call the container provider directly, because the default chain neither throws nor logs its errors.
     const provider = source === CONTAINER ? fromHttp(options) : defaultProvider(options);
     return await Promise.race([provider(caller), late]);
   } catch (error) {
@@ -127,7 +136,7 @@ async function fromChain(variables: Variables, profile: Profile, caller: Caller)
 const CONTAINER = "the container's credentials endpoint";
 const INSTANCE = "the instance metadata service";
 
-/** The first source in the chain's order that is configured. */
+/** Describes the first configured credential source, in the chain's order. */
 function sourceOf(variables: Variables, { location, values }: Profile): string {
   const profile = `the profile ${JSON.stringify(location.profile)}`;
   if (values?.role_arn) return `STS for the role of ${profile}`;
@@ -145,12 +154,15 @@ function tokenIn(path: string, what: string): string {
   try {
     return cleanValue(readText(path));
   } catch (error) {
-    // The path is not shown: it may be the token itself, put into the wrong variable.
+    // The path is omitted, because it may be the token itself, set in the wrong environment variable.
     throw new CredentialsError(`the file with ${what} cannot be read (${(error as NodeJS.ErrnoException).code})`);
   }
 }
 
-/** Throws for values that cannot be right. `describe` turns the name of a value's variable into the words for its source. */
+/**
+ * Throws if a credential contains invalid characters. `describe` maps an environment variable's name to a description
+ * of the value's source.
+ */
 function checked(identity: Identity, describe: (variable: string) => string): Identity {
   const values = {
     AWS_ACCESS_KEY_ID: identity.accessKeyId,
@@ -161,7 +173,7 @@ function checked(identity: Identity, describe: (variable: string) => string): Id
     if (/\p{Cc}/u.test(value)) {
       throw new CredentialsError(`${describe(name)} has a line break or another control character inside`);
     }
-    // The secret key is never sent, and some servers let it be any password.
+    // The secret key is never sent in a header, and some servers allow any characters in it.
     if (name !== "AWS_SECRET_ACCESS_KEY" && /\P{ASCII}/u.test(value)) {
       throw new CredentialsError(`${describe(name)} has a character that is not ASCII, such as a typographic quote`);
     }

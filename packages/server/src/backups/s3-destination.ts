@@ -1,9 +1,9 @@
 /**
- * Backups under a prefix in a bucket of S3, or of a server that speaks its API. An object appears whole or not at all, also one that
- * is sent in parts, so it gets its name at once. It is then read back, and deleted only if that proves it wrong: an object that cannot
- * be read may well be good.
+ * A backup destination under a prefix in an S3 or S3-compatible bucket. Objects appear atomically, even after a
+ * multipart upload, so a backup is uploaded directly under its final name. It is then read back, and deleted only if
+ * that proves it corrupt: an unreadable object may still be intact.
  *
- * This file, those that it imports and the AWS SDK are compiled into a file of their own (build/build.js), which only S3 loads.
+ * This file, its imports and the AWS SDK form a separate bundle (build/build.js), which is loaded only when S3 is used.
  */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
@@ -28,18 +28,22 @@ import { ArchivedError, BucketError, explained, type SdkError, StalledError } fr
 type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }>;
 type Limit = { readonly abortSignal: AbortSignal };
 
-/** More objects than a backup each minute makes in two months. */
+/** The maximum number of listed objects. One backup per minute takes more than two months to reach it. */
 const LISTED_MAX = 100_000;
 const PAGES_MAX = 2000;
-/** An upload that has got no part for so long has no sender any more. Its parts cost money until it is aborted. */
+/**
+ * A multipart upload that has received no part for this long is abandoned. Its parts are billed until it is aborted.
+ */
 const ABANDONED_MS = 6 * 3_600_000;
 const PART_BYTES = 8 * 1024 * 1024;
-/** The limit of S3. */
+/** S3's limit on the number of parts in one upload. */
 const PARTS_MAX = 10_000;
-/** The parts that are being sent have at most this size together, unless a single one is larger. */
+/** The maximum total size of the parts in flight, unless a single part is larger. */
 const SENDING_BYTES_MAX = 4 * PART_BYTES;
 
-/** Finds the credentials. Rejects with an Error that names the setting which is missing or wrong. */
+/**
+ * Opens the destination and resolves the credentials. Rejects with an Error that names the missing or invalid setting.
+ */
 export async function openBucket(
   address: BucketAddress,
   environment: NodeJS.ProcessEnv,
@@ -48,7 +52,7 @@ export async function openBucket(
   return new S3Destination(address, await openClient(address.bucket, environment, timing), timing);
 }
 
-/** How a file is cut into parts, and how many of them are sent at a time. */
+/** Returns the part size and the number of concurrent parts for uploading a file of this size. */
 export function partsOf(sizeBytes: number): { partSize: number; queueSize: number } {
   const partSize = Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX));
   return { partSize, queueSize: Math.max(1, Math.floor(SENDING_BYTES_MAX / partSize)) };
@@ -108,7 +112,7 @@ class S3Destination implements BackupDestination {
 
   async prepare(clusterId: string, nowMs: number, isOwn: (backup: Backup) => boolean = () => true): Promise<void> {
     const isOfCluster = (backup: Backup): boolean => backup.clusterId === clusterId && isOwn(backup);
-    // Backups work without the right to see or abort uploads, which many policies do not grant.
+    // Errors are ignored: many policies do not permit listing or aborting uploads, and backups work without that.
     const abortSignal = AbortSignal.timeout(Math.ceil(this.#timing.stallMs / 3));
     await this.#abortAbandoned(isOfCluster, nowMs, { abortSignal }).catch(() => {});
   }
@@ -124,12 +128,12 @@ class S3Destination implements BackupDestination {
     try {
       await this.#client.s3.send(new DeleteObjectCommand(this.#objectOf(name)));
     } catch (error) {
-      // Amazon answers 204 for an object that is gone already, and Google 404.
+      // For an object that is already deleted, AWS responds with 204 and Google with 404.
       if ((error as SdkError).Code !== "NoSuchKey") this.#explain("s3:DeleteObject")(error as SdkError);
     }
   }
 
-  /** Those whose names begin with `prefix`. */
+  /** Lists the objects whose names begin with `prefix`. */
   async #objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
     const objects: { name: string; sizeBytes: number }[] = [];
     const wanted = { Bucket: this.#bucket, Prefix: this.#prefix + prefix, Delimiter: "/" };
@@ -137,7 +141,7 @@ class S3Destination implements BackupDestination {
     for (let count = 0; count < PAGES_MAX && objects.length <= LISTED_MAX; count++) {
       const listing = new ListObjectsV2Command({ ...wanted, ContinuationToken });
       const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
-      // The SDK reads any web page as an empty listing.
+      // The SDK parses any web page as an empty listing.
       if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
         throw new BucketError("the server's response is not a bucket listing; check AWS_ENDPOINT_URL");
       }
@@ -155,7 +159,7 @@ class S3Destination implements BackupDestination {
     const { s3 } = this.#client;
     const { size } = await stat(path);
     const Body = createReadStream(path, { highWaterMark: 1024 * 1024 });
-    // The SDK would abort a failed upload too, but report a failure of that in place of the cause.
+    // We abort failed uploads ourselves, because the SDK would hide the original error if its abort failed too.
     const params = { ...this.#objectOf(name), Body };
     const upload = new Upload({ client: s3, params, ...partsOf(size), leavePartsOnError: true });
     try {
@@ -163,10 +167,10 @@ class S3Destination implements BackupDestination {
     } catch (error) {
       const { uploadId: UploadId } = upload;
       if (UploadId !== undefined) {
-        // If this fails too, `prepare` aborts it later.
+        // If the abort fails too, a later `prepare` aborts the upload.
         await s3.send(new AbortMultipartUploadCommand({ ...this.#objectOf(name), UploadId })).catch(() => {});
       }
-      // The request that completes an upload gets this if it is repeated because its answer was lost.
+      // NoSuchUpload also results when the completion request succeeded, but was retried because its response was lost.
       if ((error as SdkError).Code === "NoSuchUpload" && (await this.#isListed(name))) return;
       this.#explain("s3:PutObject")(error as SdkError);
     } finally {
@@ -178,7 +182,10 @@ class S3Destination implements BackupDestination {
     return (await this.list()).some((each) => each.name === name);
   }
 
-  /** One read with other bytes may be the fault of the way back. Two with the same other bytes show what is stored. */
+  /**
+   * Reads the object back and compares digests. One mismatch may be a download error; two identical mismatches prove
+   * that the stored object is wrong.
+   */
   async #verify(name: string, digest: string): Promise<void> {
     const readBack = (): Promise<string> =>
       digestOf(this.#read(name, { isNew: true })).catch((error: Error) => {
@@ -196,7 +203,9 @@ class S3Destination implements BackupDestination {
     throw new BucketError(`the server returned different bytes than were uploaded; ${name} ${outcome}`);
   }
 
-  /** The object's bytes from `start` on. A download that breaks goes on where it was, as long as that brings it further. */
+  /**
+   * Yields the object's bytes from offset `start`. A broken download is resumed, as long as the retries make progress.
+   */
   async *#read(name: string, { isNew = false, start = 0 } = {}): AsyncGenerator<Buffer> {
     let offset = start;
     let version: string | undefined;
@@ -205,7 +214,7 @@ class S3Destination implements BackupDestination {
       const object = await this.#client.s3
         .send(new GetObjectCommand({ ...this.#objectOf(name), ...rest }))
         .catch((error: SdkError) => {
-          // Some servers show a new object only after a moment.
+          // On eventually consistent servers, a new object becomes visible only after a delay.
           if (isNew && error.Code === "NoSuchKey" && failures < RETRIES_MAX) return null;
           return this.#explain("s3:GetObject")(error);
         });
@@ -215,7 +224,7 @@ class S3Destination implements BackupDestination {
           if (object.ContentType?.startsWith("text/html")) throw new BucketError("the server answers with a web page");
           if (offset === start) version = object.ETag;
           if (object.ETag !== version) throw new BucketError("the object was replaced while it was read");
-          // A server that does not know ranges begins again.
+          // A server without range support restarts from the first byte.
           let position = Number(/^bytes (\d+)-/.exec(object.ContentRange ?? "")?.[1] ?? 0);
           if (position > offset) throw new BucketError("the server sends another range than it was asked for");
           for await (const chunk of body as AsyncIterable<Buffer>) {
@@ -243,7 +252,7 @@ class S3Destination implements BackupDestination {
       const backup = this.#backupOf(Key);
       if (backup === null || !isOwn(backup) || nowMs - backup.timeMs < ABANDONED_MS) continue;
       const upload = { Bucket: this.#bucket, Key, UploadId };
-      // Without the right to list its parts, the age of the upload decides.
+      // Without permission to list the parts, the upload's own age decides.
       if (nowMs - (await this.#lastPartMs(upload, limit).catch(() => 0)) < ABANDONED_MS) continue;
       await s3.send(new AbortMultipartUploadCommand(upload), limit);
     }

@@ -1,20 +1,21 @@
 /**
- * Turns the SDK's errors into messages for logs and `cluster status`. Their own messages are not passed on: servers quote the key's id,
- * the signature and the token, and parsers and failed commands quote whatever they were given.
+ * Converts the SDK's errors into messages for the log output and `cluster status`. The original messages are not passed
+ * on, because they can leak secrets: servers echo the key ID, signature and token, and parsers and failed commands echo
+ * their input.
  */
 
-/** An error whose message was written here, and holds no credentials. */
+/** An error whose message is known to contain no credentials. */
 export class BucketError extends Error {}
 
 export class CredentialsError extends BucketError {}
 
-/** The server has neither taken nor sent a byte for too long. */
+/** The server has neither accepted nor sent a byte within the timeout. */
 export class StalledError extends BucketError {}
 
 /** The object is in a storage class such as Glacier, and has to be restored before it can be read. */
 export class ArchivedError extends BucketError {}
 
-/** What the SDK adds to the error for a response. */
+/** The fields that the SDK adds to an error for an HTTP response. */
 export interface SdkError extends NodeJS.ErrnoException {
   readonly Code?: string;
   readonly Region?: string;
@@ -42,11 +43,14 @@ const CAUSES: Readonly<Record<string, string>> = {
   InvalidPathAccess: VIRTUAL,
 };
 
-/** Codes that say little by themselves, so the server's message is shown, without anything that may be a credential. */
+/** Generic error codes, for which the server's message is shown too, with possible credentials redacted. */
 const VAGUE = ["InvalidRequest", "InvalidArgument", "NotImplemented", "BadRequest"];
 const MESSAGE_LENGTH_MAX = 160;
 
-/** `permission`: the one that the request needs, such as s3:PutObject. `secrets` are removed from what the server says. */
+/**
+ * Converts an SDK error into a safe and readable one. `permission` is the IAM action that the request needs, such as
+ * s3:PutObject. `secrets` are redacted from the server's message.
+ */
 export function explained(error: SdkError, permission: string, secrets: ReadonlySet<string>): Error {
   if (error instanceof BucketError) return error;
   const status = error.$metadata?.httpStatusCode;
@@ -54,7 +58,7 @@ export function explained(error: SdkError, permission: string, secrets: Readonly
   if (status < 300) return new BucketError(`the server answers ${status}, but not as S3 does`);
   const code = codeOf(error);
   const cause = causeOf(error, permission, secrets);
-  // The SDK reports an error inside a 200, and a 200 that lacks its result, as a 503.
+  // The SDK reports status 503 for a 200 response that contains an error or lacks its result.
   const isInside = status === 503 && (error.$response?.reason ?? "OK") === "OK";
   const shownStatus = isInside ? "200 with an error" : status;
   const answer = `the server answers ${shownStatus}${code === null || secrets.has(code) ? "" : ` ${code}`}`;
@@ -79,7 +83,10 @@ function codeOf({ Code }: SdkError): string | null {
   return typeof Code === "string" && /^[\w.]{1,64}$/.test(Code) ? Code : null;
 }
 
-/** One line of printable ASCII, without the secrets and without words that are long enough to be part of a signature or a token. */
+/**
+ * Returns the message as one line of printable ASCII. Redacts the secrets, and any word long enough to be part of a
+ * signature or token.
+ */
 export function redacted(message: string, secrets: ReadonlySet<string>): string {
   let text = message;
   for (const secret of [...secrets].sort((a, b) => b.length - a.length)) {
@@ -91,15 +98,17 @@ export function redacted(message: string, secrets: ReadonlySet<string>): string 
     .slice(0, MESSAGE_LENGTH_MAX);
 }
 
-/** For an error of the connection to `origin`. The result keeps the `code`, by which the SDK decides whether to try again. */
+/**
+ * Converts a connection error for `origin`. The result keeps the `code`, which the SDK uses to decide whether to retry.
+ */
 export function connectionFailure(origin: string, error: NodeJS.ErrnoException): Error {
-  // Node's own advice, behind a semicolon, is about flags of its command line.
+  // Drop Node's own advice after the semicolon, which refers to Node's command-line flags.
   const cause = error.message.split(";")[0] || error.code;
   const advice = /SELF_SIGNED|UNABLE_TO/.test(error.code ?? "") ? "; AWS_CA_BUNDLE names the CA to trust" : "";
   return Object.assign(new BucketError(`${origin}: ${cause}${advice}`), { code: error.code });
 }
 
-/** What the providers of the credential chain say when they fail, and how it is told. The first that fits counts. */
+/** Maps the error texts of the credential providers to our own messages. The first matching pattern wins. */
 const CHAIN_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/-> Command failed/, "the command failed; run it by hand to see why"],
   [/credential_process (returned|did not return)/, "the command printed no valid credentials as JSON"],
@@ -117,7 +126,10 @@ const CHAIN_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/not of the required format|Invalid response|JSON/, "the answer holds no credentials"],
 ];
 
-/** Says why the chain has found no credentials. `log` is what its providers have logged; none of that text is in the result. */
+/**
+ * Explains why the chain found no credentials. `log` holds the providers' log lines, which are never copied into the
+ * result.
+ */
 export function credentialsFailure(error: SdkError, log: readonly string[]): string {
   if (error instanceof BucketError) return error.message;
   const status = error.$metadata?.httpStatusCode;

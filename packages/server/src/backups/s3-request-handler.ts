@@ -1,6 +1,7 @@
 /**
- * Carries the requests of the S3 client, and gives one up only when it stalls. The SDK's own timeouts cannot tell that: one limits the
- * whole request, and the other is the socket's, which over TLS sees nothing of a part's progress until all of it is written.
+ * The HTTP handler of the S3 client, which aborts a request only when it stalls. The SDK's own timeouts cannot detect a
+ * stall: one limits the entire request, and the other is the socket timeout, which over TLS sees no progress until a
+ * whole part has been written.
  */
 import http from "node:http";
 import https from "node:https";
@@ -13,21 +14,24 @@ type Options = Parameters<NodeHttpHandler["handle"]>[1];
 type Handled = Awaited<ReturnType<NodeHttpHandler["handle"]>>;
 
 export interface Timeouts {
-  /** A server that neither takes nor sends a byte for so long has stalled. */
+  /** A request has stalled if the server neither accepts nor sends a byte for this long. */
   readonly stallMs: number;
   /**
-   * Bytes that were written may wait in the buffers of the kernel and of proxies, which hold megabytes and do not show their progress.
-   * They get the time that they need at this rate, on top of `stallMs`.
+   * Written bytes may sit in kernel and proxy buffers, which hold megabytes and show no progress. The time to drain
+   * them at this rate is added to `stallMs`.
    */
   readonly slowestBytesPerSecond: number;
-  /** Instead of `stallMs`, while the server joins the parts of an upload. Some copy the whole object, and say nothing meanwhile. */
+  /**
+   * Replaces `stallMs` while the server completes a multipart upload. Some servers copy the entire object then, and
+   * send nothing meanwhile.
+   */
   readonly completionMs: number;
 }
 
 const SLICE_BYTES = 64 * 1024;
-/** More than all buffers on the way are expected to hold. */
+/** An upper bound on the bytes that all buffers between client and server are expected to hold. */
 const BUFFERED_BYTES_MAX = 8 * 1024 * 1024;
-/** For every response but an object. A page of a listing has less than 1 MiB. */
+/** The size limit for all responses other than objects. One page of a listing is below 1 MiB. */
 const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024;
 
 export class BucketRequests extends NodeHttpHandler {
@@ -35,9 +39,9 @@ export class BucketRequests extends NodeHttpHandler {
   onProgress: () => void = () => {};
   readonly #timeouts: Timeouts;
 
-  /** `ca`: PEM, trusted instead of Node's own list. */
+  /** `ca` holds the trusted CA certificates as PEM, and replaces Node's built-in list. */
   constructor(ca: Buffer | undefined, timeouts: Timeouts) {
-    // The options of the global agents have the proxy, if Node was told to use one.
+    // Copy the global agents' options, which include the proxy if Node is configured to use one.
     super({
       httpAgent: new http.Agent((http.globalAgent as https.Agent).options),
       httpsAgent: new https.Agent({ ...https.globalAgent.options, ca }),
@@ -45,7 +49,10 @@ export class BucketRequests extends NodeHttpHandler {
     this.#timeouts = timeouts;
   }
 
-  /** Called by the SDK for each attempt at a request. Rejects with an Error that names the server, and so does reading the body. */
+  /**
+   * Called by the SDK for each attempt of a request. Both the request and reads of the body fail with an Error that
+   * names the server.
+   */
   override async handle(request: Request, options: Options = {}): Promise<Handled> {
     const abortSignal = options.abortSignal as AbortSignal | undefined;
     const { stallMs, completionMs } = this.#timeouts;
@@ -68,7 +75,7 @@ export class BucketRequests extends NodeHttpHandler {
         return { response };
       }
       const document = await documentOf(this.#received(response.body, watch, idleTimeoutMs));
-      // The SDK finds an error inside a 200 only if the very last bytes are </Error>.
+      // Trim, because the SDK detects an error in a 200 response only if the body ends exactly with </Error>.
       response.body = Readable.from([Buffer.from(document.trim())]);
       watch.end();
       return { response };
@@ -88,7 +95,7 @@ export class BucketRequests extends NodeHttpHandler {
     }
   }
 
-  /** The time in which the reader is busy, as with a slow disk, does not count as a stall. */
+  /** Yields the response body. Time that the consumer spends, for example on a slow disk, does not count as a stall. */
   async *#received(body: Readable, watch: StallWatch, idleTimeoutMs: number): AsyncGenerator<Buffer> {
     try {
       watch.allow(idleTimeoutMs);
@@ -115,7 +122,7 @@ async function documentOf(body: AsyncIterable<Buffer>): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-/** The timer of one request. */
+/** The stall timer of one request. */
 class StallWatch {
   readonly #origin: string;
   readonly #abort = new AbortController();
@@ -144,7 +151,10 @@ class StallWatch {
     clearTimeout(this.#timer);
   }
 
-  /** Closes the connection if the request is unfinished, as when the server has refused it before taking its body. */
+  /**
+   * Stops the timer, and closes the connection if the request is unfinished, for example because the server rejected it
+   * before reading its body.
+   */
   end(): void {
     this.pause();
     this.#abort.abort();

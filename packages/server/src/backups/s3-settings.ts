@@ -1,6 +1,7 @@
 /**
- * Reads the AWS_* variables and the profile in ~/.aws: which server has the bucket, and how it is addressed. The SDK has defaults of
- * its own for all of this, but takes values literally, and addresses the servers of other providers in a way that most do not serve.
+ * Reads the S3 endpoint, region and addressing style from the AWS_* environment variables and the profile in ~/.aws.
+ * The SDK can do this too, but it does not clean up values, and its default addressing style fails with most
+ * S3-compatible servers.
  */
 import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
@@ -8,33 +9,39 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { externalDataInterceptor, parseKnownFiles } from "@smithy/core/config";
 
-/** The AWS_* variables that are not empty, each passed through {@link cleanValue}, and HOME. */
+/** The non-empty AWS_* environment variables, each passed through {@link cleanValue}, and HOME. */
 export type Variables = Readonly<Partial<Record<string, string>>>;
 
 export interface Profile {
-  /** The options by which the SDK finds this profile. */
+  /** The options with which the SDK finds this profile. */
   readonly location: { readonly profile: string; readonly filepath: string; readonly configFilepath: string };
-  /** Null if neither file has the profile. Nested settings have names such as `s3.addressing_style`. */
+  /**
+   * The profile's settings, or null if neither file defines the profile. Nested settings have names such as
+   * `s3.addressing_style`.
+   */
   readonly values: Variables | null;
   /** The `services` section that the profile refers to. */
   readonly services: Variables;
-  /** Says which files could not be read. A default file that does not exist is no problem. */
+  /** One message for each file that could not be read. A missing default file is not reported. */
   readonly problems: readonly string[];
 }
 
 export interface BucketSettings {
   readonly region: string;
-  /** Undefined: Amazon's server in the region. */
+  /** The server's URL, or undefined for the AWS endpoint of the region. */
   readonly endpoint: string | undefined;
-  /** True: the bucket's name is in the path. False: it is in the host name. */
+  /** True if the bucket name goes into the URL path, and false if it goes into the host name. */
   readonly isPathStyle: boolean;
-  /** PEM, trusted instead of Node's own CAs. */
+  /** The trusted CA certificates as PEM. They replace Node's built-in list. */
   readonly ca: Buffer | undefined;
-  /** Uploads carry the SDK's CRC-32 instead of an MD5. */
+  /** True if uploads carry the SDK's CRC-32 instead of an MD5. */
   readonly usesSdkChecksums: boolean;
 }
 
-/** Removes what a Secret, an editor or an env file leaves around a value: a byte order mark, white space, and one pair of quotes. */
+/**
+ * Strips what a Kubernetes Secret, an editor or an env file may leave around a value: a byte order mark, whitespace,
+ * and one pair of quotes.
+ */
 export function cleanValue(text: string): string {
   const trimmed = text.trim();
   return /^(["']).*\1$/s.test(trimmed) ? trimmed.slice(1, -1).trim() : trimmed;
@@ -47,15 +54,15 @@ export function variablesOf(environment: NodeJS.ProcessEnv): Variables {
   return { HOME: environment.HOME, ...Object.fromEntries(cleaned.filter(([, value]) => value !== "")) };
 }
 
-/** Reads UTF-8, or the UTF-16 that Windows PowerShell writes. Throws the system's error. */
+/** Reads a text file in UTF-8, or in the UTF-16 that Windows PowerShell writes. Throws file system errors. */
 export function readText(path: string): string {
   const bytes = readFileSync(path);
   return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
 }
 
 /**
- * Reads both files again at each call, and makes the SDK's credential providers see the same, cleaned text. Rejects if a variable names a
- * file that exists and cannot be read.
+ * Rereads the credentials and config files, and makes the SDK's credential providers see the same cleaned text. Rejects
+ * if an environment variable names a file that exists but cannot be read.
  */
 export async function readProfile(variables: Variables): Promise<Profile> {
   const problems: string[] = [];
@@ -68,12 +75,12 @@ export async function readProfile(variables: Variables): Promise<Profile> {
       text = readText(path);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      // Without the file's endpoint_url the backups would be sent to Amazon.
+      // Fail instead of ignoring the file: without its endpoint_url, the backups would be sent to AWS.
       if (given !== usual && code !== "ENOENT")
         throw new Error(`${variable} names a file that cannot be read (${code})`);
       if (given !== usual || code !== "ENOENT") problems.push(`${path} cannot be read (${code})`);
     }
-    // Values are unquoted only if they are one word: a credential_process may begin and end with quoted words.
+    // Only single-word values are unquoted, because a credential_process command may begin and end with quoted words.
     externalDataInterceptor.interceptFile(path, text.replace(/=[ \t]*(["'])([^"'\s]+)\1[ \t]*$/gm, "= $2"));
     return path;
   }) as [string, string];
@@ -87,14 +94,18 @@ function homeOf(variables: Variables): string {
   try {
     return variables.HOME || homedir();
   } catch {
-    // A container may run under a user id that has no entry in /etc/passwd.
+    // A container may run under a user ID that has no entry in /etc/passwd.
     return "/";
   }
 }
 
-/** Variables come before the profile. Rejects with an Error that names the setting which is wrong, and not its value. */
+/**
+ * Resolves the settings; environment variables override the profile. Rejects with an Error that names the invalid
+ * setting but not its value.
+ */
 export async function settingsOf(bucket: string, variables: Variables): Promise<BucketSettings> {
-  // Keys in variables may be for another account and server than the default profile of whoever runs the command.
+  // Ignore the default profile if the keys come from environment variables, because they may be for another account and
+  // server.
   const hasProfile = !variables.AWS_ACCESS_KEY_ID || variables.AWS_PROFILE || variables.AWS_CONFIG_FILE;
   const profile = hasProfile ? await readProfile(variables) : null;
   const values = profile?.values ?? {};
@@ -129,12 +140,12 @@ function endpointOf(given: string | undefined): URL | undefined {
 }
 
 function isPathStyle(style: string, bucket: string, endpoint: URL | undefined): boolean {
-  // A wildcard certificate covers one label before the host.
+  // A wildcard certificate matches only one label, so it does not cover a bucket name with dots.
   const exceedsCertificate = bucket.includes(".") && endpoint?.protocol !== "http:";
   if (style === "path") return true;
   if (style === "auto") return endpoint !== undefined || exceedsCertificate;
   if (style !== "virtual") throw new Error("AWS_S3_ADDRESSING_STYLE has to be virtual, path or auto");
-  // In these two cases the SDK would use the path without a word.
+  // In these two cases the SDK would silently fall back to path-style addressing.
   if (endpoint !== undefined && isIP(endpoint.hostname.replace(/^\[|\]$/g, "")) !== 0) {
     throw new Error("the addressing style virtual needs a host name in AWS_ENDPOINT_URL, and not an IP address");
   }

@@ -1,26 +1,30 @@
 /**
- * Decides when a backup is due and which member makes it, from what the members say of themselves. Nothing is replicated for it: members
- * that see the same reports come to the same answer, and members that do not may both make a backup, which harms nobody.
+ * Decides when a backup is due and which member makes it, based on the members' status reports. Nothing is replicated
+ * for this: members that see the same reports reach the same decision, and otherwise two may both make a backup, which
+ * is harmless.
  *
- * Reports tell ages and no times, so the members' clocks need not agree.
+ * Reports contain ages instead of timestamps, so the members' clocks need not agree.
  */
 
 import type { BackupsReport } from "@quorate/health";
 import { Backoff } from "@quorate/platform";
 
-/** A member that answers and has --backup-to. */
+/** A reachable member that has --backup-to. */
 export interface Candidate {
   readonly id: string;
   readonly backups: BackupsReport;
 }
 
-/** The others wait for a member at work for one interval, and at least this long. */
+/** Members wait one backup interval for a peer that is making a backup, but at least this long. */
 const PEER_BACKUP_TIMEOUT_MS = 10 * 60_000;
 const RESTART_MS = 5 * 60_000;
 const LONGEST_PAUSE_MS = 15 * 60_000;
 const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
 
-/** The id of the member that should begin a backup; null if none is due, one is under way, or nobody can. */
+/**
+ * Returns the ID of the member that should start a backup. Returns null if none is due, one is in progress, or no
+ * member is ready.
+ */
 export function nextBackupMember(candidates: readonly Candidate[]): string | null {
   const reports = candidates.map(({ backups }) => backups);
   if (
@@ -37,8 +41,9 @@ export function nextBackupMember(candidates: readonly Candidate[]): string | nul
 }
 
 /**
- * A member that failed before the last good backup goes first, to find out whether it has been mended. Those that have failed since go
- * last, the latest of them at the very end.
+ * Returns a member's priority; lower goes first. A member that failed before the last successful backup goes first, to
+ * test whether it has recovered. Members that have failed since then go last, with the most recent failure at the very
+ * end.
  */
 function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
   if (failure === undefined) return 1;
@@ -46,9 +51,10 @@ function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
 }
 
 /**
- * How long a member with little memory should make no backup, because another may have died of one. `earlierIds`: the members that
- * answered the request before. One that has fallen silent gets the time to restart and report a pause, even if it was not seen at work:
- * it may have begun and died between two requests.
+ * Returns how long a member that is low on memory should skip backups, because a peer may have been OOM-killed during
+ * one. `earlierIds` are the members that responded to the previous poll. A peer that has stopped responding gets time
+ * to restart and report a pause, even if it was never seen making a backup: it may have started and died between two
+ * polls.
  */
 export function cautionMs(earlierIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
   const hasVanished = earlierIds.some((earlierId) => others.every(({ id }) => id !== earlierId));
@@ -56,7 +62,7 @@ export function cautionMs(earlierIds: readonly string[], others: readonly Candid
   return Math.max(hasVanished ? Math.min(everyMs, RESTART_MS) : 0, ...pausesMs);
 }
 
-/** How long a member rests after `failureCount` failures in a row. Each attempt may cost it a whole snapshot. */
+/** Returns a member's backoff after `failureCount` consecutive failures. Each attempt may cost a full snapshot. */
 export function backoffMsAfter(failureCount: number, everyMs: number): number {
   return Math.min(BACKOFF.delayMs(failureCount), everyMs);
 }

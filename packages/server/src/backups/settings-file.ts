@@ -1,14 +1,20 @@
-/** A member notes its backup settings in its data directory, so that `cluster restore` knows them when no member runs. */
+/**
+ * Stores a member's backup settings in its data directory, so that `cluster restore` can find them when no member is
+ * running.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { type BackupSettings, backupSettingsIn } from "@quorate/health";
 
-/** Not synced: every start writes it anew. Throws the system's error. */
+/** Writes the settings without an fsync, because every start rewrites them. Throws file system errors. */
 export function saveSettings(dataDirectory: string, settings: BackupSettings): void {
   writeFileSync(pathIn(dataDirectory), `${settings.to}\n`, { mode: 0o600 });
   writeFileSync(`${pathIn(dataDirectory)}.json`, `${JSON.stringify(settings)}\n`, { mode: 0o600 });
 }
 
-/** Undefined where {@link savedDestination} is null. An earlier release has noted only the destination. */
+/**
+ * Reads the saved settings. Returns undefined if {@link savedDestination} returns null. Earlier releases saved only the
+ * destination.
+ */
 export function savedSettings(dataDirectory: string): BackupSettings | undefined {
   const to = savedDestination(dataDirectory);
   if (to === null) return undefined;
@@ -20,7 +26,9 @@ export function savedSettings(dataDirectory: string): BackupSettings | undefined
   }
 }
 
-/** Null if the member has never run with --backup-to, or the note cannot be read. */
+/**
+ * Reads the saved destination. Returns null if the member has never run with --backup-to, or the file is unreadable.
+ */
 export function savedDestination(dataDirectory: string): string | null {
   try {
     return readFileSync(pathIn(dataDirectory), "utf8").replace(/\n$/, "") || null;

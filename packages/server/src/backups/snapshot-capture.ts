@@ -1,9 +1,10 @@
 /**
- * The member's part of a backup: a copy of its database, and its own hash to compare that with.
+ * The step of a backup that runs in the member: it writes a snapshot of the database, and computes the member's own
+ * key-value hash for verification.
  *
- * A hash depends on the revision up to which the store is compacted. It is therefore begun in the turn in which the copy is asked for,
- * and not when the copy is complete, which may be several compactions later. The copy has the hashed revision, and perhaps the few that
- * were applied during a flush.
+ * The hash depends on the compaction revision. It is therefore started in the same event-loop turn as the snapshot, and
+ * not after the snapshot is complete, which may be several compactions later. The snapshot contains the hashed
+ * revision, and possibly a few more that were applied during a flush.
  */
 import type { BackupSettings } from "@quorate/health";
 import { backupSettingsRow } from "@quorate/lifecycle/disaster-recovery/backup-settings";
@@ -17,12 +18,18 @@ export interface Capture {
   readonly expected: ExpectedHash;
 }
 
-/** Resolves with true once the member has applied all that the cluster has committed, and with false if no majority confirms that. */
+/**
+ * Does a linearizable read. Resolves with true once the member has applied all committed entries, or with false if no
+ * quorum confirms the read.
+ */
 export function isUpToDate({ consensus }: Pick<MemberView, "consensus">): Promise<boolean> {
   return new Promise((resolve) => consensus.read({ readReady: () => resolve(true), readFailed: () => resolve(false) }));
 }
 
-/** Writes the database to `path`, by the storage's own thread. Rejects with the storage's error, such as a full disk. */
+/**
+ * Writes a snapshot of the database to `path`, in the storage's own thread. Rejects with the storage's error, such as a
+ * full disk.
+ */
 export async function capture(
   member: MemberView,
   path: string,

@@ -1,6 +1,7 @@
 /**
- * Starts the process of backup-worker.ts and talks to it. It is a process and no thread, because a call that hangs on a file server cannot
- * be taken back: it would hold a thread of libuv's pool, where the log's syncs wait, and keep the member from ending.
+ * Starts the backup worker (backup-worker.ts) and sends it requests. The worker is a process instead of a thread,
+ * because a call that hangs on a network file system cannot be canceled. It would occupy a thread of libuv's pool,
+ * which the WAL's fsyncs also use, and prevent the member from exiting.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -11,19 +12,31 @@ import { nodeProgram } from "../system/node-executable.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 
-/** What the worker can be asked. `destination` is the text of one; owner-markers.ts and the methods of Place say the rest. */
+/**
+ * The worker's commands. `destination` is the path or URL of a backup destination. See owner-markers.ts and
+ * BackupDestination for details.
+ */
 export interface WorkerCommands {
   list(destination: string): Promise<Backup[]>;
-  /** Lists the place afterwards. A member of an earlier release, under which the files were upgraded, sends no `records`. */
+  /**
+   * Prepares the destination and then lists it. `records` is missing if the caller is an earlier release whose
+   * installation was upgraded while it ran.
+   */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
-  /** Makes a snapshot file of the database at `path`, and tries it. */
+  /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
-  /** Reserves a name for the snapshot file at `path`. If the name is taken, resolves with false when its second is over. */
+  /**
+   * Reserves a name for the snapshot file at `path`. If the name is taken, waits until the second in its timestamp has
+   * passed, and resolves with false.
+   */
   claim(destination: string, path: string, backup: Backup): Promise<boolean>;
-  /** A member of an earlier release takes any message for the answer, and sends no `wantsProgress`. */
+  /**
+   * Stores the file. A caller of an earlier release omits `wantsProgress`, because it would mistake a progress message
+   * for the response.
+   */
   put(destination: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
-  /** Only a member of an earlier release asks for this. */
+  /** Used only by members of an earlier release. */
   remove(destination: string, name: string): Promise<void>;
 }
 
@@ -35,23 +48,29 @@ export interface WorkerRequest {
 export interface WorkerResponse {
   readonly result?: unknown;
   readonly problem?: string;
-  /** This is not the answer yet: the work still moves. */
+  /** True for a progress message, which is not the final response. */
   readonly isProgress?: true;
 }
 
-/** One order at a time. Rejects with the worker's error, or if it has ended or has for `timeoutMs` neither answered nor reported progress. */
+/**
+ * Sends one request to the worker; calls must not overlap. Rejects if the command fails, the worker exits, or it
+ * neither responds nor reports progress for `timeoutMs`.
+ */
 export type CallWorker = <Kind extends keyof WorkerCommands>(
   timeoutMs: number,
   kind: Kind,
   ...args: Parameters<WorkerCommands[Kind]>
 ) => ReturnType<WorkerCommands[Kind]>;
 
-/** A process that hangs in the kernel does not even end when it is killed. No more than so many pile up. */
+/**
+ * The maximum number of live workers. A process that is blocked in the kernel survives even SIGKILL, so they could pile
+ * up.
+ */
 const PROCESSES_MAX = 4;
 
 export class BackupWorkers {
   readonly #timers: Timers;
-  /** Those that have not ended yet, each with what gives it up. */
+  /** The workers that have not exited yet, each with the function that cancels it. */
   readonly #alive = new Map<ChildProcess, (reason: string) => void>();
   #isStopped = false;
 
@@ -59,7 +78,7 @@ export class BackupWorkers {
     this.#timers = timers;
   }
 
-  /** Runs `work` with a worker of its own, which is killed afterwards, or when `signal` is aborted. */
+  /** Runs `work` with a new worker process, which is killed afterwards or when `signal` is aborted. */
   async with<Result>(work: (callWorker: CallWorker) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     if (this.#isStopped) throw new Error("the member is stopping");
     if (this.#alive.size >= PROCESSES_MAX)
@@ -98,7 +117,7 @@ export class BackupWorkers {
             timer = startTimer();
           });
         });
-        // A worker that cannot be written to has ended, and "exit" says why.
+        // A send fails only if the worker has exited, and the "exit" event reports the cause.
         if (child.connected) child.send({ kind, args } satisfies WorkerRequest, () => {});
         const { result, problem } = await Promise.race([gone, answered]);
         if (problem !== undefined) throw new Error(problem);
@@ -116,7 +135,7 @@ export class BackupWorkers {
     }
   }
 
-  /** Kills the workers without waiting for their end, and starts no more. */
+  /** Kills all workers without waiting for them to exit, and prevents new ones from starting. */
   stop(): void {
     this.#isStopped = true;
     for (const cancel of this.#alive.values()) cancel("the member is stopping");
@@ -129,14 +148,15 @@ function startWorker(): ChildProcess {
     throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart the member`);
   }
   return spawn(program, [fileURLToPath(workerScript("backup-worker", import.meta.url))], {
-    // It gets none of the member's outputs, whose readers would wait for a worker that hangs.
+    // The worker does not inherit stdout or stderr, because their readers would wait for a hung worker.
     stdio: ["ignore", "ignore", "ignore", "ipc"],
-    // A program that embeds the member may be Electron, which would start a second time.
+    // If the member is embedded in Electron, the executable would otherwise launch a second instance of the
+    // application.
     env: { ...process.env, ELECTRON_RUN_AS_NODE: "1" },
   });
 }
 
-/** A promise that can only reject, and that nobody has to wait for. */
+/** Returns a promise that can only reject, and that does not cause an unhandled rejection. */
 function rejection(): { promise: Promise<never>; reject: (error: Error) => void } {
   let reject!: (error: Error) => void;
   const promise = new Promise<never>((_, failed) => {
