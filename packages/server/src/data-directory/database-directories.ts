@@ -1,6 +1,6 @@
 /**
- * A member's databases (member/src/startup/database-set.ts) on the real disk, with the snapshot files that are made of them. A start
- * converts those of an earlier release, and removes the snapshot files that a crash has left.
+ * A member's databases (member/src/startup/database-set.ts) on the real disk, and the snapshot files created from them.
+ * At startup it converts databases of an earlier release, and removes snapshot files left by a crash.
  */
 import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";
 import { DatabaseSet, type Databases, databasesIn, type OutgoingFile, removeSnapshotFiles } from "@quorate/member";
@@ -17,7 +17,7 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   readonly #machine: StoragePlatform;
   #outgoingCount = 0;
 
-  /** Both directories must belong to this member alone. `snapshotDirectory` is made if it is missing. */
+  /** Both directories must belong exclusively to this member. `snapshotDirectory` is created if it is missing. */
   constructor(directory: string, snapshotDirectory: string, log: Log, machine: StoragePlatform = storageMachine()) {
     super({ platform: machine, directory, log });
     this.#directory = directory;
@@ -96,7 +96,10 @@ class DescriptorFile implements OutgoingFile {
     next();
   }
 
-  /** Closes the descriptor once no read uses it: the kernel may give its number to another file at once. */
+  /**
+   * Closes the file descriptor once no read is pending, because the kernel may immediately reuse its number for another
+   * file.
+   */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -104,7 +107,7 @@ class DescriptorFile implements OutgoingFile {
   }
 
   #release(): void {
-    // An error would mean nothing: the file was only read and has no name.
+    // Errors are ignored, because the file is read-only and already unlinked.
     close(this.#descriptor, () => {});
   }
 }

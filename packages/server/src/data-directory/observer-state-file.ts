@@ -1,13 +1,14 @@
 /**
- * `<data-dir>/observer.json` says that the directory is an observer's, also without --observer and when its log cannot be read, and
- * where the members were last. It lies beside `member/`, so it stays when that is moved aside.
+ * `<data-dir>/observer.json` marks the data directory as an observer's, even without --observer or with an unreadable
+ * WAL, and caches the members' last known URLs. It is outside of `member/`, so it survives when that directory is
+ * quarantined.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";
 import { writePrivateFile } from "../system/private-file.ts";
 
 export interface ObserverState {
-  /** The cluster to follow, hexadecimal; "" if that is not known. */
+  /** The ID of the cluster to follow, in hexadecimal, or "" if it is unknown. */
   readonly clusterId: string;
   readonly peerUrls: readonly string[];
 }
@@ -16,7 +17,7 @@ export function hasObserverState(dataDirectory: string): boolean {
   return existsSync(observerFilePath(dataDirectory));
 }
 
-/** One that is missing or cannot be read says nothing. */
+/** Reads the state file. Returns empty values if it is missing or unreadable. */
 export function readObserverState(dataDirectory: string): ObserverState {
   try {
     const { clusterId, peerUrls } = JSON.parse(readFileSync(observerFilePath(dataDirectory), "utf8")) as ObserverState;
@@ -26,7 +27,7 @@ export function readObserverState(dataDirectory: string): ObserverState {
   return { clusterId: "", peerUrls: [] };
 }
 
-/** Durably. Throws the system's error. */
+/** Writes the state file durably. Throws file system errors. */
 export function writeObserverState(dataDirectory: string, state: ObserverState): void {
   writePrivateFile(observerFilePath(dataDirectory), `${JSON.stringify(state)}\n`);
 }

@@ -1,30 +1,31 @@
 /**
- * Locks a data directory, makes what is missing in it, and opens the member that it holds, in an order that survives a crash at
- * any point. member/src/startup/open-member.ts opens the parts themselves.
+ * Locks a data directory, creates what is missing in it, and opens its member, in an order that is safe against a crash
+ * at any point. member/src/startup/open-member.ts opens the member's components.
  *
- *   <data-dir>/authority/    certificates of a member with --address or --join (pki/built-in-ca.ts)
- *   <data-dir>/observer.json the directory is an observer's (data-directory/observer-state-file.ts)
- *   <data-dir>/unmerged.json old members that hold writes which this rescued cluster lacks (recovery/unmerged-writes-file.ts)
- *   <data-dir>/dismissed.json those whose writes an operator has merged or dismissed
- *   <data-dir>/member/       locked by the process that uses it
- *     wal/                   the log: the source of truth (or where --wal-dir says); has a lock of its own
- *     db/                    applied state (mvcc/src/storage); or db.<index>, made from a snapshot that the leader sent at that index
- *     snap/                  snapshot files being received or sent; nothing in it outlives the process
- *     index                  checkpoint of the key index, a cache
- *     reserve                space held back on a volume that is nearly full (member/src/volumes); has no contents
- *     owner                  the id of the member whose database this is
- *     forced                 the last start had --force-new-cluster, which works once
- *     roster.json            who the members are, a cache (data-directory/member-list-cache.ts)
- *   <data-dir>/aside/        members that were here before; data-directory/staging-and-quarantine.ts has this and what a rescue leaves
+ *   <data-dir>/authority/     the built-in CA and certificates, with --address or --join (pki/built-in-ca.ts)
+ *   <data-dir>/observer.json  marks the directory as an observer's (observer-state-file.ts)
+ *   <data-dir>/unmerged.json  old members that hold writes which this rescued cluster lacks (recovery/unmerged-writes-file.ts)
+ *   <data-dir>/dismissed.json old members whose writes an operator has merged or dismissed
+ *   <data-dir>/member/        locked by the process that uses it
+ *     wal/                    the WAL, which is the source of truth (or in --wal-dir); has its own lock
+ *     db/                     the applied state (mvcc/src/storage); or db.<index>, built from the leader's snapshot at that index
+ *     snap/                   snapshot files being received or sent; nothing in it outlives the process
+ *     index                   the key index checkpoint, a cache
+ *     reserve                 an empty file that reserves space for a nearly full volume
+ *     owner                   the ID of the member that the database belongs to
+ *     forced                  marks that the last start had --force-new-cluster, which takes effect only once
+ *     roster.json             the cached member list (member-list-cache.ts)
+ *   <data-dir>/aside/         quarantined files of earlier members (staging-and-quarantine.ts, which also handles staged rescues)
  *
- * For a new member the log is made first, in one atomic step and with the member's identity, and then the database. A directory
- * belongs to a member as soon as it has a log. At a restart the log says which member this is, and the database which entries it
- * has applied; all entries after those are applied again. Each directory is synced in its parent before anything is written into
- * it: a file whose directory's name is lost in a power failure is lost with it.
+ * For a new member, the WAL is created first, atomically and with the member's identity, and then the database. A
+ * directory belongs to a member as soon as it has a WAL. At a restart, the WAL identifies the member and the database
+ * gives the applied index; all later entries are replayed. Each directory's parent is fsynced before anything is
+ * written into the directory, because a power failure that loses the directory entry loses its files too.
  *
- * New directories and files are for their owner alone: 0700 and 0600.
+ * New directories have mode 0700, and new files 0600.
  *
- * A directory with data of etcd, of another version, in use, or not writable is refused, and nothing in it is touched.
+ * A directory that holds etcd's data or another version's data, is in use, or is not writable is rejected without being
+ * modified.
  */
 import { constants, existsSync, mkdirSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
@@ -65,13 +66,13 @@ export function snapshotDirectoryOf(config: Config): string {
 }
 
 /**
- * `discover` finds out who a new member is, or who the others are if its first start ended early and left a log without entries,
- * which is `stored` then. It is not called for a member that has begun. `findSurvivors` is asked before --force-new-cluster removes
- * other members; default: there are none, for tools that never do. `onConverting` hears how far the conversion of an earlier release's
- * database is.
+ * Opens the member in the data directory. `discover` determines a new member's identity and peers. It is also called,
+ * with the identity in `stored`, if the first start was interrupted and left an empty WAL, but never for a member that
+ * has entries. `findSurvivors` is called before --force-new-cluster removes the other members; the default finds none,
+ * for tools that never force. `onConverting` receives the progress of converting an earlier release's database.
  *
- * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or the error of the log or the database; all locks are
- * free then.
+ * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or a WAL or database error, after
+ * releasing all locks.
  */
 export async function openDataDirectory(
   config: Config,
@@ -95,7 +96,8 @@ export async function openDataDirectory(
         `${memberDirectory} has a database but ${config.walDirectory} has no WAL: refusing to start a new member over it; if the WAL is permanently lost and no other member has the data, create its directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
       );
     }
-    // Two members with data directories of their own could still share one log, by --wal-dir or by a copied symbolic link.
+    // Lock the WAL too: two members with separate data directories could still share it, through --wal-dir or a copied
+    // symbolic link.
     makePrivate(config.walDirectory, platform);
     const owner = ownerOf(config.walDirectory);
     if (owner !== null && owner !== realpathSync(memberDirectory)) locks.push(await DirectoryLock.acquire(owner));
@@ -124,21 +126,24 @@ export async function openDataDirectory(
   }
 }
 
-/** The member's directory that contains the log, if any. Earlier releases lock only that directory, and not the log's own. */
+/**
+ * Returns the member directory that contains the WAL directory, if any. Earlier releases lock only that directory, and
+ * not the WAL's own.
+ */
 function ownerOf(walDirectory: string): string | null {
   const above = dirname(realpathSync(walDirectory));
   return existsSync(`${above}/db/version`) ? above : null;
 }
 
-/** Throws {@link DataDirectoryError} for a directory in which an etcd has data. */
+/** Throws {@link DataDirectoryError} if the directory contains etcd's data. */
 export function rejectEtcdData({ dataDirectory, walDirectory }: Config, disk: Disk): void {
   const obstacle = etcdObstacle({ memberDirectory: `${dataDirectory}/member`, walDirectory, disk });
   if (obstacle !== null) throw new DataDirectoryError(obstacle);
 }
 
 /**
- * Makes a directory that only its owner may enter. An existing one keeps its rights, because a mounted volume may belong to
- * another user and be open to us through its group; a warning says if others could read the data.
+ * Creates a directory with mode 0700. An existing directory keeps its permissions, because a mounted volume may belong
+ * to another user and be accessible to us through its group. Logs a warning if other users could read the data.
  */
 export function makePrivate(directory: string, { disk, log }: { disk: Disk; log: Log }): void {
   makeDurably(directory, { disk, log });
@@ -147,14 +152,14 @@ export function makePrivate(directory: string, { disk, log }: { disk: Disk; log:
 }
 
 /**
- * Makes a directory, and those missing above it, for their owner alone, and syncs the parent. Existing directories are synced as
- * well, because a crash may have come between making and syncing one. A parent that we may not read cannot be synced: a warning
- * leaves that to the operator. Throws {@link DataDirectoryError} if a file is in the way.
+ * Creates a directory and its missing parents with mode 0700, and fsyncs the parent. The parent of an existing
+ * directory is fsynced too, because a crash may have occurred between the mkdir and the fsync. An unreadable parent
+ * cannot be fsynced, which only logs a warning. Throws {@link DataDirectoryError} if the path is a file.
  */
 export function makeDurably(directory: string, { disk, log }: { disk: Disk; log: Log }): void {
   const parent = dirname(directory);
   if (!existsSync(parent)) makeDurably(parent, { disk, log });
-  // Not `recursive`: on a file system that takes no directories (/proc) that never returns.
+  // Not `recursive`, which never returns on a file system that does not support mkdir (/proc).
   if (!existsSync(directory)) mkdirSync(directory, { mode: 0o700 });
   else if (!statSync(directory).isDirectory()) throw new DataDirectoryError(`${directory} is not a directory`);
   try {
@@ -171,9 +176,9 @@ const SETGID = 0o2000;
 const STICKY = 0o1000;
 
 /**
- * The warning that etcd logs about a data directory which other users may enter, with the mode as Go writes it.
+ * Returns etcd's warning about a data directory that other users can access, with the mode formatted as in Go.
  *
- * Null if the directory, which must exist, has the recommended rights.
+ * Returns null if the directory, which must exist, has the recommended permissions.
  */
 function describeLoosePermissions(directory: string): string | null {
   const { mode } = statSync(directory);
@@ -181,7 +186,7 @@ function describeLoosePermissions(directory: string): string | null {
   return `directory ${JSON.stringify(directory)} exist, but the permission is "${modeText(mode)}". The recommended permission is "${modeText(RECOMMENDED)}" to prevent possible unprivileged access to the data`;
 }
 
-/** As Go's FileMode.String for files and directories: "dgrwxrwxr-x". */
+/** Formats a mode like Go's FileMode.String, for files and directories: "dgrwxrwxr-x". */
 function modeText(mode: number): string {
   let text = (mode & constants.S_IFMT) === constants.S_IFDIR ? "d" : "";
   if ((mode & SETUID) !== 0) text += "u";
@@ -194,7 +199,7 @@ function modeText(mode: number): string {
 
 interface MemberLocation {
   readonly memberDirectory: string;
-  /** Where the log is; null if the caller does not know. */
+  /** The WAL directory, or null if the caller does not know it. */
   readonly walDirectory: string | null;
   readonly disk: Disk;
 }
@@ -205,17 +210,15 @@ const META = Buffer.from("meta");
 const APPLIED_INDEX = Buffer.from("consistent_index");
 
 /**
- * Tells what an etcd has left where a member of ours lives, or is about to.
+ * Returns the path of the empty database that etcd has left in a Quorate data directory, or null if there is none.
  *
- *   <data-dir>/member/snap/db                  etcd's database, which it makes before it looks for its log
- *                          <term>-<index>.snap membership at a snapshot; the database may still be <index>.snap.db beside it then
- *   <wal-dir>/<sequence>-<index>.wal           a segment of its log; ours have shorter names
+ *   <data-dir>/member/snap/db                  etcd's database, which etcd creates before it opens its WAL
+ *                          <term>-<index>.snap the membership at a snapshot; the database may still be in <index>.snap.db
+ *   <wal-dir>/<sequence>-<index>.wal           a segment of etcd's WAL; Quorate's segments have shorter names
  *
- * Somebody may start an etcd on our directory by mistake. It ends as soon as it finds a log that it cannot read, and leaves an empty
- * database beside ours. That one must not keep our member from its data. But an etcd that has its log elsewhere, by --wal-dir, runs
- * there and stores what its clients write. So the contents decide, and whatever they are, nobody here changes or removes the file.
- *
- * The empty database that an etcd has left beside our member's data; null if there is none.
+ * If etcd is started on a Quorate directory by mistake, it exits on the unreadable WAL and leaves an empty database.
+ * That file must not block the Quorate member. But an etcd with a separate --wal-dir does run there and stores its
+ * clients' writes. So the file's contents decide, and the file is never modified or removed here.
  */
 export function etcdLeftover({ memberDirectory, disk }: MemberLocation): string | null {
   const path = `${memberDirectory}/snap/db`;
@@ -223,8 +226,8 @@ export function etcdLeftover({ memberDirectory, disk }: MemberLocation): string 
 }
 
 /**
- * Why a member of ours must not be opened or begun here: an etcd has data in the place, or was here first. Null if nothing speaks
- * against it.
+ * Returns why a Quorate member must not be opened or created here: etcd has data in the directory, or used it first.
+ * Returns null if there is no obstacle.
  */
 export function etcdObstacle(paths: MemberLocation): string | null {
   const { memberDirectory, walDirectory, disk } = paths;
@@ -241,7 +244,7 @@ export function etcdObstacle(paths: MemberLocation): string | null {
     return `${memberDirectory} is the data directory of an etcd member: it was not touched; ${IMPORT_ADVICE}`;
   }
   if (walDirectory !== null && hasEtcdWal(disk, walDirectory)) {
-    // --import-etcd has no effect on such a directory, because either member's data may be the current one.
+    // --import-etcd has no effect on such a directory, because either etcd's or Quorate's data may be the current one.
     if (isOurs) {
       const wal = Wal.exists({ disk, directory: walDirectory })
         ? [`the WAL segments with short names in ${walDirectory}`]
@@ -254,7 +257,7 @@ export function etcdObstacle(paths: MemberLocation): string | null {
   if (!wasHere) return null;
   switch (hasSnapshot ? "data" : contentsOf(path, disk)) {
     case "nothing":
-      // It may store something at any time, and whoever removes the file by our warning would take it away from that etcd.
+      // A running etcd may write at any time, and an operator who followed our warning would delete its database.
       return (lockedFiles([path]) ?? []).length > 0
         ? `${path} is locked: an etcd is running on it, stop it first`
         : null;
@@ -265,7 +268,7 @@ export function etcdObstacle(paths: MemberLocation): string | null {
   }
 }
 
-/** "nothing": no entry was ever applied to the database, and it has no rows but those that describe itself. */
+/** Classifies etcd's database. "nothing" means that no entry was ever applied, and that it has only metadata rows. */
 function contentsOf(path: string, disk: Disk): "nothing" | "data" | "unreadable" {
   let file: DiskFile;
   try {
@@ -289,7 +292,7 @@ function contentsOf(path: string, disk: Disk): "nothing" | "data" | "unreadable"
     for (const name of database.bucketNames()) if (!META.equals(name)) database.visit(name, visitor);
     return isFound ? "data" : "nothing";
   } catch (error) {
-    // A damaged database may still be precious to somebody.
+    // A corrupt database may still contain valuable data.
     if (error instanceof BboltDamagedError) return "data";
     throw error;
   } finally {

@@ -1,16 +1,19 @@
-/** The command that gets the data out of a corrupt data directory, for every message that has to name it. */
+/** The advice that error messages give for salvaging data from a corrupt data directory. */
 
 import { hasWalElsewhere, type MemberPaths, stagedIn } from "@quorate/lifecycle";
 import { shellQuote } from "@quorate/platform";
 import { NodeDisk } from "../system/disk.ts";
 
-/** As it is typed in a shell. */
+/** Returns the `quorate cluster rescue` command for these directories, quoted for a shell. */
 export function rescueCommandFor(paths: MemberPaths): string {
   const wal = hasWalElsewhere(paths) ? ` --wal-dir ${shellQuote(paths.walDirectory)}` : "";
   return `quorate cluster rescue --data-dir ${shellQuote(paths.dataDirectory)}${wal}`;
 }
 
-/** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command, if one is needed. */
+/**
+ * Returns the advice of an offline tool that has found corruption and knows nothing about the rest of the cluster. It
+ * ends with the command to run, if one is needed.
+ */
 export function salvageAdvice(paths: MemberPaths): string {
   if (stagedIn(paths.dataDirectory, new NodeDisk()) !== null) {
     return "a rescue or a restore has prepared new data here: start the member once, and it quarantines the corrupt files";
@@ -21,7 +24,10 @@ export function salvageAdvice(paths: MemberPaths): string {
   );
 }
 
-/** For an error that takes the files for another release's, which one flipped bit can make them look like; null for any other error. */
+/**
+ * Returns advice for an unsupported-version error, which a single flipped bit can also cause. Returns null for any
+ * other error.
+ */
 export function formatAdvice(error: unknown, paths: MemberPaths): string | null {
   const { kind } = (error ?? {}) as { kind?: unknown };
   if (kind === "WalVersion") return `if no later release has run here, the file is corrupt: ${rescueCommandFor(paths)}`;

@@ -1,4 +1,7 @@
-/** Writes markers, and stages, adopts and quarantines members (lifecycle/src/directory), on the machine's disk and under the member's lock. */
+/**
+ * Writes marker files, and stages, adopts and quarantines member directories (lifecycle/src/directory) on the real
+ * disk, under the member's lock.
+ */
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
@@ -17,65 +20,78 @@ const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
   isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true,
 };
 
-/** As lifecycle's, on the machine's disk. */
+/** Runs `lifecycle.writeMarker` on the real disk. */
 export function writeMarker(dataDirectory: string, marker: Marker, text: string, log: Log): void {
   lifecycle.writeMarker(dataDirectory, marker, text, { disk: new NodeDisk(), log });
 }
 
-/** As lifecycle's, on the machine's disk. */
+/** Runs `lifecycle.removeMarker` on the real disk. */
 export function removeMarker(dataDirectory: string, marker: Marker, log: Log): void {
   lifecycle.removeMarker(dataDirectory, marker, { disk: new NodeDisk(), log });
 }
 
-/** The staged directory that waits in the directory; null if none does. */
+/** Returns the kind of staged member directory that awaits adoption in the data directory, or null if there is none. */
 export function stagedIn(dataDirectory: string): StagedKind | null {
   return lifecycle.stagedIn(dataDirectory, new NodeDisk());
 }
 
-/** Takes a staged directory back, in one step. False if it is not there, perhaps because it is the member by now. */
+/**
+ * Atomically removes a staged directory. Returns false if it does not exist, for example because the member has already
+ * adopted it.
+ */
 export function withdraw(dataDirectory: string, kind: StagedKind): boolean {
   return lifecycle.withdraw(dataDirectory, kind, { disk: new NodeDisk(), removeAll });
 }
 
-/** Makes `directory`, which has to be durable and on the same file system, the only staged one. Throws the system's error. */
+/**
+ * Stages `directory`, replacing any other staged directory. It must be durable and on the same file system. Throws file
+ * system errors.
+ */
 export function stage(directory: string, dataDirectory: string, kind: StagedKind, platform: FileDeps): void {
   lifecycle.stage(directory, dataDirectory, kind, filesOf(platform));
 }
 
-/** As lifecycle's, on the machine's disk. */
+/** Runs `lifecycle.buildFollower` on the real disk. */
 export function buildFollower(dataDirectory: string, identity: Omit<WalIdentity, "kind">, platform: Platform): string {
   return lifecycle.buildFollower(dataDirectory, identity, filesOf(platform), platform);
 }
 
-/** As lifecycle's, on the machine's disk. */
+/** Runs `lifecycle.discardFollower` on the real disk. */
 export function discardFollower(dataDirectory: string): void {
   lifecycle.discardFollower(dataDirectory, { removeAll });
 }
 
-/** Puts the staged directory in the member's place, if there is one. Rejects with DirectoryLockError or the system's error. */
+/**
+ * Replaces the member's files with the staged directory, if there is one. Rejects with DirectoryLockError or a file
+ * system error.
+ */
 export async function adoptStaged(paths: MemberPaths, platform: FileDeps): Promise<void> {
   const kind = stagedIn(paths.dataDirectory);
   if (kind !== null) await whileLocked(paths, platform, () => lifecycle.adopt(paths, kind, filesOf(platform)));
 }
 
-/** Leaves the directory without a member. `why`: for the name of its files' new place. Rejects as {@link adoptStaged} does. */
+/**
+ * Moves the member's files into quarantine, which leaves the data directory without a member. `why` becomes part of the
+ * new directory's name. Rejects like {@link adoptStaged}.
+ */
 export function quarantine(paths: MemberPaths, why: string, platform: FileDeps): Promise<void> {
   return whileLocked(paths, platform, () => lifecycle.quarantine(paths, why, filesOf(platform)));
 }
 
-/** Where {@link quarantine} keeps members. */
+/** Returns the directory into which {@link quarantine} moves members. */
 export function quarantineDirectoryOf(dataDirectory: string): string {
   return lifecycle.asideDirectoryOf(dataDirectory, { mounts: MOUNTS });
 }
 
-/** Why mount points or links keep the member's files from being replaced; null if nothing does. */
+/** Returns why mount points or symbolic links prevent replacing the member's files, or null if they do not. */
 export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | null {
   return lifecycle.layoutProblem(paths, filesOf(platform));
 }
 
 /**
- * Throws ENOSPC unless the volume of member/ has room for what adopting `directory` copies there: itself, and a WAL that has a directory
- * of its own. A member that found this out at its start could not start until there is room.
+ * Throws ENOSPC unless the volume of member/ has space for what adopting `directory` copies there: the directory
+ * itself, and a separately located WAL. If this were detected only at startup, the member could not start until space
+ * is freed.
  */
 export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void {
   if (!lifecycle.needsSwap(paths, { mounts: MOUNTS })) return;
@@ -87,12 +103,12 @@ export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void
   throw Object.assign(new Error(`${member} has ${freeBytes} bytes free, and needs ${neededBytes}`), { code: "ENOSPC" });
 }
 
-/** For directories, and for the last blocks of files. */
+/** A margin for directory entries and for partly used file system blocks. */
 const SPARE_BYTES = 1024 * 1024;
 
 function bytesIn(directory: string): number {
   const entries = existsSync(directory) ? readdirSync(directory, { withFileTypes: true }) : [];
-  // Only root may look into lost+found.
+  // Only root can read lost+found.
   return entries
     .filter(({ name }) => name !== "lost+found")
     .reduce((sum, entry) => {
@@ -111,7 +127,7 @@ async function whileLocked({ dataDirectory }: MemberPaths, platform: FileDeps, w
   }
 }
 
-/** The machine's disk, as the steps of packages/lifecycle use it. */
+/** Returns the file operations that packages/lifecycle needs, on the real disk. */
 export function filesOf(platform: FileDeps): lifecycle.Files {
   const { clock, disk, log } = platform;
   return {

@@ -1,6 +1,7 @@
 /**
- * Runs the work of in-place-conversion.ts at a start in a thread (conversion-worker.ts). Reading etcd's WAL, building the key index and copying files
- * between volumes are synchronous and take seconds, during which the event loop has to answer probes and systemd's watchdog.
+ * Runs the startup conversion of in-place-conversion.ts in a worker thread (conversion-worker.ts). Reading etcd's WAL,
+ * building the key index and copying files between volumes are synchronous and take seconds, during which the event
+ * loop must respond to probes and to systemd's watchdog.
  */
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
@@ -8,7 +9,7 @@ import type { MemberPaths } from "@quorate/lifecycle";
 import type { Log, LogFields } from "@quorate/platform";
 
 export interface ConversionRequest extends MemberPaths {
-  /** "finish": complete or undo an interrupted conversion. */
+  /** "import" converts etcd's files; "finish" completes or rolls back an interrupted conversion. */
   readonly kind: "import" | "finish";
 }
 
@@ -19,14 +20,19 @@ export type ConversionReport =
       readonly message: string;
       readonly fields: LogFields;
     }
-  /** A cloned Error keeps only its message, so `fields` has its `kind`, `code` and `path`. */
+  /**
+   * An Error loses its custom properties when it crosses threads, so `fields` carries its `kind`, `code` and `path`.
+   */
   | { readonly kind: "failed"; readonly message: string; readonly fields: object };
 
 const MEBIBYTE = 1024 * 1024;
 
-/** The caller holds the directory's lock until this settles, which is after the thread has ended. Rejects with a copy of its error. */
+/**
+ * Runs the conversion, and settles after the thread has exited. The caller must hold the directory lock until then.
+ * Rejects with a copy of the thread's error.
+ */
 export function convertInThread(request: ConversionRequest, log: Log): Promise<void> {
-  // The thread starts right after the process, so its script is still installed.
+  // The thread starts right after the process, so an upgrade cannot have removed its script yet.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   const worker = new Worker(new URL(`./conversion-worker.${extension}`, import.meta.url), {
     name: "quorate-conversion",
@@ -41,7 +47,7 @@ export function convertInThread(request: ConversionRequest, log: Log): Promise<v
     else failure = Object.assign(new Error(report.message), report.fields);
   });
   worker.on("error", (error) => {
-    // It comes as a copy, which has lost its class.
+    // An error from a worker thread is a clone without its class, so compare the name.
     if (error.name === "BrokenInvariant") throw error;
     failure = new Error(`the conversion's thread has crashed: ${error.message}`, { cause: error });
   });

@@ -1,4 +1,4 @@
-/** The thread that converts etcd's data directory at a start. Started by conversion-thread.ts. */
+/** The worker thread that converts etcd's data directory at startup. Started by conversion-thread.ts. */
 import { parentPort, workerData } from "node:worker_threads";
 import { finishConversion } from "@quorate/lifecycle";
 import { type Log, type LogFields, throwIfBroken } from "@quorate/platform";

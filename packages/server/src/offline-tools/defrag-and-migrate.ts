@@ -1,5 +1,6 @@
 /**
- * Work on the database of a stopped member, under the lock that a running member holds: `quorate utl defrag` and `migrate`.
+ * `quorate utl defrag` and `migrate`: operations on the database of a stopped member, under the same lock that a
+ * running member holds.
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
@@ -20,16 +21,16 @@ import { withSalvageAdvice } from "./errors.ts";
 interface StoppedMemberOptions {
   /** The data directory. */
   readonly directory: string;
-  /** How long to wait for a process that uses it; 0: for ever. */
+  /** How long to wait for a process that is using the directory; 0 waits forever. */
   readonly timeoutMs: number;
-  /** No other process knows of the directory, so it is not locked. Default: false. */
+  /** True skips locking, for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
   readonly log: Log;
 }
 
 /**
- * Runs `work` on the database while nobody else has it open. Rejects with RefusedError if the directory holds no database that a
- * tool could work on, with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
+ * Runs `work` with exclusive access to the database. Rejects with RefusedError if the directory has no usable database,
+ * with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
  */
 export function withStoppedMember<Result>(
   options: StoppedMemberOptions,
@@ -77,10 +78,10 @@ async function withDatabase<Result>(
 const RETRY_MS = 100;
 
 /**
- * Waits for a directory that another process uses: a member that was just told to stop frees it in a moment.
+ * Waits for a directory that another process is using, such as a member that is still shutting down.
  *
- * Repeats `attempt` for `timeoutMs` while it fails with an error that `isBusy`; 0: for ever; undefined: tries only once. Rejects
- * with the last attempt's error.
+ * Retries `attempt` for `timeoutMs` while it fails with an error for which `isBusy` returns true. A timeout of 0
+ * retries forever, and undefined tries only once. Rejects with the last attempt's error.
  */
 export async function retryWhileBusy<Result>(
   timeoutMs: number | undefined,
@@ -98,12 +99,12 @@ export async function retryWhileBusy<Result>(
   }
 }
 
-/** For {@link retryWhileBusy}: another process holds the directory's lock. */
+/** True if the error means that another process holds the directory lock. A predicate for {@link retryWhileBusy}. */
 export function isInUse(error: unknown): boolean {
   return error instanceof DirectoryLockError;
 }
 
-/** Whether a process uses the data directory. Rejects with the system's error. */
+/** Resolves with true if a process holds the data directory's lock. Rejects with file system errors. */
 export async function isRunningIn(dataDirectory: string): Promise<boolean> {
   if (!existsSync(`${dataDirectory}/member/lock`)) return false;
   try {
@@ -116,9 +117,9 @@ export async function isRunningIn(dataDirectory: string): Promise<boolean> {
 }
 
 /**
- * `quorate utl defrag`: makes the database of a stopped member as small as its contents.
+ * `quorate utl defrag`: reclaims the unused space in the database of a stopped member.
  *
- * Rejects with RefusedError, DirectoryLockError or DefragmentError; the database is as good as before then.
+ * Rejects with RefusedError, DirectoryLockError or DefragmentError, and the database remains usable then.
  */
 export async function defragmentDirectory(options: StoppedMemberOptions): Promise<void> {
   const { log } = options;
@@ -146,7 +147,10 @@ export async function defragmentDirectory(options: StoppedMemberOptions): Promis
   });
 }
 
-/** A defragmentation reads only the files that it rewrites, so its success would say nothing of the others. */
+/**
+ * Verifies all files first. Defragmentation reads only the files that it rewrites, so it would miss corruption in the
+ * others.
+ */
 async function requireNotCorrupt(place: MemberPaths): Promise<void> {
   const { readDatabaseFiles, readMemberFiles } = await import("@quorate/member/salvage");
   const paths = { memberDirectory: `${place.dataDirectory}/member`, walDirectory: place.walDirectory };
@@ -161,24 +165,24 @@ async function requireNotCorrupt(place: MemberPaths): Promise<void> {
 }
 
 interface MigrateOptions extends StoppedMemberOptions {
-  /** "3.6.0"; not below 3.5. */
+  /** The target storage version, such as "3.6.0". At least 3.5. */
   readonly targetVersion: string;
-  /** Store the version even if there is no way to it from the present one. */
+  /** True stores the version even if there is no migration path from the current one. */
   readonly isForced: boolean;
 }
 
 const STORAGE_VERSION = Buffer.from("storageVersion");
-/** The minor versions of etcd 3 whose storage we know. */
+/** The minor versions of etcd 3 whose storage schema is supported. */
 const KNOWN_MINORS: readonly number[] = [5, 6, 7];
 
 /**
- * `quorate utl migrate`: changes the storage version in a stopped member's database. Our own files are the same for every version
- * of etcd. The stored version is copied into snapshots of the member and exports of its directory, and decides which etcd takes
- * those.
+ * `quorate utl migrate`: changes the storage version in a stopped member's database. Quorate's own file format is the
+ * same for every etcd version. The stored version is copied into the member's snapshots and exports, and determines
+ * which etcd versions accept them.
  *
- *     3.5 ◀──▶ 3.6 ◀──▶ 3.7        one minor version at a time; files of 3.5 have no version in them
+ *     3.5 ◀──▶ 3.6 ◀──▶ 3.7        one minor version at a time; 3.5 files store no version
  *
- * Rejects with RefusedError or DirectoryLockError; nothing was changed then.
+ * Rejects with RefusedError or DirectoryLockError, without changing anything.
  */
 export async function migrateDirectory(options: MigrateOptions): Promise<void> {
   const { targetVersion, isForced, log } = options;
@@ -200,12 +204,12 @@ export async function migrateDirectory(options: MigrateOptions): Promise<void> {
   });
 }
 
-/** Why one version cannot be migrated to the other, in etcd's words; null if it can. */
+/** Returns etcd's error text if `current` cannot be migrated to `target`, or null if it can. */
 function problemOf(current: Version, target: Version): string | null {
   if (current.major !== target.major) return "changing major storage version is not supported";
   const step = compareVersions(target, current) > 0 ? 1 : -1;
   for (let minor = current.minor; minor !== target.minor; minor += step) {
-    // What changes between two versions is listed under the higher one.
+    // etcd lists the schema changes between two versions under the higher one.
     const higher = step > 0 ? minor + 1 : minor;
     if (!KNOWN_MINORS.includes(higher)) return `version "${current.major}.${higher}.0" is not supported`;
   }

@@ -1,4 +1,7 @@
-/** What `quorate utl` says to the operator: its log, and the errors, whose message it prints in one line before it exits with 1. */
+/**
+ * The errors and the log output of `quorate utl`. The command prints an error's message on one line and exits with code
+ * 1.
+ */
 
 import { isCorruption, type MemberPaths } from "@quorate/lifecycle";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
@@ -15,15 +18,15 @@ export class DigestError extends Error {
   readonly kind = "Digest";
 }
 
-/** The snapshot breaks a rule of its format. The message begins as etcdutl's. */
+/** The snapshot violates its file format. The message has the same prefix as etcdutl's. */
 export class IntegrityError extends Error {
   readonly kind = "Integrity";
 }
 
-/** The system refuses work on a file; said in the words of etcd's tools: "open /a: no such file or directory". */
+/** A file operation failed. The message is worded as in etcd's tools: "open /a: no such file or directory". */
 export class FileError extends Error {
   readonly kind = "File";
-  /** The system's name for the reason: "ENOENT". */
+  /** The errno name, such as "ENOENT". */
   readonly code: string;
 
   constructor(operation: string, path: string, cause: unknown) {
@@ -36,7 +39,7 @@ export class FileError extends Error {
   }
 }
 
-/** Runs `action`, and throws an error of the system as a {@link FileError}. */
+/** Runs `action`, and rethrows a system error as a {@link FileError}. */
 export function withFile<Result>(operation: string, path: string, action: () => Result): Result {
   try {
     return action();
@@ -46,7 +49,7 @@ export function withFile<Result>(operation: string, path: string, action: () => 
   }
 }
 
-/** Runs `action`, and rejects with an error of the system as a {@link RefusedError}, in Node's words. */
+/** Runs `action`, and converts a system error into a {@link RefusedError} with Node's message. */
 export async function withSystemErrors<Result>(action: () => Promise<Result>): Promise<Result> {
   try {
     return await action();
@@ -56,7 +59,10 @@ export async function withSystemErrors<Result>(action: () => Promise<Result>): P
   }
 }
 
-/** Runs `action`, and rejects with a {@link RefusedError} that names the way out if it fails because the member's files are corrupt. */
+/**
+ * Runs `action`. If it fails because the member's files are corrupt, rejects with a {@link RefusedError} that explains
+ * how to salvage them.
+ */
 export async function withSalvageAdvice<Result>(paths: MemberPaths, action: () => Promise<Result>): Promise<Result> {
   try {
     return await action();
@@ -72,9 +78,7 @@ function isOfSystem(error: unknown): boolean {
   return typeof (error as { syscall?: unknown } | null)?.syscall === "string";
 }
 
-/**
- * The log of `quorate utl`: lines for a terminal, as etcdutl writes them to standard error beside a command's output.
- */
+/** Creates the logger of `quorate utl`, in the console format that etcdutl writes to standard error. */
 export function consoleLog(write: (line: string) => void): Log {
   return new ZapLog({ level: "info", format: "console", clock: new MachineClock(), write });
 }

@@ -1,10 +1,10 @@
 /**
- * Makes an etcd's log fit for a member of ours: converts the entries of the retired v2 store, and checks whether this program can
- * apply all of them. A member that meets an unknown entry must end, because its
- * state would differ from the others'. So a log with such an entry is refused before there is a member.
+ * Prepares etcd's Raft log entries for import: converts the entries of the retired v2 store, and checks that Quorate
+ * can apply all entries. A member must exit when it meets an unknown entry, because its state would diverge from its
+ * peers'. So a Raft log with such an entry is rejected before the member is created.
  *
- * Unknown entries come from the v2 API, up to etcd 3.5, and from future versions. No etcd has ever proposed the second form of
- * configuration changes, which changes several members at once.
+ * Unknown entries come from the v2 API, up to etcd 3.5, and from future versions. No etcd version proposes
+ * ConfChangeV2, which changes several members at once.
  */
 import { RaftOp, RaftRequestView } from "@quorate/api";
 import { InternalRaftRequest } from "@quorate/api/messages";
@@ -14,8 +14,8 @@ import { MalformedMessage, Reader } from "@quorate/protobuf";
 import { decodeConfChange, Entry, EntryType, MalformedMessage as MalformedRaft } from "@quorate/raft";
 
 /**
- * Index of the last unknown entry up to `appliedIndex`; 0: there is none. The database has applied these entries, but they must
- * not stay in our log, or we could send them to other members.
+ * Returns the index of the last unknown entry up to `appliedIndex`, or 0 if there is none. The database has applied
+ * these entries, but they must be dropped from the imported Raft log so that they are never sent to other members.
  * @throws RefusedError for an unknown entry after `appliedIndex`.
  */
 export function lastUnknownIndex(entries: readonly Entry[], appliedIndex: number): number {
@@ -35,7 +35,7 @@ export function lastUnknownIndex(entries: readonly Entry[], appliedIndex: number
   return last;
 }
 
-/** Why the entry cannot be applied; null if it can. */
+/** Returns why the entry cannot be applied, or null if it can. */
 function problemOf({ type, data }: Entry, view: RaftRequestView): string | null {
   try {
     if (type === EntryType.ConfChange) {
@@ -59,17 +59,17 @@ const METHODS: readonly string[] = ["PUT", "QGET", "SYNC"];
 const VERSION_PATH = "/0/version";
 
 /**
- * Converts requests of the retired v2 store, which etcd 3.4 and 3.5 still write into their logs for two purposes, to the form that
- * later versions use. etcd 3.6 converts the same two when it applies them; 3.7 and we know only the new form.
+ * Converts requests of the retired v2 store to their v3 form. etcd 3.4 and 3.5 still write two kinds of them to the
+ * Raft log. etcd 3.6 converts the same two when it applies them; etcd 3.7 and Quorate support only the new form.
  *
  *   v2 request  {1 ID, 2 method, 3 path, 4 value, ...}
  *
  *   PUT /0/members/<hex>/attributes {"name":..,"clientURLs":[..]}  ─▶ cluster_member_attr_set
  *   PUT /0/version 3.4.0                                           ─▶ cluster_version_set
- *   QGET, a read that went through the log; SYNC                   ─▶ an operation without effect
- *   anything else is about keys of the v2 API, which nobody serves any more: left as it is, for {@link lastUnknownIndex} to find
+ *   QGET (a read through the Raft log), SYNC                       ─▶ a no-op
+ *   anything else concerns keys of the unsupported v2 API: left unchanged, for {@link lastUnknownIndex} to find
  *
- * The converted entry, or the same one if it needs no conversion.
+ * Returns the converted entry, or the same entry if it needs no conversion.
  */
 export function withoutLegacy(entry: Entry): Entry {
   if (entry.type !== EntryType.Normal || entry.data.length === 0) return entry;
@@ -86,7 +86,7 @@ interface LegacyRequest {
   readonly value: string;
 }
 
-/** Null if the entry is another request: none of those has a text in the second field. */
+/** Decodes a v2 request. Returns null for a v3 request, which never has a string in field 2. */
 function legacyRequestOf(data: Uint8Array): LegacyRequest | null {
   const reader = new Reader();
   reader.reset(data, 0, data.length);
@@ -108,7 +108,7 @@ function legacyRequestOf(data: Uint8Array): LegacyRequest | null {
 }
 
 function converted({ id, method, path, value }: LegacyRequest, index: number): Uint8Array | null {
-  // Nobody waits for this request here, so any id will do, except 0.
+  // No client waits for this request, so any nonzero ID will do.
   const header = { ID: id === 0n ? BigInt(index) : id };
   if (method !== "PUT") return InternalRaftRequest.encode({ header, downgradeVersionTest: { ver: "" } });
   if (path === VERSION_PATH) {
@@ -123,7 +123,7 @@ function converted({ id, method, path, value }: LegacyRequest, index: number): U
   return InternalRaftRequest.encode({ header, clusterMemberAttrSet: { memberID, memberAttributes: attributes } });
 }
 
-/** Null if the text is not what etcd writes. */
+/** Parses a member's attributes from JSON. Returns null if the text is not in etcd's format. */
 function attributesOf(text: string): { readonly name: string; readonly clientUrls: readonly string[] } | null {
   let parsed: { readonly name?: unknown; readonly clientURLs?: unknown };
   try {

@@ -1,13 +1,14 @@
 /**
- * Makes an etcd data directory out of ours, on which an etcd starts as the same member. Called by `quorate utl export-etcd` while
- * neither of the two runs, and by in-place-conversion.ts.
+ * Converts a Quorate data directory into an etcd data directory, from which etcd starts as the same member. Called by
+ * `quorate utl export-etcd` while neither is running, and by in-place-conversion.ts.
  *
- *   member/db, as it is            ─▶ member/snap/db            at our applied index, which becomes consistent_index
- *   member/wal, behind that index  ─▶ member/wal/*.wal          a mark there, entries, the hard state
- *   who the members are            ─▶ member/snap/*.snap        where etcd before 3.7 begins
+ *   member/db, unchanged           ─▶ member/snap/db            at our applied index, which becomes consistent_index
+ *   member/wal, after that index   ─▶ member/wal/*.wal          a snapshot marker at that index, the entries, the hard state
+ *   the membership                 ─▶ member/snap/*.snap        the starting point for etcd before 3.7
  *
- * etcd's log begins where the database ends, so the new member, if it leads, sends a snapshot to a follower that is behind. Our
- * directory is opened as a start would open it, which repairs what a crash has left, and is not changed otherwise.
+ * etcd's Raft log starts at the applied index, so if the exported member becomes leader, it sends a snapshot to any
+ * lagging follower. The Quorate directory is opened as at startup, which runs crash recovery, and is otherwise
+ * unchanged.
  */
 import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
 import { exportObstacle, inspect } from "@quorate/lifecycle";
@@ -27,22 +28,22 @@ import type { MigrationSummary } from "./import-etcd.ts";
 import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
 
 export interface ExportOptions {
-  /** Our data directory. */
+  /** The Quorate data directory. */
   readonly from: string;
-  /** Where our log is, if --wal-dir put it elsewhere. */
+  /** Quorate's WAL directory, if --wal-dir was used. */
   readonly fromWalDirectory?: string;
   /** The data directory for etcd. It must not exist, or be empty. */
   readonly to: string;
-  /** Where etcd's log goes; default: member/wal of its directory. Must not exist, or be empty. */
+  /** The WAL directory for etcd, which must be missing or empty. Default: member/wal in etcd's data directory. */
   readonly walDirectory?: string;
-  /** How long to wait for a member of ours that uses the directory; 0: for ever. Default: not at all. */
+  /** How long to wait for a Quorate member that is using the directory; 0 waits forever. Default: no waiting. */
   readonly timeoutMs?: number;
   readonly log: Log;
 }
 
 /**
- * Rejects with RefusedError, with DirectoryLockError while our member runs, or with the error that a start on the directory would
- * meet. Nothing is left behind then.
+ * Exports the member. Rejects with RefusedError, with DirectoryLockError if the member is running, or with the error
+ * that starting it would raise. A failed export leaves no files behind.
  */
 export function exportEtcd(options: ExportOptions): Promise<MigrationSummary> {
   const paths = configOfDirectory(options.from, options.fromWalDirectory);
@@ -71,7 +72,10 @@ async function exportMember(options: ExportOptions): Promise<MigrationSummary> {
   }
 }
 
-/** Rejects as {@link exportEtcd}. The caller closes the member's files and releases its locks. */
+/**
+ * Opens the member for an export. Rejects like {@link exportEtcd}. The caller must close the member's files and release
+ * its locks.
+ */
 export async function openForExport(
   config: Config,
   timeoutMs: number | undefined,
@@ -96,7 +100,7 @@ export async function openForExport(
       throw new RefusedError(`${from} has no entries: this member has never run, start a new one instead`);
     });
   });
-  // The member may have written a marker while this process waited for its lock.
+  // Check again, because the member may have written a marker file while this process waited for the lock.
   const marked = obstacle();
   if (marked === null && !member.parts.isObserver) return member;
   await close(member);
@@ -108,7 +112,7 @@ export async function openForExport(
   );
 }
 
-/** Writes etcd's files into the two directories, which must exist. The caller syncs the directories themselves. */
+/** Writes etcd's files into the two directories, which must exist. The caller must fsync the directories. */
 export async function writeEtcdMember(
   member: OpenedMember,
   memberDirectory: string,

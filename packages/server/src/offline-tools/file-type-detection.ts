@@ -1,13 +1,16 @@
-/** Recognises by their first bytes the files that people take for snapshots: archives, encrypted files and failed downloads. */
+/**
+ * Detects, by their first bytes, files that users mistake for snapshots: archives, encrypted files and failed
+ * downloads.
+ */
 
-/** So many bytes from the start of a file are enough for all formats here. */
+/** The number of leading bytes that is enough to detect all formats here. */
 export const HEAD_BYTES = 1024;
 
 /** bbolt's magic number, in the first meta page. */
 const DATABASE_MAGIC = "\xed\xda\x0c\xed";
 const DATABASE_MAGIC_OFFSET = 16;
 
-/** What a file is, and what to do about it. `fits` gets the file's first bytes as Latin-1. */
+/** A file type, and the advice for the user. `fits` receives the file's first bytes as a Latin-1 string. */
 interface Format {
   readonly name: string;
   readonly advice: string;
@@ -68,8 +71,9 @@ export function isGzip(head: Uint8Array): boolean {
 }
 
 /**
- * The rest of a sentence about a file that begins with `head`: "is a zip archive, not a snapshot: extract it ...". Null for a database,
- * and for anything unknown, which may be a corrupt one. `head` is borrowed.
+ * Returns the predicate of an error message about a file that begins with `head`, such as "is a zip archive, not a
+ * plain snapshot: extract it ...". Returns null for a database, and for an unknown format, which may be a corrupt
+ * database. `head` is borrowed.
  */
 export function foreignFormatOf(head: Uint8Array): string | null {
   const latin1 = latin1Of(head);
@@ -81,7 +85,10 @@ function isDatabase(head: string): boolean {
   return head.startsWith(DATABASE_MAGIC, DATABASE_MAGIC_OFFSET);
 }
 
-/** A message begins with a packet that holds the encrypted session key: its tag, its length, and a version (RFC 9580, 4.2, 5.1, 5.3). */
+/**
+ * An OpenPGP message begins with the encrypted session key packet: a tag, a length and a version (RFC 9580, 4.2, 5.1,
+ * 5.3).
+ */
 function isOpenPgp(head: string): boolean {
   if (head.trimStart().startsWith("-----BEGIN PGP MESSAGE")) return true;
   const tag = head.charCodeAt(0);
@@ -91,7 +98,7 @@ function isOpenPgp(head: string): boolean {
   return version >= 3 && version <= 6;
 }
 
-/** Any word is valid base64, so what it decodes to decides. */
+/** Almost any word is valid base64, so this checks whether the decoded bytes are a known format. */
 function isBase64(head: string): boolean {
   if (!/^[\w+/=\s-]{32,}$/.test(head)) return false;
   const decoded = Buffer.from(head, "base64").toString("latin1");

@@ -1,4 +1,4 @@
-/** Unpacks a snapshot that was compressed with gzip. A database is read in any order, so it has to be a file first. */
+/** Decompresses a gzipped snapshot into a file, because reading a database needs random access. */
 import { closeSync, createReadStream, openSync, readSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { pipeline } from "node:stream";
@@ -9,13 +9,19 @@ import { withFile, withSystemErrors } from "./errors.ts";
 import { foreignFormatOf, HEAD_BYTES, isGzip } from "./file-type-detection.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
-/** A member may run on the same disk. So a tenth of the free space stays free, or this much if that is less. */
+/**
+ * Decompression leaves 10% of the free space unused, but at most this much, because a member may be running on the same
+ * disk.
+ */
 const RESERVE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Goes by the contents, not the name. False for what cannot be read, which its reader then reports. */
+/**
+ * Detects gzip by the file's contents instead of its name. Returns false for an unreadable file, so that the caller
+ * reports the error when it opens the file.
+ */
 export function isGzipped(path: string): boolean {
   try {
-    // Bytes that are read from a pipe would be lost.
+    // Do not probe a pipe, because the bytes read from it would be lost.
     if (!statSync(path).isFile()) return false;
     const descriptor = openSync(path, "r");
     try {
@@ -29,7 +35,10 @@ export function isGzipped(path: string): boolean {
   }
 }
 
-/** Unpacks `path` into the new file `to`, which only its owner may read and the caller removes. Rejects like {@link gunzipInto}. */
+/**
+ * Decompresses `path` into the new file `to`, with mode 0600. The caller must remove that file. Rejects like
+ * {@link gunzipInto}.
+ */
 export async function gunzipTo(path: string, to: string): Promise<void> {
   const descriptor = withFile("open", to, () => openSync(to, "wx", 0o600));
   try {
@@ -40,13 +49,13 @@ export async function gunzipTo(path: string, to: string): Promise<void> {
 }
 
 /**
- * Unpacks `path` into an open file in `directory`. Rejects with RefusedError if the gzip stream is corrupt or truncated, holds another
- * format such as tar, or would fill the disk.
+ * Decompresses `path` into an open file in `directory`. Rejects with RefusedError if the gzip stream is corrupt or
+ * truncated, contains another format such as tar, or would fill the disk.
  */
 export async function gunzipInto(path: string, descriptor: number, directory: string): Promise<void> {
   const free = freeBytes(directory);
   const availableBytes = free - Math.min(free / 10, RESERVE_BYTES_MAX);
-  // The pipeline passes errors on to its last stream, whose reader gets them.
+  // The empty callback is safe: the pipeline propagates errors to its last stream, and the loop below receives them.
   const chunks: AsyncIterable<Buffer> = pipeline(
     createReadStream(path),
     createGunzip({ chunkSize: CHUNK_BYTES }),

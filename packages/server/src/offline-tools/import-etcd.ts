@@ -1,17 +1,20 @@
 /**
- * Makes a data directory of ours out of an etcd member's: the same member of the same cluster, with the same votes, entries and
- * state. Called by `quorate utl import-etcd` while neither of the two runs, and by in-place-conversion.ts. etcd's directory is only read.
+ * Converts an etcd member's data directory into a Quorate one: the same member of the same cluster, with the same vote,
+ * entries and state. Called by `quorate utl import-etcd` while neither is running, and by in-place-conversion.ts.
+ * etcd's directory is never modified.
  *
- *   member/snap/db, at its consistent_index ─▶ member/db          applied state, as it is
- *   member/wal, from etcd's newest mark on  ─▶ member/wal         entries, applied or not, and the hard state
+ *   member/snap/db, at its consistent_index        ─▶ member/db      the applied state, unchanged
+ *   member/wal, from etcd's last snapshot marker   ─▶ member/wal     the entries, applied or not, and the hard state
  *
  * Invariants:
- *  - everything is checked before the directory gets its name: contents that a start would refuse, and entries that it could not
- *    apply, are refused here;
- *  - nothing that etcd made durable is lost: the log reaches as far as the database and the hard state say;
- *  - a start is refused if the log is there and the database that it continues is not;
- *  - the cluster's configuration is taken from the members table, as etcd 3.7 does at a start. The configuration stored elsewhere
- *    in the database or in the log may be another cluster's (after `etcdutl snapshot restore`), or be missing (etcd 3.4).
+ * - everything is validated before the directory gets its final name: data that startup would reject, and entries that
+ *   could not be applied, are rejected here;
+ * - nothing that etcd made durable is lost: the Raft log reaches at least the indexes in the database and the hard
+ *   state;
+ * - the imported member refuses to start if its WAL exists but its database is missing;
+ * - the cluster configuration is taken from the members table, as etcd 3.7 does at startup. The configuration stored
+ *   elsewhere in the database or the WAL may belong to another cluster (after `etcdutl snapshot restore`), or be
+ *   missing (etcd 3.4).
  */
 import { existsSync, readdirSync } from "node:fs";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
@@ -35,24 +38,24 @@ import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-
 interface ImportOptions {
   /** etcd's data directory. */
   readonly from: string;
-  /** Where etcd's log is, if --wal-dir put it elsewhere. */
+  /** etcd's WAL directory, if --wal-dir was used. */
   readonly fromWalDirectory?: string;
-  /** Our new data directory. It must not exist, or be empty. */
+  /** The new Quorate data directory. It must be missing or empty. */
   readonly to: string;
-  /** Where our log goes; default: member/wal of our directory. Must not exist, or be empty. */
+  /** The new WAL directory, which must be missing or empty. Default: member/wal in the new data directory. */
   readonly walDirectory?: string;
-  /** How long to wait for an etcd that uses the directory; 0: for ever. Default: not at all. */
+  /** How long to wait for an etcd that is using the directory; 0 waits forever. Default: no waiting. */
   readonly timeoutMs?: number;
-  /** Size of our log's segments; default: see packages/wal. */
+  /** The size of the new WAL's segments. Default: see packages/wal. */
   readonly segmentBytes?: number;
   readonly log: Log;
 }
 
-/** The member that was carried over, and how far it has come. */
+/** The identity and Raft log position of the imported or exported member. */
 export interface MigrationSummary {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** The newest revision of the keys in the database; entries that are not applied yet may add to it. */
+  /** The latest revision in the database. Entries that are not applied yet may raise it. */
   readonly revision: number;
   readonly appliedIndex: number;
   readonly lastIndex: number;
@@ -87,7 +90,9 @@ async function importMember(options: ImportOptions): Promise<MigrationSummary> {
   }
 }
 
-/** Writes our database and WAL into the two directories, which must exist. The caller syncs the directories themselves. */
+/**
+ * Writes Quorate's database and WAL into the two directories, which must exist. The caller must fsync the directories.
+ */
 export async function writeMember(
   source: Source,
   memberDirectory: string,
@@ -100,21 +105,21 @@ export async function writeMember(
   return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
 }
 
-/** The contents of etcd's directory, checked except for the rows of the database. */
+/** The contents of etcd's data directory. Everything except the database rows has been validated. */
 interface Source {
   readonly databasePath: string;
   /** Index of the last entry that the database has applied. */
   readonly appliedIndex: number;
   readonly appliedTerm: Term;
   readonly log: EtcdLog;
-  /** Our log begins after this entry, with `entries`. */
+  /** The imported Raft log starts after this entry, and consists of `entries`. */
   readonly start: { readonly index: Index; readonly term: Term };
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
   readonly lastIndex: number;
 }
 
-/** Throws the errors of {@link importEtcd}. */
+/** Reads and validates etcd's WAL and database. Throws the errors of {@link importEtcd}. */
 export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
   const fence = `${etcd.walDirectory}/${FENCE_NAME}`;
   if (existsSync(fence)) {
@@ -143,8 +148,8 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
       `${path} has applied entry ${appliedIndex} of term ${appliedTerm}, but in the WAL that entry has term ${term}: they do not belong together`,
     );
   }
-  // If anything is applied, our log must not begin with entry 1: a start could then take a missing database for one that is
-  // merely behind.
+  // If any entry has been applied, the imported Raft log must not start at entry 1. Otherwise startup could mistake a
+  // missing database for one that merely lags.
   const ourStart = Math.max(start.index, Math.min(1, appliedIndex), lastUnknownIndex(entries, appliedIndex));
   return {
     databasePath: path,
@@ -153,18 +158,21 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
     log: etcdLog,
     start: { index: index(ourStart), term: termAt(etcdLog, ourStart) },
     entries: entries.slice(ourStart - start.index),
-    // Applied entries were committed, even if the hard state says less: etcd does not sync the log for a new commit index alone.
+    // Applied entries are committed even if the hard state has a lower commit index, because etcd does not fsync its
+    // WAL for a commit index alone.
     hardState: { ...hardState, commit: index(Math.max(hardState.commit, appliedIndex)) },
     lastIndex,
   };
 }
 
-/** The term of entry `at`, which lies between the log's start and its end, both included. */
+/**
+ * Returns the term of the entry at index `at`, which must be between the Raft log's start and last index, inclusive.
+ */
 function termAt({ start, entries }: EtcdLog, at: number): Term {
   return at === start.index ? start.term : entries[at - start.index - 1]!.term;
 }
 
-/** Checks the file that etcd before 3.7 begins with, if there is one. */
+/** Validates the .snap file from which etcd before 3.7 starts, if there is one. */
 function checkSnapFile({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, disk: Disk): void {
   const path = `${snapDirectory}/${snapFileName(start)}`;
   if (start.index === 0 || !existsSync(path)) return;
@@ -173,7 +181,7 @@ function checkSnapFile({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, dis
   throw new EtcdLogDamagedError(path, 0, `it is of entry ${metadata.index} of term ${metadata.term}`);
 }
 
-/** The member's database, or the one received from the leader if a crash came before that was put in place. */
+/** Selects the member's database, or the snapshot received from the leader if etcd crashed before installing it. */
 function chooseDatabase(
   etcd: EtcdDirectory,
   startIndex: number,
@@ -189,7 +197,10 @@ function chooseDatabase(
   );
 }
 
-/** Which entry the database has applied last. Checks the structure of the whole file. */
+/**
+ * Returns the index and term of the last entry that the database has applied. Also validates the structure of the
+ * entire file.
+ */
 function positionOf(path: string, disk: Disk): { appliedIndex: number; appliedTerm: number } {
   const file = disk.open(path, "read");
   try {
@@ -223,7 +234,7 @@ async function importDatabase(source: Source, directory: string, platform: Platf
   try {
     const { memberId, clusterId } = source.log.identity;
     const options = { ...configOfDirectory(directory), clusterId, clock: platform.clock, log: platform.log };
-    // Opened as by a start, so that rows which a start could not read are found now.
+    // Open the state as startup does, so that unreadable rows are detected during the import.
     const { membership, store, storageVersion } = AppliedState.open(storage, options);
     if (!storageVersion.isSupported)
       throw new RefusedError(`${source.databasePath}: ${storageVersion.unsupportedReason}`);
@@ -288,12 +299,12 @@ interface EtcdDirectory {
 }
 
 /**
- * Where etcd keeps a member, and whether an etcd is using it right now.
+ * Returns the paths of an etcd member's files:
  *
  *   <data-dir>/member/snap/db                        the database, which etcd locks
- *                     snap/<term>-<index>.snap       membership at a snapshot
- *                     snap/<index>.snap.db           a database received from the leader and not yet put in place
- *                     wal/<sequence>-<index>.wal     the log (or where --wal-dir said), each segment in use locked
+ *                     snap/<term>-<index>.snap       the membership at a snapshot
+ *                     snap/<index>.snap.db           a database received from the leader and not yet installed
+ *                     wal/<sequence>-<index>.wal     the WAL (or in --wal-dir); etcd locks each segment in use
  */
 export function etcdDirectoryOf(dataDirectory: string, walDirectory: string | undefined): EtcdDirectory {
   const member = `${dataDirectory}/member`;
@@ -324,7 +335,10 @@ function requireEtcdDirectory(directory: EtcdDirectory, disk: Disk): void {
   }
 }
 
-/** Warns if the system does not tell which files are locked. @throws EtcdRunningError */
+/**
+ * Throws if etcd holds a lock on the directory's files. Only logs a warning if the system cannot report file locks.
+ * @throws EtcdRunningError
+ */
 export function requireNotInUse({ databasePath, walDirectory }: EtcdDirectory, log: Log): void {
   const segments = (existsSync(walDirectory) ? readdirSync(walDirectory) : []).map((name) => `${walDirectory}/${name}`);
   const locked = lockedFiles([databasePath, ...segments]);

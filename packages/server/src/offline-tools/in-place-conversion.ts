@@ -1,9 +1,9 @@
 /**
- * Converts a data directory in place: from etcd's format at a start with --import-etcd, and back for `quorate utl export-etcd
- * --in-place`. import-etcd.ts and export-etcd.ts build the new files, and lifecycle/src/directory/conversion.ts swaps them in. This file
- * adds the locks, the checks, and the progress in the log.
+ * Converts a data directory in place: from etcd's format at startup with --import-etcd, and back for `quorate utl
+ * export-etcd --in-place`. import-etcd.ts and export-etcd.ts build the new files, and
+ * lifecycle/src/directory/conversion.ts swaps them in. This file adds the locking, the checks and the progress logging.
  *
- * A conversion that is refused leaves the directory as it found it.
+ * A rejected conversion leaves the directory unchanged.
  */
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -35,10 +35,13 @@ import { etcdDirectoryOf, type MigrationSummary, readSource, requireNotInUse, wr
 import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 
 const REPORT_MS = 5000;
-/** What has to stay free, so that the member can start afterwards. */
+/** The free space that must remain for the member to start after the conversion. */
 const START_BYTES = 20e6;
 
-/** Call before {@link importInPlace}, and before any port is bound: a running etcd holds those too. Throws RefusedError. */
+/**
+ * Checks that an import is possible. Call it before {@link importInPlace} and before binding any port, which a running
+ * etcd would still hold. Throws RefusedError.
+ */
 export function checkImport(config: Config, log: Log): void {
   if (config.observes || config.builtInCa !== null) {
     throw new RefusedError(
@@ -49,8 +52,8 @@ export function checkImport(config: Config, log: Log): void {
 }
 
 /**
- * Converts etcd's files to ours, in a thread. `onProgress` gets a line for people at the beginning and every few seconds. Rejects with the
- * messages of `importEtcd`, or with DirectoryLockError.
+ * Converts etcd's files to Quorate's format, in a worker thread. `onProgress` receives a status line at the start and
+ * every few seconds. Rejects with the messages of `importEtcd`, or with DirectoryLockError.
  */
 export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (text: string) => void): Promise<void> {
   const platform = machinePlatform(log);
@@ -111,13 +114,16 @@ export async function importLocked(paths: MemberPaths, log: Log): Promise<void> 
   });
 }
 
-/** The result gives the time since this call, as "1.5s". */
+/** Returns a function that formats the time elapsed since this call, such as "1.5s". */
 function stopwatch({ clock }: Platform): () => string {
   const startMs = clock.monotonicMs();
   return () => `${((clock.monotonicMs() - startMs) / 1000).toFixed(1)}s`;
 }
 
-/** False for an etcd that failed before it had a WAL, and left an empty database. Throws RefusedError if the WAL is missing otherwise. */
+/**
+ * Returns false if etcd failed before creating its WAL and left only an empty database. Throws RefusedError if the WAL
+ * is missing for any other reason.
+ */
 function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk }: Platform): boolean {
   const memberDirectory = `${dataDirectory}/member`;
   if (!existsSync(`${memberDirectory}/snap`)) {
@@ -135,8 +141,8 @@ function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk
 }
 
 /**
- * Completes or undoes an interrupted conversion: with `files` if they are given, and otherwise in a thread. Rejects with
- * DirectoryLockError, or with the message of ConversionPathError or of the system's error.
+ * Completes or rolls back an interrupted conversion: directly if `files` is given, and otherwise in a worker thread.
+ * Rejects with DirectoryLockError, or with the message of a ConversionPathError or a file system error.
  */
 export function finishInPlace(paths: MemberPaths, log: Log, files?: Files): Promise<void> {
   const { dataDirectory, walDirectory } = paths;
@@ -151,14 +157,14 @@ export interface ExportInPlaceOptions {
   readonly dataDirectory: string;
   /** Default: member/wal of the data directory. */
   readonly walDirectory?: string;
-  /** How long to wait for a member that uses the directory; 0: for ever. Default: not at all. */
+  /** How long to wait for a member that is using the directory; 0 waits forever. Default: no waiting. */
   readonly timeoutMs?: number;
   readonly log: Log;
 }
 
 /**
- * Converts our files to etcd's, which belong to the owner of member/. It may be repeated after a crash. Resolves with null if the
- * directory is etcd's already. Rejects as `exportEtcd` does.
+ * Converts Quorate's files to etcd's format, with the same file owner as member/. Safe to rerun after a crash. Resolves
+ * with null if the directory is already in etcd's format. Rejects like `exportEtcd`.
  */
 export function exportInPlace(options: ExportInPlaceOptions): Promise<Converted<MigrationSummary> | null> {
   const config = configOfDirectory(options.dataDirectory, options.walDirectory);
@@ -192,7 +198,7 @@ async function exportMember(
         for (const name of readdirSync(directory, { recursive: true })) giveToOwner(join(directory, String(name)));
         return summary;
       },
-      // The member's locks are held throughout.
+      // Nothing to verify, because the member's locks are held throughout.
       verify: () => {},
     });
   } finally {
@@ -210,11 +216,11 @@ interface Conversion<Summary> {
 
 export interface Converted<Summary> {
   readonly summary: Summary;
-  /** The directory that has the old files. */
+  /** The directory to which the old files were moved. */
   readonly aside: string;
 }
 
-/** The caller holds the lock. */
+/** Builds the new files and swaps them in. The caller must hold the directory lock. */
 async function convert<Summary>(
   paths: MemberPaths,
   from: "etcd" | "quorate",
@@ -235,7 +241,10 @@ async function convert<Summary>(
   return converted;
 }
 
-/** Files that move between two volumes are copied, after the commit. Throws ENOSPC if those or the member's start would not fit. */
+/**
+ * Throws ENOSPC if there is not enough space to finish the conversion and start the member. Files that move between
+ * volumes are copied after the commit point.
+ */
 function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built: string, { disk }: Files): void {
   const [data, member] = [disk.spaceOf(dataDirectory), disk.spaceOf(built)];
   const wal = existsSync(walDirectory) ? disk.spaceOf(walDirectory) : member;
@@ -251,7 +260,10 @@ function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built:
   if (!fits) throw Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
 }
 
-/** Has no `cause`, which would bring the advice for a member whose volume is full. */
+/**
+ * Creates the out-of-space error. It has no `cause`, which would trigger the unrelated advice for a member whose volume
+ * is full.
+ */
 function noSpaceError({ dataDirectory, walDirectory }: MemberPaths, { disk }: Files, error: unknown): RefusedError {
   const directories = [dataDirectory, `${dataDirectory}/member`, walDirectory].filter((each) => existsSync(each));
   const volumes = new Map(directories.reverse().map((each) => [disk.spaceOf(each).device, each]));
@@ -276,12 +288,12 @@ async function whileLocked(paths: MemberPaths, platform: Platform, work: () => P
   }
 }
 
-/** A directory of etcd's keeps no lock files of ours. */
+/** Releases the locks. If the directory is in etcd's format, also removes Quorate's lock files from it. */
 function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: Platform): void {
   const locked = [paths.walDirectory, `${paths.dataDirectory}/member`].filter((each) => disk.exists(each));
   try {
     for (const directory of inspect(disk, paths).kind === "etcd" ? locked : []) {
-      // The last of them is the lock itself.
+      // Reversed, so that the main lock file is removed last.
       for (const name of disk.readDirectory(directory).filter(isLockName).reverse()) rmSync(`${directory}/${name}`);
     }
   } finally {
@@ -289,7 +301,7 @@ function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: 
   }
 }
 
-/** Passes each directory and copy that `files` creates to `created`. */
+/** Wraps `files` so that `created` is called for each directory and file copy that it creates. */
 function ownedFiles(files: Files, created: (path: string) => void): Files {
   const makeDurably = (directory: string): void => {
     if (!existsSync(dirname(directory))) makeDurably(dirname(directory));
@@ -304,14 +316,17 @@ function ownedFiles(files: Files, created: (path: string) => void): Files {
   return { ...files, makeDurably, copyFile };
 }
 
-/** The command is often run with sudo, while etcd runs as a user of its own. */
+/**
+ * Gives `path` the owner of `model` when running as root. The command is often run with sudo, while etcd runs as its
+ * own user.
+ */
 function chownLike(path: string, model: string): void {
   if (process.geteuid?.() !== 0) return;
   const { uid, gid } = statSync(model);
   try {
     lchownSync(path, uid, gid);
   } catch (error) {
-    // Root without CAP_CHOWN, as in a container, is the user that ran the member too.
+    // Root without CAP_CHOWN, as in a container, is also the user that ran the member, so no chown is needed.
     if ((error as NodeJS.ErrnoException).code !== "EPERM") throw error;
   }
 }
@@ -328,7 +343,7 @@ function segmentsIn(walDirectory: string): FileStatus[] {
   return filesBelow(walDirectory).filter(({ path }) => WAL_NAME.test(path));
 }
 
-/** Files may come and go meanwhile. */
+/** Lists the files below a directory recursively. Tolerates files that are created or removed concurrently. */
 function filesBelow(directory: string): FileStatus[] {
   return namesIn(directory).flatMap((name) => {
     const path = join(directory, name);
@@ -338,7 +353,7 @@ function filesBelow(directory: string): FileStatus[] {
   });
 }
 
-/** None if the directory is missing. The conversion's thread may remove it at any time. */
+/** Lists a directory, or returns nothing if it is missing. The conversion thread may remove it at any time. */
 function namesIn(directory: string): string[] {
   try {
     return readdirSync(directory);

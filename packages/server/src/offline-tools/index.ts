@@ -1,6 +1,6 @@
 /**
- * Work on files while no member runs, for `quorate utl`: what etcd's `etcdutl` does, and carrying a member over from etcd and
- * back. Nothing here starts a member. A data directory is locked as a member locks it, so that the two never run at once.
+ * The offline tools of `quorate utl`: the equivalents of `etcdutl`, and migration of a member from and to etcd. Nothing
+ * here starts a member. The tools take the same data directory lock as a member, so the two never run concurrently.
  */
 
 export { VERSIONS } from "@quorate/membership";

@@ -1,6 +1,6 @@
 /**
- * `quorate utl verify` and `dump`: read the files of a stopped member, corrupt or not. Nothing in the data directory is written, not even
- * a lock, so they work on a volume that is mounted read-only.
+ * `quorate utl verify` and `dump`: read the files of a stopped member, even if they are corrupt. They write nothing to
+ * the data directory, not even a lock file, so they work on a read-only volume.
  */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,7 +23,7 @@ import { filesOf, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts"
 import { SnapshotFile } from "./snapshot-file.ts";
 import { machinePlatform } from "./staging-directory.ts";
 
-/** One line of a dump. A bigint is an id. Bytes are borrowed until the row's visitor returns. */
+/** One row of a dump. Values of type bigint are IDs. Byte arrays are borrowed until the visitor returns. */
 export type DumpRow = Readonly<Record<string, DumpValue | readonly DumpValue[]>>;
 type DumpValue = string | number | bigint | boolean | Uint8Array;
 
@@ -34,8 +34,8 @@ export class InspectedDirectory {
   readonly #files: MemberFiles;
 
   /**
-   * Reads and verifies all files. `timeoutMs`: how long to wait for a member that runs; 0: for ever. Rejects with RefusedError,
-   * DirectoryLockError, or DataDirectoryError for another member's WAL.
+   * Reads and verifies all files. `timeoutMs` is how long to wait for a running member to stop; 0 waits forever.
+   * Rejects with RefusedError, DirectoryLockError, or DataDirectoryError if the WAL belongs to another member.
    */
   static open(paths: MemberPaths, timeoutMs: number): Promise<InspectedDirectory> {
     const { dataDirectory, walDirectory } = paths;
@@ -66,12 +66,12 @@ export class InspectedDirectory {
     return this.#files.corruptions;
   }
 
-  /** The revisions of which records cannot be read from the database, both ends included. */
+  /** The inclusive ranges of revisions whose records cannot be read from the database. */
   get unreadableRevisions(): { readonly first: number; readonly last: number }[] {
     return this.#files.database.holes.map(revisionsOf);
   }
 
-  /** What was read and has passed. */
+  /** The counts of the data that was read and passed verification. */
   get totals(): {
     readonly revision: number;
     readonly records: number;
@@ -87,12 +87,15 @@ export class InspectedDirectory {
     };
   }
 
-  /** What to do about corruption that is not harmless. */
+  /** The advice for the operator if the corruption affects data. */
   get advice(): string {
     return salvageAdvice(this.#paths);
   }
 
-  /** The keys that a rescue would go on with, ascending. Works in the system's temporary directory. Returns what the salvage says of them. */
+  /**
+   * Visits the keys that `cluster rescue` would recover, in ascending order, and returns the salvage result. Uses the
+   * system's temporary directory.
+   */
   dumpKeys(visit: (row: DumpRow) => void): SalvagedCopy {
     const directory = mkdtempSync(`${tmpdir()}/quorate-dump-`);
     const remove = (): void => rmSync(directory, { recursive: true, force: true });
@@ -106,7 +109,8 @@ export class InspectedDirectory {
       );
       source = new SnapshotFile(copy.snapshotPath);
     } finally {
-      // The open file stays readable, and nothing is left behind if the reader of the output ends the process.
+      // Remove the files right away: the open file stays readable, and nothing is left behind if a closed output pipe
+      // kills the process.
       remove();
     }
     try {
@@ -134,7 +138,10 @@ export class InspectedDirectory {
     }
   }
 
-  /** Each record of the revision files that can be read: those that the manifest names, then those that were found without it. */
+  /**
+   * Visits each readable record of the revision files: first those that the manifest references, then those found
+   * without it.
+   */
   dumpRecords(visit: (row: DumpRow) => void): void {
     const { database } = this.#files;
     for (const records of [database.state.records(), database.foundRecords()]) {
@@ -146,7 +153,9 @@ export class InspectedDirectory {
     }
   }
 
-  /** Each commit that can be read. Rows of the tables are only named, because some hold hashes of passwords. */
+  /**
+   * Visits each readable commit of the manifest. Only table names are shown, because some rows hold password hashes.
+   */
   dumpManifest(visit: (row: DumpRow) => void): void {
     const nameOf = (id: number): string => `${id.toString(16).padStart(16, "0")}.rev`;
     for (const { offset, edit, files, removedFileIds, section } of this.#files.database.commits) {
@@ -165,7 +174,7 @@ export class InspectedDirectory {
     }
   }
 
-  /** Each entry that can be read. For a transaction the keys of both branches are given. */
+  /** Visits each readable WAL entry. For a transaction, the keys of both branches are shown. */
   dumpWal(visit: (row: DumpRow) => void): void {
     for (const entry of this.#files.log.entries) {
       const { op, user, puts, deletes } = effectsOf(entry);
@@ -188,7 +197,7 @@ export class InspectedDirectory {
   }
 }
 
-/** With the names that etcdctl's JSON has. */
+/** Decodes a record into a row with the field names of etcdctl's JSON output. */
 function keyValueOf(bytes: Uint8Array, main: number, sub: number): DumpRow {
   const view = new RecordView();
   view.parse(bytes, 0, bytes.length, main, sub);

@@ -1,8 +1,9 @@
 /**
- * Reads a copy of a cluster's data, to see how far it goes and to begin a new cluster with it: a snapshot file, or the data directory of
- * a member, ours or etcd's. The original is only read.
+ * Reads a copy of a cluster's data as a source for disaster recovery, to determine how recent it is and to bootstrap a
+ * new cluster from it. A copy is a snapshot file, or the data directory of a Quorate or etcd member. The original is
+ * never modified.
  *
- *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied (wal-replay.ts) ─▶ snapshot file
+ *   directory ─▶ copied to a scratch directory ─▶ all WAL entries are applied (wal-replay.ts) ─▶ snapshot file
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -25,9 +26,9 @@ import { SnapshotFile } from "./snapshot-file.ts";
 import { configOfDirectory } from "./staging-directory.ts";
 
 export interface Copy extends CopyContents {
-  /** As it was given. */
+  /** The path as the user gave it. */
   readonly path: string;
-  /** The date of its files, which a plain copy does not keep, in milliseconds since 1970. */
+  /** The modification time of the files, in milliseconds since 1970. A plain `cp` does not preserve it. */
   readonly writtenMs: number;
 }
 
@@ -35,15 +36,18 @@ interface CopyLocation {
   readonly path: string;
   /** Default: member/wal below `path`. */
   readonly walDirectory?: string | undefined;
-  /** Does not exist. It has the copy's snapshot afterwards, and is the caller's to remove. */
+  /** A path that does not exist yet. It receives the resulting snapshot, and the caller must remove it. */
   readonly scratch: string;
 }
 
-/** A member without a majority writes nothing, except for a moment after it has lost it. */
+/** A few attempts are enough, because a member stops writing shortly after it loses quorum. */
 const COPY_ATTEMPTS = 5;
 const PAUSE_MS = 500;
 
-/** Rejects with RefusedError, or with the error that says what is wrong with the files. */
+/**
+ * Reads a snapshot file or data directory. Rejects with RefusedError, or with an error that describes the problem with
+ * the files.
+ */
 export async function readCopy(paths: CopyLocation, platform: Platform): Promise<Copy> {
   const { path, scratch } = paths;
   if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
@@ -70,7 +74,7 @@ export async function readCopy(paths: CopyLocation, platform: Platform): Promise
   return { path, writtenMs, ...contents };
 }
 
-/** The path of the snapshot itself, or of its unpacked copy if it is compressed with gzip. */
+/** Returns the path of the snapshot itself, or of a decompressed copy if it is gzipped. */
 async function plainSnapshot({ path, scratch }: CopyLocation): Promise<string> {
   if (!isGzipped(path)) return path;
   mkdirSync(scratch, { recursive: true, mode: 0o700 });
@@ -78,13 +82,16 @@ async function plainSnapshot({ path, scratch }: CopyLocation): Promise<string> {
   return `${scratch}/snapshot.db`;
 }
 
-/** The date of a log's files, in milliseconds since 1970; 0 if it has none. */
+/** Returns the latest modification time of the WAL segments, in milliseconds since 1970, or 0 if there are none. */
 export function lastWrittenMs(walDirectory: string): number {
   const segments = readdirSync(walDirectory).filter((name) => name.endsWith(".wal"));
   return Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
 }
 
-/** `owner`: the member whose data it is, which a snapshot does not say. With one the copy has a roster. */
+/**
+ * Reads a snapshot file. `owner` identifies the member that the data came from, which a snapshot does not record. The
+ * result has a member list only if `owner` is given.
+ */
 export function readSnapshot(
   path: string,
   snapshotPath: string,
@@ -93,7 +100,7 @@ export function readSnapshot(
 ): Copy {
   const source = new SnapshotFile(snapshotPath);
   try {
-    // The database file of an etcd has none.
+    // A copy of etcd's database file has no digest.
     if (source.hasDigest) source.checkDigest();
     else if (backupOf(basename(path, ".gz")) !== null) {
       throw new RefusedError(`the backup ${path} is incomplete: it lacks its digest`);
@@ -109,7 +116,10 @@ export function readSnapshot(
   }
 }
 
-/** The member may run. A copy counts if no file has changed while it was made. */
+/**
+ * Copies the files of a member that may be running. The copy is valid only if no file changed while it was made, and is
+ * retried otherwise.
+ */
 async function copyAtRest(path: string, walDirectory: string, to: string, { timers }: Platform): Promise<void> {
   const databases = (): string[] => readdirSync(`${path}/member`).filter((name) => /^db(\.|$)/.test(name));
   const isWanted = (file: string): boolean => !basename(file).startsWith("lock");

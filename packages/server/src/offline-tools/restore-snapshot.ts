@@ -1,20 +1,22 @@
 /**
- * `quorate utl snapshot restore`: makes the data directory of a new cluster's member from a snapshot file, etcd's or ours. The keys
- * stay, and the members are replaced. Every member of the new cluster is restored from the same file, so all of them begin with the
- * same state and the same log.
+ * `quorate utl snapshot restore`: creates the data directory for a member of a new cluster from an etcd or Quorate
+ * snapshot file. The keys are kept and the membership is replaced. Every member of the new cluster is restored from the
+ * same file, so all start with the same state and the same Raft log.
  *
  *     snapshot ─▶ member/db    the file's contents, with new members, indexes and configuration
- *                 member/wal   a snapshot mark in place of the entries that add the members
+ *                 member/wal   a snapshot marker instead of the entries that add the members
  *
  * Invariants:
- *  - the data directory appears whole and durable, or not at all; the snapshot is only read;
- *  - the log begins after the restored state, which is in no log. So a member that joins later gets a snapshot, and a member that
- *    has lost its database is refused at a start instead of beginning with an empty one;
- *  - no member of the old cluster is left, or it would count for the new one's quorum. Leases, users and alarms stay;
- *  - clients may have seen newer revisions than the snapshot has. With --bump-revision the new cluster continues above those, and
- *    everything before is compacted, so that no client sees an old revision with other contents.
+ * - the data directory appears atomically and durably, or not at all; the snapshot is never modified;
+ * - the Raft log starts after the restored state, which no entry contains. So a member that joins later receives a
+ *   snapshot, and a member that has lost its database refuses to start instead of starting empty;
+ * - no member of the old cluster remains, because it would count toward the new quorum. Leases, users and alarms are
+ *   kept;
+ * - clients may have seen newer revisions than the snapshot has. With --bump-revision the new cluster continues above
+ *   those and compacts everything earlier, so that no client sees a known revision with different contents.
  *
- * restored-member.ts builds the files. staging-directory.ts says how the directory gets its name, and what becomes of a restore that was killed.
+ * restored-member.ts builds the files. staging-directory.ts describes the atomic rename, and the cleanup after a killed
+ * restore.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -41,19 +43,19 @@ export interface RestoreOptions {
   readonly snapshotPath: string;
   readonly name: string;
   readonly dataDirectory: string;
-  /** null: inside the data directory. */
+  /** The WAL directory, or null for the default inside the data directory. */
   readonly walDirectory: string | null;
   readonly initialCluster: string;
   readonly initialClusterToken: string;
   readonly initialAdvertisePeerUrls: string;
   readonly skipsHashCheck: boolean;
-  /** Is added to the latest revision, and everything before is compacted; 0: neither happens. */
+  /** Added to the latest revision, after which all earlier revisions are compacted. 0 disables both. */
   readonly bumpRevision: number;
-  /** Size of the log's segments; default: see packages/wal. */
+  /** The size of the WAL's segments. Default: see packages/wal. */
   readonly segmentBytes?: number;
-  /** False for a directory that is only looked at and removed, so that nothing is forced to the disk. Default: true. */
+  /** False skips all fsyncs, for a temporary directory that is only inspected and removed. Default: true. */
   readonly isSynced?: boolean;
-  /** No other process knows of the directory, so it is not locked. Default: false. */
+  /** True skips locking, for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
 }
 
@@ -123,7 +125,7 @@ function checkDigest({ snapshotPath, skipsHashCheck }: RestoreOptions): void {
   }
 }
 
-/** Makes empty directories beside the places where the member will go. */
+/** Creates empty staging directories next to the member's final directories. */
 function prepare(
   { dataDirectory, walDirectory, isPrivate = false }: RestoreOptions,
   platform: Platform,

@@ -1,4 +1,7 @@
-/** Salvages a corrupt data directory on this machine's disk (member/src/salvage), and describes the result as a copy. The directory is only read. */
+/**
+ * Salvages a corrupt data directory on the local disk (member/src/salvage), and returns the result as a recovery
+ * source. The directory is never modified.
+ */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import type { MemberPaths } from "@quorate/lifecycle";
@@ -23,17 +26,17 @@ export type { Loss };
 
 export interface SalvagedCopy extends Copy, Omit<Salvage, "lastEntry"> {
   readonly corruptions: readonly Corruption[];
-  /** The WAL is as a start needs it, so that a database from another member would repair the directory. */
+  /** True if the WAL is intact, so that fetching a database from another member would repair the directory. */
   readonly isLogIntact: boolean;
-  /** Root's password in the copy, if it has got a new one; else null. */
+  /** The newly generated password of the root user, or null if the salvage did not reset it. */
   readonly rootPassword: string | null;
   /** The TTL of {@link Loss.recreatedLeases}. */
   readonly recreatedTtlSeconds: number;
 }
 
-/** What may have the data that a corrupt directory lacks. */
+/** Other sources that may contain the data which a corrupt directory has lost. */
 export interface SalvageSources {
-  /** Snapshots. */
+  /** The paths of snapshot files. */
   readonly backupPaths: readonly string[];
   /** The files of other corrupt data directories, by their paths. Default: none. */
   readonly donors?: ReadonlyMap<string, MemberFiles>;
@@ -88,7 +91,10 @@ export function salvageCopy(
   };
 }
 
-/** Throws StorageVersionError or WalVersionError for another release's files, and the system's error. */
+/**
+ * Reads and verifies a member's files. Throws StorageVersionError or WalVersionError for files of another release, and
+ * file system errors.
+ */
 export function filesOf({ dataDirectory, walDirectory }: MemberPaths): MemberFiles {
   return readMemberFiles(storageDisk(false).disk, { memberDirectory: `${dataDirectory}/member`, walDirectory });
 }

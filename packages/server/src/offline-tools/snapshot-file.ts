@@ -1,6 +1,7 @@
 /**
- * Reads a snapshot file: a bbolt database and, if a client saved it from a member, the database's SHA-256 digest. A database has
- * whole pages, so a size that is 32 bytes above a multiple of 512 shows that the digest is there. A copy of etcd's file has none.
+ * Reads a snapshot file: a bbolt database, followed by its SHA-256 digest if a client saved it from a member. A
+ * database consists of whole pages, so the digest is present if the size is 32 bytes above a multiple of 512. A plain
+ * copy of etcd's database file has no digest.
  *
  *     │ database: pages of 4096 bytes and more │ 32 bytes │
  */
@@ -29,14 +30,14 @@ const DIGEST_BYTES = 32;
 const SECTOR_BYTES = 512;
 const CHUNK_BYTES = 1024 * 1024;
 
-/** An open file, which is never written to. Close it after use. */
+/** An open, read-only snapshot file. Close it after use. */
 export class SnapshotFile implements BboltSource {
   readonly path: string;
   readonly #descriptor: number;
 
   /**
-   * Opens a snapshot that may be compressed with gzip. That is unpacked into a file in TMPDIR which has no name, so that the store's
-   * secrets are gone however the process ends. Rejects with FileError or RefusedError.
+   * Opens a snapshot that may be gzipped. A gzipped one is decompressed into an unlinked file in TMPDIR, so that no
+   * secrets remain on disk however the process exits. Rejects with FileError or RefusedError.
    */
   static async open(path: string): Promise<SnapshotFile> {
     if (!isGzipped(path)) return new SnapshotFile(path);
@@ -53,7 +54,7 @@ export class SnapshotFile implements BboltSource {
   }
 
   /**
-   * Opens a plain snapshot, or takes over a `descriptor` of one.
+   * Opens an uncompressed snapshot, or takes ownership of its file descriptor.
    * @throws FileError, or RefusedError for an archive or another known format.
    */
   constructor(path: string, descriptor: number = withFile("open", path, () => openSync(path, "r"))) {
@@ -103,8 +104,8 @@ export class SnapshotFile implements BboltSource {
   }
 
   /**
-   * For commands that only inspect the file: a wrong digest gives a warning and no error, because `etcdutl hashkv` writes to
-   * the files that it hashes, and so leaves them with a wrong one.
+   * Logs a warning instead of throwing if the digest is wrong. For commands that only inspect the file: `etcdutl
+   * hashkv` writes to the files that it hashes, which invalidates their digest.
    */
   warnOfDigest(log: Log): void {
     try {
@@ -130,10 +131,10 @@ export class SnapshotFile implements BboltSource {
 }
 
 /**
- * `quorate utl snapshot status`. The file is only read: a tool that inspects a backup must not change it.
+ * `quorate utl snapshot status`. The file is opened read-only, because inspecting a backup must not change it.
  *
- * Checks and summarises a snapshot, or the database of a stopped etcd. Unlike etcdutl it also warns of a wrong digest.
- * Rejects with FileError, RefusedError or IntegrityError.
+ * Verifies and summarizes a snapshot, or the database of a stopped etcd. Unlike etcdutl, it also warns about a wrong
+ * digest. Rejects with FileError, RefusedError or IntegrityError.
  */
 export async function snapshotStatus(path: string, log: Log): Promise<SnapshotStatus> {
   const source = await SnapshotFile.open(path);
@@ -155,18 +156,18 @@ export async function snapshotStatus(path: string, log: Log): Promise<SnapshotSt
 interface KeysHash {
   readonly hash: number;
   readonly hashRevision: number;
-  /** -1: never compacted. */
+  /** The compaction revision, or -1 if the store was never compacted. */
   readonly compactRevision: number;
 }
 
 interface KeysHashOptions {
-  /** A file, or a data directory of ours. */
+  /** A snapshot or database file, or a Quorate data directory. */
   readonly path: string;
-  /** 0: the latest. */
+  /** The revision to hash, or 0 for the latest. */
   readonly revision: number;
-  /** How long to wait for a member that uses the directory; 0: for ever. */
+  /** How long to wait for a member that is using the directory; 0 waits forever. */
   readonly timeoutMs: number;
-  /** No other process knows of the directory, so it is not locked. Default: false. */
+  /** True skips locking, for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
   readonly log: Log;
 }
@@ -194,7 +195,7 @@ export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
 }
 
 function hashOf(storage: Storage, revision: number): KeysHash {
-  // In one scan, because a bbolt file cannot continue one.
+  // Load all records in a single scan, because a scan of a bbolt file cannot be resumed.
   const store = Store.open({
     backend: new Backend({ storage }),
     leases: noLeases,
@@ -203,7 +204,7 @@ function hashOf(storage: Storage, revision: number): KeysHash {
   });
   const task = store.startHash(revision);
   while (task.step(Number.MAX_SAFE_INTEGER)) {
-    // Until all keys are hashed.
+    // Each step hashes more keys, until none are left.
   }
   return { hash: task.hash, hashRevision: task.revision, compactRevision: task.compactRevision };
 }

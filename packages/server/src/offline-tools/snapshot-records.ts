@@ -1,4 +1,7 @@
-/** Reads the versions of keys that a snapshot file holds, for `quorate undelete` and `cluster merge`. Memory does not grow with the file. */
+/**
+ * Reads the key versions in a snapshot file, for `quorate undelete` and `cluster merge`. Memory use does not depend on
+ * the file size.
+ */
 import { KeyValue } from "@quorate/api/messages";
 import { AuthStore } from "@quorate/auth";
 import type { AuthContents } from "@quorate/lifecycle/disaster-recovery/auth-differences";
@@ -27,7 +30,7 @@ export async function visitSnapshotRecords(
     storage.scanRecords(0, 0, {
       visit(main, _sub, _isTombstone, bytes, start, end) {
         revision = main;
-        // A record without contents only raises the revision after a restore.
+        // An empty record only bumps the revision after a restore, and is skipped.
         if (end > start) visit({ ...KeyValue.decode(bytes, start, end), modRevision: main });
         return true;
       },
@@ -42,14 +45,17 @@ export async function visitSnapshotRecords(
 }
 
 export interface SnapshotOutline {
-  /** At least 1, the revision of an empty store. */
+  /** The latest revision. At least 1, which is the revision of an empty store. */
   readonly revision: number;
-  /** Below 1 if there is none. */
+  /** The compaction revision, or a value below 1 if the store was never compacted. */
   readonly compactRevision: number;
   readonly auth: AuthContents;
 }
 
-/** Rejects as {@link visitSnapshotRecords} does, or with AuthRecordCorruptError. */
+/**
+ * Reads a snapshot's revisions and auth data. Rejects like {@link visitSnapshotRecords}, or with
+ * AuthRecordCorruptError.
+ */
 export async function outlineOfSnapshot(path: string): Promise<SnapshotOutline> {
   const source = await SnapshotFile.open(path);
   try {

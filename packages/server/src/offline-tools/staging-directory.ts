@@ -1,16 +1,17 @@
 /**
- * Makes a member's directories under a temporary name, and renames them when everything in them is durable. So a crash leaves a
- * whole member or none, and never one that cannot start. Used by import, export and restore.
+ * Creates a member's directories under a temporary name, and renames them once their contents are durable. So a crash
+ * leaves either a complete member or none. Used by import, export and restore.
  *
- *   <data-dir>.unfinished/data         ─▶ <data-dir>           if there is no data directory yet
- *   <data-dir>/.unfinished/data/member ─▶ <data-dir>/member    if there is an empty one, which may be a mount point
- *   <wal-dir>.unfinished/log           ─▶ <wal-dir>            first, if it is not in the data directory
+ *   <data-dir>.unfinished/data         ─▶ <data-dir>           if the data directory does not exist yet
+ *   <data-dir>/.unfinished/data/member ─▶ <data-dir>/member    if it exists and is empty; it may be a mount point
+ *   <wal-dir>.unfinished/log           ─▶ <wal-dir>            first, if the WAL is outside of the data directory
  *
  * Invariants:
- *  - each `.unfinished` is locked by the process that works in it: a second process is refused, and removes nothing;
- *  - the next attempt removes whatever a killed process has left in it. It removes a log that was already renamed as well: a note
- *    in the data directory's `.unfinished` says which directory that is, so that no other one is taken for it;
- *  - the log is renamed first. A log without its member does no harm, but a member without its log would be refused at a start.
+ * - each `.unfinished` is locked by the process that uses it: a second process is rejected, and removes nothing;
+ * - the next attempt removes whatever a killed process has left, including a WAL that was already renamed. A marker
+ *   file in the data directory's `.unfinished` identifies that WAL directory, so that no other directory is mistaken
+ *   for it;
+ * - the WAL is renamed first. A WAL without its member is harmless, but a member without its WAL would refuse to start.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
@@ -26,20 +27,20 @@ import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
 
 const NAME = ".unfinished";
-/** The note's name. It holds the path of the renamed log, and the inode number of its directory. */
+/** The name of the marker file that holds the path and inode number of the renamed WAL directory. */
 const WAL_MARKER = "log-in-place";
 
 interface StagingDirectoryOptions {
   /** The data directory: must not exist, or be empty. */
   readonly target: string;
-  /** null: member/wal of the data directory. */
+  /** The WAL directory, or null for member/wal in the data directory. */
   readonly walTarget: string | null;
-  /** Whether the log's directory may exist if it is empty. */
+  /** True if the WAL directory may already exist, provided that it is empty. */
   readonly allowsEmptyWal: boolean;
-  /** No other process knows of the directory, so it is not locked. Default: false. */
+  /** True skips locking, for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
   readonly disk: Disk;
-  /** Makes the error to throw if a directory is not free. */
+  /** Creates the error to throw if a target directory is already in use. */
   readonly refuse: (paths: "data-dir" | "wal-dir", path: string) => Error;
 }
 
@@ -49,23 +50,23 @@ interface Move {
 }
 
 export class StagingDirectory {
-  /** Becomes the data directory; there is an empty `member` in it. */
+  /** The staged data directory, which contains an empty `member` directory. */
   readonly directory: string;
-  /** Exists and is empty. */
+  /** The staged WAL directory, which exists and is empty. */
   readonly walDirectory: string;
   readonly #options: StagingDirectoryOptions;
   readonly #target: string;
-  /** The `.unfinished` directories: that of the data directory, and that of the log if it goes elsewhere. */
+  /** The `.unfinished` directories: one for the data directory, and one for the WAL if that is located elsewhere. */
   readonly #tempDirectories: string[];
-  /** null: the log goes with the data directory. */
+  /** The rename of the WAL directory, or null if the WAL moves with the data directory. */
   readonly #walMove: Move | null;
   readonly #move: Move;
   readonly #placed: string[] = [];
   #locks: Pick<DirectoryLock, "release">[] = [];
 
   /**
-   * Removes what a killed process has left, and makes empty directories and those missing above them. Rejects with the error of
-   * `refuse`, DirectoryLockError, or the system's error; nothing is left then.
+   * Removes the leftovers of a killed process, and creates empty staging directories and their missing parents. Rejects
+   * with the error of `refuse`, DirectoryLockError or a file system error, and leaves nothing behind then.
    */
   static async prepare(options: StagingDirectoryOptions): Promise<StagingDirectory> {
     const problem =
@@ -75,7 +76,7 @@ export class StagingDirectory {
     staging.#rejectOccupied();
     try {
       await staging.#lock();
-      // The process that held the lock before may have put its member in place.
+      // Check again, because the previous lock holder may have created its member meanwhile.
       staging.#rejectOccupied();
     } catch (error) {
       staging.#removeTempDirectories();
@@ -113,7 +114,10 @@ export class StagingDirectory {
       : { from: this.directory, to: this.#target };
   }
 
-  /** Gives the directories their names. The files in them must be durable; their directories are synced here. */
+  /**
+   * Renames the directories to their final names. The caller must have fsynced the files; the directories are fsynced
+   * here.
+   */
   commit(): void {
     const { disk } = this.#options;
     const parents = [dirname(this.walDirectory), join(this.directory, "member"), this.directory];
@@ -134,7 +138,7 @@ export class StagingDirectory {
     this.#removeTempDirectories();
   }
 
-  /** Silent: a warning that a parent directory cannot be synced would only confuse here. */
+  /** Uses a silent log, because a warning that a parent directory cannot be fsynced would only confuse here. */
   get #platform(): { disk: Disk; log: Log } {
     return { disk: this.#options.disk, log: silentLog };
   }
@@ -143,7 +147,10 @@ export class StagingDirectory {
     return join(this.#tempDirectories[0]!, WAL_MARKER);
   }
 
-  /** The log that a killed process has renamed, without its member; null if there is none, or the directory there is another. */
+  /**
+   * Returns the WAL directory that a killed process renamed without its member. Returns null if there is none, or if a
+   * different directory is at that path.
+   */
   #leftoverWal(): string | null {
     if (this.#walMove === null || !existsSync(this.#walMarkerPath)) return null;
     const { to } = this.#walMove;
@@ -193,13 +200,16 @@ export class StagingDirectory {
     this.#options.disk.syncDirectory(dirname(to));
   }
 
-  /** Removes the directories that this process has locked, and releases the locks last, which keep others out until then. */
+  /**
+   * Removes the temporary directories that this process has locked. The locks are released last, to exclude other
+   * processes until then.
+   */
   #removeTempDirectories(): void {
     for (const tempDirectory of this.#tempDirectories.slice(0, this.#locks.length)) {
       try {
         rmSync(tempDirectory, { recursive: true, force: true });
       } catch {
-        // The next attempt removes the rest. It does not matter for the member.
+        // Leftovers do not affect the member, and the next attempt removes them.
       }
     }
     for (const lock of this.#locks) lock.release();
@@ -212,13 +222,13 @@ function isInside(path: string, directory: string): boolean {
   return way !== ".." && !way.startsWith(`..${sep}`) && !isAbsolute(way);
 }
 
-/** Whether the directory is missing, or holds only files that `isOurs`. */
+/** True if the directory is missing, or contains only files for which `isOurs` returns true. */
 function isFree(directory: string, isOurs: (path: string) => boolean): boolean {
   if (!existsSync(directory)) return true;
   try {
     return readdirSync(directory).every((name) => isOurs(join(directory, name)));
   } catch {
-    // Not a directory, or not ours to read.
+    // The path is not a directory, or is not readable.
     return false;
   }
 }
@@ -227,19 +237,20 @@ function removeIfEmpty(directory: string): void {
   try {
     rmdirSync(directory);
   } catch {
-    // Another process works in it.
+    // Another process is using the directory.
   }
 }
 
-/** A directory keeps its inode number when it is renamed. */
+/** Returns the contents of the marker file. It includes the inode number, which survives a rename of the directory. */
 function walMarkerText(directory: string, to: string): string {
   return `${statSync(directory).ino} ${to}\n`;
 }
 
 /**
- * What import and export need to open a member outside a server: the machine, a configuration of defaults, and a place for it.
+ * Returns the platform with which import and export open a member outside of a server.
  *
- * `log` gets only warnings and errors: the other lines are about a member that starts, and none does.
+ * Only warnings and errors are passed to `log`. The other log lines describe a starting member, and would be misleading
+ * here.
  */
 export function machinePlatform(log: Log): Platform {
   return {
@@ -258,14 +269,17 @@ export function machinePlatform(log: Log): Platform {
   };
 }
 
-/** A configuration of defaults, except for the directories. */
+/** Returns the default configuration with the given directories. */
 export function configOfDirectory(dataDirectory: string, walDirectory?: string): Config {
   const settings = new Map([["data-dir", dataDirectory]]);
   if (walDirectory !== undefined) settings.set("wal-dir", walDirectory);
   return configOf(settings, true);
 }
 
-/** Rejects with RefusedError if a directory is not empty, or with an error of {@link UnfinishedMember.prepare}. */
+/**
+ * Prepares the staging directories for an import or export. Rejects with RefusedError if a directory is not empty, or
+ * with an error of {@link StagingDirectory.prepare}.
+ */
 export function stagingDirectory(target: string, walTarget: string | undefined, disk: Disk): Promise<StagingDirectory> {
   return StagingDirectory.prepare({
     target,

@@ -1,11 +1,11 @@
 /**
- * Brings parts of files into the system's cache, in threads of libuv's pool. The log is written in that pool too, which has four
- * threads, so only two fetches run at once. The others wait: there is at most one for each call that a client has open.
+ * Prefetches file ranges into the page cache, using libuv's thread pool. That pool has four threads and also writes the
+ * WAL, so only two prefetches run at a time. The rest are queued, at most one for each open client call.
  */
 import { close, open, read } from "node:fs";
 
 const RUNNING_MAX = 2;
-/** The system reads ahead by itself behind a long read. */
+/** The maximum size of one prefetch. After a long read, the kernel's readahead continues on its own. */
 const FETCHED_BYTES_MAX = 2 * 1024 * 1024;
 
 export class FilePrefetcher {

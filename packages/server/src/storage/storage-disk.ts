@@ -1,11 +1,11 @@
-/** The machine's disk as a storage and its threads use it. */
+/** The real disk, as the storage engine and its threads use it. */
 import { constants, fchmodSync, fchownSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { StorageDisk } from "@quorate/mvcc/storage-thread";
 import { NodeDisk, type OpenFile } from "../system/disk.ts";
 import { volumeSpace } from "../system/volume-space.ts";
 
-/** With `isSynced` false nothing is forced to the disk: it survives the end of the process, but not that of the machine. */
+/** With `isSynced` false, nothing is fsynced: the data survives a process crash, but not a machine crash. */
 export function storageDisk(isSynced: boolean, openFile: OpenFile = openSync): StorageDisk {
   const disk = new NodeDisk({
     openFile: withDatabasePermissions(openFile),
@@ -14,14 +14,15 @@ export function storageDisk(isSynced: boolean, openFile: OpenFile = openSync): S
   return { disk, freeBytes };
 }
 
-/** Bytes that the file system lets any user still write; infinite if it has no limit. */
+/** Returns the free space available to unprivileged users, in bytes, or Infinity if the file system has no limit. */
 export function freeBytes(directory: string): number {
   return volumeSpace(directory).freeBytes;
 }
 
 /**
- * Gives new files of a database the owner and the rights of its file `version`. If root runs a tool on a member's directory, the
- * member must be able to open what the tool has made; and a volume may be open to a group, whose users take turns.
+ * Gives new database files the owner and permissions of the database's `version` file. If root runs a tool on a
+ * member's directory, the member must still be able to open the new files. A volume may also be shared by the users of
+ * a group.
  */
 function withDatabasePermissions(openFile: OpenFile): OpenFile {
   return (path, flags, mode) => {
@@ -33,7 +34,7 @@ function withDatabasePermissions(openFile: OpenFile): OpenFile {
       fchmodSync(descriptor, model.mode & 0o666);
       fchownSync(descriptor, process.getuid?.() === 0 ? model.uid : -1, model.gid);
     } catch {
-      // Only root may give files away, and some file systems have no owners.
+      // Only root may change a file's owner, and some file systems have no owners.
     }
     return descriptor;
   };

@@ -1,4 +1,4 @@
-/** Runs a storage's writer and tasks in threads of their own (storage-worker.ts). */
+/** Runs the storage engine's writer and background tasks in worker threads (storage-worker.ts). */
 import { existsSync, rmSync } from "node:fs";
 import * as nodeModule from "node:module";
 import { dirname } from "node:path";
@@ -24,10 +24,10 @@ import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
-/** These fit among the descriptors that every member keeps back (http/connection-limiter.ts). */
+/** This many files fit within the file descriptors that every member reserves (http/connection-limiter.ts). */
 const OPEN_FILES_MIN = 16;
 
-/** @param disk for the caller's thread. Default: one like those of the other threads. */
+/** @param disk The disk for the calling thread. Default: the same kind as the worker threads use. */
 export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   const own = storageDisk(isSynced);
   const prefetcher = new FilePrefetcher();
@@ -43,12 +43,12 @@ export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   };
 }
 
-/** It keeps the process alive only while it has a request to answer, or is ending. */
+/** The storage writer's thread. It keeps the process alive only while a request is pending or it is shutting down. */
 class Writer implements WriterThread {
   readonly #thread: Worker | null;
   #answered: ((answer: WriterResponse) => void) | null = null;
   #ended: (() => void) | null = null;
-  /** Why the thread is gone; null while it runs. */
+  /** The reason why the thread exited, or null while it is running. */
   #exitProblem: SerializedError | null = null;
 
   constructor(setup: WriterSetup, isSynced: boolean) {
@@ -100,7 +100,7 @@ function startTask(task: Task, isSynced: boolean, done: (outcome: TaskOutcome) =
   return { cancel: () => void Atomics.store(cancelled, 0, 1) };
 }
 
-/** Removes what a thread that died has left. If that fails, the next start does. */
+/** Removes the partial output of a crashed thread. If that fails, the next start removes it. */
 function removeLeftovers(task: Task, isSynced: boolean): void {
   try {
     if (task.kind === "write") rmSync(task.path, { force: true });
@@ -110,7 +110,10 @@ function removeLeftovers(task: Task, isSynced: boolean): void {
   }
 }
 
-/** Calls `ended`, never synchronously, when the thread is gone, or if there can be none: the result is null then. */
+/**
+ * Starts a storage worker, or returns null if it cannot be started. `ended` is called asynchronously when the thread
+ * exits or has failed to start.
+ */
 export function startThread(
   name: string,
   workerData: StorageWorkerData,
@@ -124,9 +127,9 @@ export function startThread(
       name,
       workerData,
       env: environmentVariables(),
-      // These threads make only short-lived views, so a small nursery is enough and saves memory.
+      // These threads allocate only short-lived views, so a small young generation is enough and saves memory.
       resourceLimits: { maxYoungGenerationSizeMb: 2, ...codeRangeLimit(freeBytes) },
-      // A thread would inherit Node's options, and ends at once if --input-type is among them.
+      // Do not inherit Node's options: a thread exits immediately if --input-type is among them.
       execArgv: [],
     });
   } catch (error) {
@@ -136,7 +139,7 @@ export function startThread(
   }
   let crash = "";
   thread.on("error", (error) => {
-    // It comes as a copy, which has lost its class.
+    // An error from a worker thread is a clone without its class, so compare the name.
     if (error.name === "BrokenInvariant") throw error;
     crash = `the thread crashed: ${error.message}`;
   });
@@ -145,12 +148,12 @@ export function startThread(
 }
 
 /**
- * The environment variables of the process, and its compile cache if it has one: a thread does not inherit a cache that was enabled
- * by a call.
+ * Returns the environment variables for a thread, including the compile cache directory if there is one. A thread does
+ * not inherit a cache that was enabled through the API.
  */
 function environmentVariables(): NodeJS.ProcessEnv {
   // Node 20 has no compile cache.
   const cache = nodeModule.getCompileCacheDir?.();
-  // The directory in use belongs to this version of Node, and lies inside the one that was configured.
+  // The active cache directory is a version-specific subdirectory of the configured one.
   return cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env };
 }

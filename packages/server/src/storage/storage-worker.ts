@@ -1,4 +1,7 @@
-/** A thread of a storage: its writer, which answers requests until it is told to end, one task, or a conversion. Started by storage-threads.ts. */
+/**
+ * A worker thread of the storage engine. It runs the writer, which handles requests until it is closed, or one
+ * background task, or a format conversion. Started by storage-threads.ts.
+ */
 import { parentPort, workerData } from "node:worker_threads";
 import {
   runTask,
@@ -14,7 +17,7 @@ import { storageDisk } from "./storage-disk.ts";
 export type StorageWork =
   | { readonly kind: "writer"; readonly setup: WriterSetup }
   | { readonly kind: "conversion"; readonly directories: readonly string[] }
-  /** The word of `cancelled` is not 0 once the task should give up. */
+  /** `cancelled[0]` becomes nonzero when the task should stop. */
   | { readonly kind: "task"; readonly task: Task; readonly cancelled: Int32Array<SharedArrayBuffer> };
 
 export interface StorageWorkerData {
@@ -22,7 +25,10 @@ export interface StorageWorkerData {
   readonly isSynced: boolean;
 }
 
-/** After a step of tidying the thread leaves processor and disk to others for as long as the step took, up to this. */
+/**
+ * After each maintenance step, the thread sleeps for as long as the step took, up to this limit, to leave CPU and disk
+ * to other work.
+ */
 const PAUSE_MS_MAX = 20;
 
 const { work, isSynced } = workerData as StorageWorkerData;

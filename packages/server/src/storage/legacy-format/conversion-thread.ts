@@ -1,6 +1,6 @@
 /**
- * Runs a conversion in a thread, and tells people how far it is. Gigabytes take minutes, during which the event loop has to answer
- * systemd's watchdog and Kubernetes' probes.
+ * Runs the storage format conversion in a worker thread, and reports its progress. Converting gigabytes takes minutes,
+ * during which the event loop must respond to systemd's watchdog and to Kubernetes probes.
  */
 import { type SerializedError, StorageCorruptError } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
@@ -9,7 +9,7 @@ import type { ConversionMessage, ConversionProgress } from "./conversion.ts";
 
 interface ConversionOptions {
   readonly log: Log;
-  /** Called at the beginning and every few seconds, with a line for people. */
+  /** Called with a status line at the start and every few seconds. */
   readonly onProgress: (text: string) => void;
 }
 
@@ -19,9 +19,9 @@ class ConversionError extends Error {
 }
 
 const REPORT_MS = 5000;
-/** The speed that is assumed until one has been measured; one core of a small machine reaches it with small records. */
+/** The throughput assumed until one has been measured. One core of a small machine reaches it with small records. */
 const ASSUMED_BYTES_PER_MS = 30_000;
-/** The part of the whole time that copying takes; comparing takes the rest. */
+/** The fraction of the total time that the copy step takes. The compare step takes the rest. */
 const COPY_SHARE = 0.7;
 
 /** As `convertDirectories`. Rejects with StorageCorruptError or {@link ConversionError}. */
@@ -29,7 +29,7 @@ export async function convertInThread(directories: readonly string[], options: C
   const reporter = new Reporter(directories, options);
   const problem = await new Promise<SerializedError | null>((resolve) => {
     let outcome: SerializedError | null | undefined;
-    // Also with --unsafe-no-fsync: the old files may be durable, and are removed.
+    // Fsync even with --unsafe-no-fsync, because the conversion removes old files that may have been durable.
     const data = { work: { kind: "conversion", directories }, isSynced: true } as const;
     const thread = startThread("quorate-conversion", data, (death) => resolve(outcome === undefined ? death : outcome));
     thread?.on("message", (message: ConversionMessage) => {
@@ -114,7 +114,7 @@ class Reporter {
   }
 }
 
-/** What the new files will take if the rest compresses as the part so far. */
+/** Estimates the final size of the new files from the compression ratio so far. */
 function expectedBytesOf({ step, totalBytes, doneBytes, writtenBytes }: ConversionProgress): number {
   if (step === "compare") return writtenBytes;
   return doneBytes === 0 ? totalBytes : Math.min(totalBytes, (writtenBytes * totalBytes) / doneBytes);

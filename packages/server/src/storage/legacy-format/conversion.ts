@@ -1,18 +1,19 @@
 /**
- * Converts a member's database directories of format 1 in place. It is synchronous, and meant for a thread (conversion-thread.ts).
+ * Converts a member's database directories in place from the legacy LMDB format (format 1). It is synchronous, and runs
+ * in a worker thread (conversion-thread.ts).
  *
  *     version              "quorate-storage 1"
- *     db                   LMDB, with one named tree for each of etcd's buckets; a crash may have left none
- *     db-lock, db.new*, db.defragmented*, space.new      of no use to anybody while no process has the directory open
+ *     db                   LMDB, with one named tree for each etcd bucket; may be missing after a crash
+ *     db-lock, db.new*, db.defragmented*, space.new      temporary files, unneeded while the directory is closed
  *
- * The steps, each for all directories before the next begins:
+ * Each step is completed for all directories before the next starts:
  *
- *     copy      manifest and revision files are written beside `db`, and synced     │ the earlier release opens the directory
- *     compare   they are read back, and must have what was read from `db`           │ as before; we begin again
- *     switch    `version` is replaced, in one step                                  ┼
- *     clear     the files of format 1 are removed                                   │ it refuses the directory; we go on
+ *     copy      manifest and revision files are written next to `db`, and fsynced   │ after a crash, the earlier release still
+ *     compare   they are read back, and must match what was read from `db`          │ opens the directory; the conversion restarts
+ *     switch    `version` is replaced atomically                                    ┼
+ *     clear     the format 1 files are removed                                      │ it rejects the directory; the conversion resumes
  *
- * The log and the checkpoint of the key index speak of entries and revisions, not of places in files, and stay as they are.
+ * The WAL and the key index checkpoint refer to entries and revisions instead of file offsets, so they stay unchanged.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -37,25 +38,25 @@ import { LmdbFile } from "./lmdb-reader.ts";
 
 export interface ConversionProgress {
   readonly step: "copy" | "compare";
-  /** The bytes in use in the old files. The new ones take no more than about this, and usually much less. */
+  /** The bytes in use in the old files. The new files take at most about this much, and usually far less. */
   readonly totalBytes: number;
-  /** How many of those the step has been through. */
+  /** How many of `totalBytes` the current step has processed. */
   readonly doneBytes: number;
-  /** What the new files take so far. */
+  /** The size of the new files so far. */
   readonly writtenBytes: number;
   readonly freeBytes: number;
 }
 
-/** What a thread that converts posts: any number of reports, then its end. */
+/** The messages that the conversion thread posts: any number of progress reports, and then the result. */
 export type ConversionMessage =
   | { readonly kind: "progress"; readonly progress: ConversionProgress }
   | { readonly kind: "end"; readonly problem: SerializedError | null };
 
-/** The tree of the records. */
+/** The name of the LMDB tree that holds the key-value records. */
 const RECORDS = "key";
-/** Bytes between two reports, and between two looks at the free space. */
+/** Progress is reported, and free space is checked, each time this many bytes have been processed. */
 const REPORT_INTERVAL_BYTES = 8 * 1024 * 1024;
-/** The copy gives up rather than take the last bytes of a disk that others may share. */
+/** The copy fails instead of using the last bytes of a disk that other processes may share. */
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
 /**
@@ -75,7 +76,8 @@ export function convertDirectories(
   if (filled.length > 0) copyAll(machine, filled, report);
   for (const directory of old) writeFormat(disk, directory);
   for (const directory of directories) {
-    // A process may have ended between the switch and its sync. A power failure must not bring back format 1 without its file.
+    // Fsync first: a previous process may have died between the switch and its fsync, and a power failure must not
+    // revert to format 1 after `db` is removed.
     disk.syncDirectory(directory);
     removeFiles(disk, directory, isOfFormat1);
     disk.syncDirectory(directory);
@@ -151,14 +153,15 @@ function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: Progr
       addRow: (table, key, value) => found.addRow(table, key, value),
     });
   } catch (error) {
-    // A member sets a damaged database aside, but the old one is intact.
+    // Wrap the error: a corruption error would make the member quarantine its database, although the old file is
+    // intact.
     if (!(error instanceof StorageCorruptError)) throw error;
     throw new Error(`the new files do not read back: ${error.message}`, { cause: error });
   }
   if (found.text !== tally.text) throw new Error(`the new files in ${directory} have ${found.text}, not ${tally.text}`);
 }
 
-/** The counts and a checksum of records and rows, in their order. */
+/** Counts records and rows, and computes an order-sensitive checksum of them. */
 class ContentDigest implements SnapshotTarget {
   sizeBytes = 0;
   #recordCount = 0;
@@ -187,13 +190,13 @@ class ContentDigest implements SnapshotTarget {
   }
 
   #add(part: Uint8Array | Float64Array): void {
-    // For an empty view without memory behind it, zlib returns its first value instead of the one it was given.
+    // Skip empty views: for one without backing memory, zlib returns the initial CRC instead of the running value.
     if (part.byteLength > 0) this.#checksum = crc32(part, this.#checksum);
     this.sizeBytes += part.byteLength;
   }
 }
 
-/** Reports how far the work is, and ends a copy for which the disk has no room. */
+/** Reports progress, and aborts the copy if the disk runs out of space. */
 class ProgressMeter {
   doneBytes = 0;
   readonly #machine: StorageDisk;
@@ -203,7 +206,7 @@ class ProgressMeter {
   #step: ConversionProgress["step"] = "copy";
   #reportedBytes = 0;
 
-  /** Makes the first report. */
+  /** Sends the first progress report. */
   constructor(
     machine: StorageDisk,
     directories: readonly string[],
@@ -234,7 +237,7 @@ class ProgressMeter {
     const freeBytes = this.#machine.freeBytes(this.#directories[0]!);
     this.#reportedBytes = doneBytes;
     this.#report({ step: this.#step, totalBytes, doneBytes, writtenBytes: this.#writtenBytes(), freeBytes });
-    // Nobody knows beforehand how well the records compress, so a copy that may fit is tried.
+    // The compression ratio is not known in advance, so the copy continues as long as it might fit.
     if (this.#step === "copy" && freeBytes < Math.min(totalBytes - doneBytes, RESERVE_BYTES)) {
       throw Object.assign(new Error("the disk is nearly full"), { code: "ENOSPC" });
     }
@@ -257,7 +260,10 @@ function withOldFile<Result>(disk: Disk, directory: string, use: (file: LmdbFile
   return withFile(disk.open(`${directory}/${OLD_DATABASE}`, "read"), (file) => use(new LmdbFile(file)));
 }
 
-/** Removes what an attempt has written. The earlier release may have changed `db` since, so none of it can be used. */
+/**
+ * Removes the output of an earlier attempt. It cannot be reused, because the earlier release may have changed `db`
+ * since.
+ */
 function removeCopy(disk: Disk, directory: string): void {
   removeFiles(disk, directory, isDatabaseFile);
   disk.syncDirectory(directory);

@@ -1,4 +1,7 @@
-/** Tells whether a database directory is of format 1. Every start asks this; the rest of this folder is loaded only if one is. */
+/**
+ * Detects database directories in the legacy LMDB format (format 1). Every start runs this check; the conversion code
+ * is loaded only when it is needed.
+ */
 import { FORMAT, formatOf } from "@quorate/mvcc/storage-thread";
 import type { Disk } from "@quorate/platform";
 
@@ -9,7 +12,10 @@ export function isOfFormat1(name: string): boolean {
   return /^(db(\.new|\.defragmented)?(-lock)?|space\.new)$/.test(name);
 }
 
-/** True also if a conversion has ended before it had removed the old files. A format that we do not know is left alone. */
+/**
+ * True if the directory is in format 1, or if an interrupted conversion has left old files in it. False for unknown
+ * formats.
+ */
 export function needsConversion(disk: Disk, directory: string): boolean {
   const format = formatOf(disk, directory);
   return format === FORMAT_1 || (format === FORMAT && disk.readDirectory(directory).some(isOfFormat1));

@@ -1,21 +1,21 @@
 /**
- * Reads an LMDB file that nobody has open, without LMDB. It holds one page for each level of a tree, and a few more.
+ * Reads a closed LMDB file without the LMDB library. It keeps one page per tree level in memory, plus a few more.
  *
- * The layout is that of the npm package's fork of LMDB (MDB_page_header, MDB_meta, MDB_db and MDB_node in mdb.c), on
- * little-endian machines of 64 bits. Numbers are offsets in bytes:
+ * The layout is that of the npm package's LMDB fork (MDB_page_header, MDB_meta, MDB_db and MDB_node in mdb.c), on
+ * 64-bit little-endian machines. Numbers are byte offsets:
  *
  *     page     0 number u64 | 8 txnid u64 | 16 pad u16 | 18 flags u16 | 20 lower u16 | 22 upper u16 | 24 node offsets u16;
- *              lower and node offsets are counted from byte 24
+ *              lower and node offsets are relative to byte 24
  *     meta     24 magic u32 | 28 version u32 | 32 address | 40 mapsize | 48 free tree | 96 main tree | 144 last page u64
- *              | 152 txnid u64; the page size is the pad of the free tree. Pages 0 and 1 are metas, and are written in turn
+ *              | 152 txnid u64; the page size is the pad of the free tree. Pages 0 and 1 are meta pages, written alternately
  *     tree     0 pad u32 | 4 flags u16 | 6 depth u16 | 8 branch u64 | 16 leaf u64 | 24 overflow u64 | 32 entries u64
  *              | 40 root u64
  *     node     of a leaf     0 data size u32 | 4 flags u16 | 6 key size u16 | 8 key, then data: for a named database its tree
  *              of a branch   0 page of the child, bits 0..31 | 4 bits 32..47 | 6 key size u16 | 8 key
- *     large    the data of a node with the flag for it is a page number u64, ...; the value is in that page from byte 24 on
+ *     large    the data of a node with the large flag is a page number u64, ...; the value starts at byte 24 of that page
  *
- * LMDB has no checksums. Damage to the structure is found: each page states its own number, keys ascend, and each tree states how
- * many it has. Damage inside a value passes.
+ * LMDB has no checksums. Structural corruption is detected, because each page stores its own number, keys ascend, and
+ * each tree stores its key count. Corruption inside a value goes undetected.
  */
 import { StorageCorruptError } from "@quorate/mvcc/storage-thread";
 import { compareBytes, type DiskFile } from "@quorate/platform";
@@ -23,13 +23,13 @@ import { compareBytes, type DiskFile } from "@quorate/platform";
 const MAGIC = 0xbeefc0de;
 const VERSION = 2;
 
-// In a meta.
+// The layout of a meta page.
 const META_BYTES = 168;
 const PAGE_SIZE = 48;
 const MAIN_TREE = 96;
 const TXNID = 152;
 
-// In a page.
+// The layout of a page header.
 const HEADER_BYTES = 24;
 const PAGE_FLAGS = 18;
 const LOWER = 20;
@@ -37,22 +37,25 @@ const BRANCH_FLAG = 0x01;
 const LEAF_FLAG = 0x02;
 const OVERFLOW_FLAG = 0x04;
 
-// In a tree.
+// The layout of a tree descriptor.
 const TREE_BYTES = 48;
 const PAGE_COUNTS = [8, 16, 24];
 const ENTRIES = 32;
 const ROOT = 40;
-/** The root of an empty tree. */
+/** The root page number of an empty tree. */
 const NO_PAGE = 0xffff_ffff_ffff_ffffn;
 
-// In a node.
+// The layout of a node.
 const NODE_BYTES = 8;
 const LARGE_FLAG = 0x01;
 
 const PAGE_BYTES_MAX = 65536;
-/** Most levels of a tree, as in LMDB. */
+/** The maximum depth of a tree, as in LMDB. */
 const DEPTH_MAX = 32;
-/** Pages read at once when a page follows the one read before: leaves that were written in order lie so. */
+/**
+ * The number of pages to read ahead on sequential access. Leaves that were written in key order are adjacent in the
+ * file.
+ */
 const RUN_PAGES = 16;
 
 /** The key is `key[keyStart, keyEnd)` and the value `value[valueStart, valueEnd)`; both are borrowed until return. */
@@ -66,7 +69,7 @@ type PairVisitor = (
 ) => void;
 
 interface Tree {
-  /** Null if the tree is empty. */
+  /** The root page number, or null if the tree is empty. */
   readonly root: number | null;
   readonly pairCount: number;
   readonly pageCount: number;
@@ -78,17 +81,17 @@ export class LmdbFile {
   readonly #fileBytes: number;
   readonly #pageBytes: number;
   readonly #trees = new Map<string, Tree>();
-  /** The current page of each level. */
+  /** The current page at each level of the tree. */
   readonly #levels: Buffer[] = [];
   readonly #run: Buffer;
   #runFirst = -1;
   #runCount = 0;
   #lastPage = -1;
   #large = Buffer.alloc(0);
-  /** The bytes of all pages that scans have been through; {@link usedBytes} when each tree has been scanned once. */
+  /** The total size of the pages scanned so far. It equals {@link usedBytes} once each tree has been scanned once. */
   scannedBytes = 0;
 
-  /** Finds the newest commit. The caller closes the file. */
+  /** Reads the meta page of the latest commit. The caller must close the file. */
   constructor(file: DiskFile) {
     this.#file = file;
     this.#fileBytes = file.sizeBytes();
@@ -99,7 +102,7 @@ export class LmdbFile {
     this.#run = Buffer.allocUnsafeSlow(RUN_PAGES * this.#pageBytes);
     this.#scan(treeAt(meta, MAIN_TREE), (key, keyStart, keyEnd, value, start, end) => {
       if (end - start !== TREE_BYTES) this.#failIn(key, keyStart, "a name without a tree");
-      // Names end with a zero in some versions of the package.
+      // Some versions of the npm package store names with a trailing NUL.
       this.#trees.set(key.toString("latin1", keyStart, keyEnd).replace(/\0$/, ""), treeAt(value, start));
     });
     this.scannedBytes = 0;
@@ -108,7 +111,7 @@ export class LmdbFile {
     }
   }
 
-  /** The bytes of the named trees' pages. */
+  /** The total size of the pages of all named trees. */
   get usedBytes(): number {
     return [...this.#trees.values()].reduce((total, tree) => total + tree.pageCount, 0) * this.#pageBytes;
   }
@@ -123,7 +126,7 @@ export class LmdbFile {
     this.#read(meta, at, META_BYTES);
     const magic = meta.readUInt32LE(HEADER_BYTES);
     if (magic !== MAGIC) this.#fail(at + HEADER_BYTES, `0x${magic.toString(16)} is not LMDB's magic number`);
-    // Only the lower half is the format's version.
+    // Only the lower 16 bits hold the format version.
     const version = meta.readUInt16LE(HEADER_BYTES + 4);
     if (version !== VERSION) this.#fail(at + HEADER_BYTES + 4, `format ${version} of LMDB instead of ${VERSION}`);
     const pageBytes = meta.readUInt32LE(PAGE_SIZE);
@@ -142,7 +145,7 @@ export class LmdbFile {
       const sizeBytes = page.readUInt32LE(node);
       const isLarge = (page.readUInt16LE(node + 4) & LARGE_FLAG) !== 0;
       if (keyEnd + (isLarge ? 8 : sizeBytes) > this.#pageBytes) this.#failIn(page, node, "a node longer than its page");
-      // This also ends a walk that comes to a leaf for the second time.
+      // This check also stops a walk that reaches the same leaf twice.
       if (compareBytes(lastKey, 0, lastKeyBytes, page, keyStart, keyEnd) >= 0) {
         this.#failIn(page, node, "a key that is not greater than the one before");
       }
@@ -202,7 +205,7 @@ export class LmdbFile {
     return this.#large;
   }
 
-  /** Reads at least `leastBytes` and up to `mostBytes`; returns how many. */
+  /** Reads at least `leastBytes` and at most `mostBytes`, and returns the number of bytes read. */
   #read(into: Buffer, position: number, leastBytes: number, mostBytes: number = leastBytes): number {
     this.#checkInside(position + leastBytes);
     const readBytes = this.#file.read(into, mostBytes, position);
@@ -231,7 +234,7 @@ function treeAt(bytes: Buffer, at: number): Tree {
   };
 }
 
-/** A u64; one beyond 2^53, which only damage makes, is rounded. */
+/** Reads a u64. A value above 2^53, which only corruption produces, is rounded. */
 function numberAt(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32;
 }

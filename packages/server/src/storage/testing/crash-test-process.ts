@@ -1,7 +1,7 @@
 /**
- * A process to be killed: applies entry after entry and flushes all the time, and prints each index that is durable.
- * Entry i appends revision i + 1, sets a lease key to i, and drops the record of entry i - 40 unless i is a multiple of
- * 3; every 7th entry has no effects at all. Run as `crash-test-process.ts <directory>`.
+ * A process for crash tests to kill. It applies entries and flushes continuously, and prints each index that has become
+ * durable. Entry i appends revision i + 1, sets a lease key to i, and drops the record of entry i - 40 unless i is a
+ * multiple of 3. Every 7th entry has no effects. Run it as `crash-test-process.ts <directory>`.
  */
 import { writeSync } from "node:fs";
 import { Backend, RevisionStorage } from "@quorate/mvcc";
@@ -9,7 +9,7 @@ import { storageMachine } from "../storage-threads.ts";
 
 export const LEASE_KEY: Uint8Array = Buffer.from("last");
 
-/** What storage holds when entries up to `index` are durable: "main/sub text". */
+/** Returns the records, as "main/sub text", that storage should hold when the entries up to `index` are durable. */
 export function expectedRecords(index: number): string[] {
   const records: string[] = [];
   for (let i = 1; i <= index; i++) {

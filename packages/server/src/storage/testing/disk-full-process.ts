@@ -1,4 +1,7 @@
-/** Commits until its files may not grow any more, and prints how that ended. Run as `disk-full-process.ts <directory>`, under `ulimit -f`. */
+/**
+ * A test process that commits until it hits the file size limit, and prints the outcome. Run it as
+ * `disk-full-process.ts <directory>`, under `ulimit -f`.
+ */
 import { randomBytes } from "node:crypto";
 import { RevisionStorage, type StorageFailedError } from "@quorate/mvcc";
 import { batchOf, collect, commit } from "@quorate/mvcc/testing";

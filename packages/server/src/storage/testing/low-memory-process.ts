@@ -1,4 +1,7 @@
-/** Uses every function of a storage, for a test with little address space. Run as `low-memory-process.ts <directory>`. */
+/**
+ * A test process that exercises every storage function under a limited address space. Run it as `low-memory-process.ts
+ * <directory>`.
+ */
 import { join } from "node:path";
 import { RevisionStorage } from "@quorate/mvcc";
 import {
