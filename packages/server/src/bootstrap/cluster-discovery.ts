@@ -1,4 +1,4 @@
-/** Runs the discovery of lifecycle/src/bootstrap on this machine's sockets and DNS. */
+/** Runs the cluster discovery of lifecycle/src/bootstrap with real sockets and DNS. */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
@@ -8,7 +8,10 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import { machineNames } from "../system/dns.ts";
 import { openRegistry } from "./v3-discovery-client.ts";
 
-/** Finds out, while the log has no entries, who the others are; and which member this is, unless the log is there and says so. */
+/**
+ * Discovers the peers of a member whose WAL has no entries. Also determines the member's identity, unless the WAL
+ * already stores it.
+ */
 export function discover(
   stored: WalIdentity | null,
   config: Config,

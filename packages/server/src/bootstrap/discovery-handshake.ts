@@ -1,11 +1,12 @@
 /**
- * The discovery handshake: a machine with --join-secret asks another for its status, by POST /greet on the peer port. One of them may have no
- * certificate yet, so certificates prove nothing here. Each message carries a proof instead:
+ * The discovery handshake: a machine with --join-secret requests another machine's status by POST /greet on the peer
+ * port. Either side may have no certificate yet, so each message is authenticated by a proof instead:
  *
- *   HMAC-SHA-256(scrypt(secret), "asks" or "answers" │ keying material of this TLS connection (RFC 5705) │ the asker's id, or the answer)
+ *   HMAC-SHA-256(scrypt(secret), "asks" or "answers" │ keying material of this TLS session (RFC 5705) │ the caller's ID, or the response)
  *
- * Somebody in between has two connections with different material, so no proof of one is good on the other. Who asks proves first: a
- * stranger who calls gets nothing to try guesses on. A stranger who is called does, which is why the secret is long and guessing slow.
+ * A man in the middle has two sessions with different keying material, so a proof from one is invalid on the other. The
+ * caller proves itself first, so an attacker who connects gets nothing for offline guessing. An attacker who is dialed
+ * does get a proof, which is why the secret is long and the key derivation slow.
  */
 
 import { createHmac, scrypt, timingSafeEqual } from "node:crypto";
@@ -49,7 +50,10 @@ export class Handshakes implements DiscoveryNetwork {
     return machineNames.addresses(host);
   }
 
-  /** Rejects with an Error for people unless a machine with the same secret answers. `id`: of the member that asks; 0n: it is none. */
+  /**
+   * Performs the handshake. Rejects with a user-facing Error unless a machine with the same secret responds. `id` is
+   * the caller's member ID, or 0n if it is not a member.
+   */
   async handshake({ host, port }: Endpoint, id = 0n): Promise<PeerStatus> {
     const url = { scheme: "https", host, port, path: "", text: `${host}, port ${port}` } as const;
     let material: Buffer = Buffer.alloc(0);
@@ -69,21 +73,21 @@ export class Handshakes implements DiscoveryNetwork {
     return JSON.parse(answer.body.toString("utf8"));
   }
 
-  /** Whether the sender of a request that has come over TLS knows the secret. */
+  /** True if the sender of a request over TLS has proved that it knows the join secret. */
   isProvenBy(request: IncomingMessage): boolean {
     if (request.socket.destroyed) return false;
     const id = Buffer.from(headerOf(request.headers, ID_HEADER));
     return this.#isProven(request, "asks", materialOf(request.socket as TLSSocket), id);
   }
 
-  /** Answers a caller that knows the secret. */
+  /** Responds to a caller that has proved that it knows the join secret. */
   answer({ request, respond }: PeerCall, status: (id: bigint) => PeerStatus): void {
     const body = Buffer.from(JSON.stringify(status(idOf(headerOf(request.headers, ID_HEADER)) ?? 0n)));
     const proof = this.#proof("answers", materialOf(request.socket as TLSSocket), body);
     respond({ status: 200, headers: { [PROOF_HEADER]: proof }, body });
   }
 
-  /** The peer port of a machine that only answers handshakes. */
+  /** Returns the peer port router of a machine that serves only discovery handshakes. */
   router(status: (id: bigint) => PeerStatus): RequestListener {
     return anonymousRouter({
       handlers: { greet: (call) => this.answer(call, status) },

@@ -1,20 +1,22 @@
 /**
- * A machine that has lost its disk has nothing to tell it so, and with --address it would begin a new, empty cluster. But the others
- * still know it, and call it several times a second.
+ * Detects that this machine was a cluster member before it lost its disk. Locally that looks like a first start, so
+ * with --address the machine would bootstrap a new, empty cluster. But its former peers keep dialing it several times
+ * per second.
  */
 import { createServer } from "node:net";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/platform";
 
-/** A call to a machine that was switched off is repeated within this time. */
+/** Peers retry a connection to a powered-off machine within this time. */
 const LISTEN_MS = 2000;
-/** The first byte of TLS, which probes of load balancers and scanners mostly do not send. */
+/** The first byte of a TLS handshake, which load balancer probes and port scanners usually do not send. */
 const HANDSHAKE = 0x16;
 
 /**
- * Listens at a peer URL for two seconds, and resolves with the address of one who calls twice there in that time and is no observer, or with
- * null. Null as well if the port cannot be had, which the member's own listener will tell.
+ * Listens at a peer URL for two seconds. Resolves with the address of a caller that connects twice and is not an
+ * observer, or with null. Also resolves with null if the port cannot be bound; the member's own listener reports that
+ * error later.
  */
 export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Promise<string | null> {
   return new Promise((resolve) => {

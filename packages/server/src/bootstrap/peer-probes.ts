@@ -1,4 +1,6 @@
-/** The sockets by which lifecycle/src/disaster-recovery/survivors.ts finds out what runs at a peer URL. */
+/**
+ * The network probes with which lifecycle/src/disaster-recovery/survivors.ts determines what is running at a peer URL.
+ */
 import { connect, type Socket } from "node:net";
 import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
@@ -21,7 +23,10 @@ export function peerProbesOf(client: Pick<PeerClient, "members" | "report">, tim
   };
 }
 
-/** A machine that has lost its data and waits to be let in (bootstrap/pre-join-listeners.ts) answers by the name on its certificate. */
+/**
+ * Detects a machine that has lost its data and is waiting to join (bootstrap/pre-join-listeners.ts), by the common name
+ * in its certificate.
+ */
 async function isWaitingToJoin(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   if (!isTls(url) || url.path !== "") return false;

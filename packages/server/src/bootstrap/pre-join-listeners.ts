@@ -1,6 +1,7 @@
 /**
- * The ports of a machine that is no member yet, and has no certificate by a cluster: the peer port answers greetings, and
- * --listen-metrics-urls answer probes. The member's own listeners take the ports over afterwards.
+ * The temporary listeners of a machine that has not joined a cluster and has no certificate from one. The peer port
+ * serves discovery handshakes, and --listen-metrics-urls serve health probes. The member's own listeners take over the
+ * ports afterwards.
  */
 
 import { generateKeyPairSync } from "node:crypto";
@@ -21,7 +22,10 @@ const IDLE_TIMEOUT_MS = 5000;
 const CONNECTIONS_MAX = 256;
 
 export class PreJoinListeners {
-  /** The last who has hung up on seeing our certificate, as members do, and when (monotonic): a cluster takes this machine for one of its own. */
+  /**
+   * The last caller that aborted the TLS handshake on seeing our certificate, as members do, and the monotonic time. It
+   * shows that a cluster considers this machine one of its members.
+   */
   lastCall: { readonly from: string; readonly atMs: number } | null = null;
   readonly #servers: Server[] = [];
   readonly #clock: Clock;
@@ -30,7 +34,7 @@ export class PreJoinListeners {
     this.#clock = clock;
   }
 
-  /** Rejects with a ListenError. {@link close} has to follow in any case. */
+  /** Binds the ports. Rejects with a ListenError. Call {@link close} afterwards, even after a failure. */
   async open({ listenPeerUrls, listenMetricsUrls }: Addresses, handshakeListener: RequestListener): Promise<void> {
     const https = process.getBuiltinModule("node:https");
     const tls = { ...temporaryCertificate(), handshakeTimeout: IDLE_TIMEOUT_MS };
@@ -41,7 +45,8 @@ export class PreJoinListeners {
         return protocols.find((each) => each === "http/1.1");
       }
       const server = https.createServer({ ...tls, ALPNCallback }, handshakeListener);
-      // Node tells of a handshake that has begun by no other event. Probes that only connect have none.
+      // "keylog" is the only event with which Node reports a started handshake. Probes that only connect do not trigger
+      // it.
       const callers = new WeakMap<TLSSocket, string>();
       server.on("keylog", (_line, secure) => callers.set(secure, plainAddress(secure.remoteAddress ?? "")));
       server.on("tlsClientError", (_error, secure) => {
@@ -56,7 +61,7 @@ export class PreJoinListeners {
     }
   }
 
-  /** The ports are free when it returns. */
+  /** Closes the listeners. The ports are free when this returns. */
   close(): void {
     for (const server of this.#servers.splice(0)) server.close().closeAllConnections();
   }
@@ -67,19 +72,19 @@ export class PreJoinListeners {
     server.setTimeout(IDLE_TIMEOUT_MS);
     this.#servers.push(server);
     const host = url.host === "localhost" ? "127.0.0.1" : url.host;
-    // Without a host Node takes all addresses of IPv4, and of IPv6 if the machine has that.
+    // Without a host, Node binds all IPv4 addresses, and all IPv6 addresses if the machine supports IPv6.
     server.listen({ port: url.port, ...(["", "0.0.0.0", "::"].includes(host) ? {} : { host }) });
     try {
       await once(server, "listening");
     } catch (error) {
       throw new ListenError(url, error as NodeJS.ErrnoException);
     }
-    // A connection that cannot be accepted is tried again by whoever wants it.
+    // Ignore accept errors, because the client retries.
     server.on("error", () => {});
   }
 }
 
-/** TLS needs one, though nobody is asked to trust it. */
+/** Creates a throwaway self-signed certificate. TLS requires one, but no client is expected to trust it. */
 export function temporaryCertificate(): { readonly cert: string; readonly key: string } {
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const name = { organization: "quorate", commonName: WAITING_NAME };

@@ -1,4 +1,7 @@
-/** Runs the bootstrap by a shared secret (lifecycle/src/bootstrap/secret-discovery.ts) on this machine's ports, DNS and Kubernetes API. */
+/**
+ * Runs peer discovery by shared secret (lifecycle/src/bootstrap/secret-discovery.ts) with real sockets, DNS and the
+ * Kubernetes API.
+ */
 import { randomUUID } from "node:crypto";
 import {
   type DiscoveryListener,

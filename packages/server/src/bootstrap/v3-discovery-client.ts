@@ -1,6 +1,6 @@
 /**
- * The client of v3 discovery: reads, writes and watches keys in another etcd or Quorate cluster. Of several endpoints it uses the
- * first that answers until that one fails.
+ * The client for etcd's v3 discovery: it reads, writes and watches keys in another etcd or Quorate cluster. With
+ * several endpoints, it uses the first one that responds until that one fails.
  */
 import { connect as connectTcp } from "node:net";
 import type { Duplex } from "node:stream";
@@ -92,7 +92,7 @@ class EtcdRegistry implements Registry {
     try {
       return responseType.decode(await this.#request(path, requestType.encode(request)));
     } catch (error) {
-      // The token may have expired: the next try asks for a new one.
+      // The auth token may have expired, so the next attempt authenticates again.
       this.#token = null;
       throw error;
     }
@@ -103,7 +103,10 @@ class EtcdRegistry implements Registry {
     return AuthenticateResponse.decode(await this.#request("/etcdserverpb.Auth/Authenticate", request)).token;
   }
 
-  /** Rejects with the last endpoint's RpcError if none could be reached, or with the first answer that is an error. */
+  /**
+   * Sends a request, failing over between endpoints. Rejects with the first error response, or with the last endpoint's
+   * RpcError if none is reachable.
+   */
   async #request(path: string, message: Uint8Array): Promise<Uint8Array> {
     const deadlineMs = this.#clock.monotonicMs() + this.#discovery.requestTimeoutMs;
     for (let tries = 1; ; tries++) {
@@ -131,7 +134,7 @@ class EtcdRegistry implements Registry {
   }
 }
 
-/** Collects the rows that a watch reports until {@link next} takes them. */
+/** Buffers the rows that a watch reports until {@link next} returns them. */
 class EtcdWatch implements RegistryWatch {
   readonly #call: ClientCall;
   #rows: RegistryRow[] = [];
@@ -179,7 +182,7 @@ class EtcdWatch implements RegistryWatch {
 }
 
 function rowOf(kv: { key: Uint8Array; value: Uint8Array; createRevision: number }): RegistryRow {
-  // Copied to text, because the decoded message borrows the buffer that it came in.
+  // Copy into strings, because the decoded message borrows the receive buffer.
   return {
     key: Buffer.from(kv.key).toString(),
     value: Buffer.from(kv.value).toString(),
@@ -193,7 +196,7 @@ interface Endpoint {
   readonly to: ServerAddress;
 }
 
-/** `[scheme://]host[:port]`, or a unix socket. */
+/** Parses an endpoint: `[scheme://]host[:port]`, or a Unix socket. */
 function parseEndpoint(text: string, discovery: DiscoveryConfig): Endpoint {
   const [, scheme = "", rest = ""] = /^(?:([a-z]+):(?:\/\/)?(?!\d+$))?(.*)$/.exec(text) ?? [];
   if (scheme === "unix" || scheme === "unixs") {

@@ -1,10 +1,11 @@
 /**
- * What a member with --address or --join does for its certificates, from before its ports are bound until it ends:
+ * Manages joining and certificates for a member with --address or --join, from before its ports are bound until it
+ * exits:
  *
- *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the authority's key from another voter
- *                ├─ --join-secret ─▶ an invitation, or the others' word to begin the cluster (bootstrap/)
- *                └─ without ─▶ a new authority, unless members call this machine as one of theirs
- *   later        ─ renews its certificate when half of its time has passed
+ *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the CA key from another voter
+ *                ├─ --join-secret ─▶ a join token, or the peers' agreement that this machine bootstraps the cluster (bootstrap/)
+ *                └─ neither ─▶ a new CA, unless existing members dial this machine as one of their peers
+ *   later        ─ renews its certificate after half of its lifetime
  */
 
 import type { IncomingMessage } from "node:http";
@@ -33,11 +34,14 @@ import { BuiltInCa, isObserverCertificate, isValidForHost, randomId } from "../p
 import { JoinListener } from "./join-listener.ts";
 import { JoiningMember } from "./joining-member.ts";
 
-/** A machine that has slept for months, or whose clock was set, has a good certificate again within this time. */
+/**
+ * The interval of the renewal check. A machine that was suspended for months, or whose clock changed, has a valid
+ * certificate again within this time.
+ */
 const RENEW_EVERY_MS = 5_000;
 const KEY_TIMEOUT_MS = 5_000;
 const RETRY_MS = 200;
-/** A member that starts has mostly heard of a leader by then. */
+/** A starting member usually learns of a leader within this time. If not, it asks its peers whether it was removed. */
 const LEADERLESS_POLL_MS = 3_000;
 
 interface JoinControllerDeps {
@@ -46,7 +50,7 @@ interface JoinControllerDeps {
   readonly log: Log;
 }
 
-/** The join token is not one of the member's own cluster. */
+/** The join token belongs to a different cluster than this member. */
 class ForeignToken extends BootstrapError {
   readonly hasForeignToken = true;
 }
@@ -58,9 +62,12 @@ export class JoinController {
   readonly #deps: JoinControllerDeps;
   #hasWarned = false;
   #isServing = false;
-  /** Null, and not loaded, without --join-secret. */
+  /** Null without --join-secret, in which case the module is not loaded. */
   #handshakes: Handshakes | null = null;
-  /** Null, and not loaded, without --follow-stateful-set, and until the member starts. */
+  /**
+   * Creates the scale-down controller when the member starts. Null without --follow-stateful-set, in which case the
+   * module is not loaded.
+   */
   #makeScaleDown: ((member: Member, client: PeerClient) => ScaleDown) | null = null;
   #scaleDown: ScaleDown | null = null;
 
@@ -72,8 +79,8 @@ export class JoinController {
   }
 
   /**
-   * Has the certificates ready with which ports are bound. `makePrivate` makes a directory for its owner alone. Rejects with
-   * BootstrapError if the start is refused; the cluster has not changed then.
+   * Obtains the certificates that are needed to bind the ports. `makePrivate` creates a directory with mode 0700.
+   * Rejects with BootstrapError if the member must not start, and the cluster is unchanged then.
    */
   static async begin(
     all: Config & { readonly builtInCa: BuiltInCaConfig },
@@ -143,12 +150,16 @@ export class JoinController {
       new ScaleDown(member, client, new StatefulSet(pod!.set, this.#deps), this.#deps);
   }
 
-  /** Resolves with who a member without entries is, and whom it knows; with null if its log says that, and the leader will call. */
+  /**
+   * Resolves with the identity and peers of a member that has no entries yet. Resolves with null if its WAL already has
+   * the identity, and the leader will contact it.
+   */
   async enter(stored: WalIdentity | null, name: string): Promise<Bootstrap | null> {
     const { invitation: joinToken } = this.#ca;
     const entry = planEntry(stored, joinToken);
     if (entry === "bootstrap") {
-      // Ids that follow from the address would be those of an earlier cluster here, whose members would take this one for theirs.
+      // Use random IDs. IDs derived from the address would equal those of an earlier cluster here, whose members would
+      // mistake this member for their peer.
       const { memberId, clusterId } = stored ?? { memberId: randomId(), clusterId: randomId() };
       const own = { id: memberId, name, peerUrls: [this.#peerUrl], clientUrls: [], isLearner: false };
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
@@ -157,7 +168,10 @@ export class JoinController {
     return { ...(await this.#joiningMember(joinToken!).enter()), ...stored };
   }
 
-  /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
+  /**
+   * Creates the listener that admits joining members once this member is serving. Until then, it only reports in
+   * discovery handshakes that a cluster exists.
+   */
   createJoinListener(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
     const { clock, timers, log } = this.#deps;
     return new JoinListener({
@@ -174,7 +188,10 @@ export class JoinController {
     });
   }
 
-  /** Call when the member has started, which may be long before it serves. `removed`: it never will, because it is no member any more. */
+  /**
+   * Call when the member has started, which may be long before it serves. `removed` is called if it will never serve,
+   * because it was removed from the cluster.
+   */
   start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
     this.#ca.markAsRun();
     if (this.#config.autoBootstrap !== null) void this.#pollForRemoval(member, this.#config.autoBootstrap, removed);
@@ -197,24 +214,29 @@ export class JoinController {
     }
   }
 
-  /** Call before the member stops for good. Resolves with whether it has left its cluster. */
+  /**
+   * Call before the member's final shutdown. Resolves with true if the member has left its cluster because of a
+   * scale-down.
+   */
   async leave(): Promise<boolean> {
     return (await this.#scaleDown?.leave()) ?? false;
   }
 
-  /** Begins what lasts as long as the member runs. */
+  /**
+   * Call when the member starts serving. Starts the periodic certificate renewal, and the promotion to voter if needed.
+   */
   serve(member: Member, client: PeerClient, intervals: Intervals): void {
     this.#isServing = true;
     intervals.every(RENEW_EVERY_MS, () => this.#renew());
     if (!this.#ca.hasKey || this.#ca.invitation !== null) void this.#becomeVoter(member, client);
   }
 
-  /** Call when this member's own log says that it was removed. */
+  /** Call when the member applies its own removal from the Raft log. Deletes the CA key. */
   removed(): void {
     this.#ca.deleteKey();
   }
 
-  /** The routes of the peer port that need the cluster's own CA. */
+  /** Returns the handlers of the peer port routes that require the built-in CA. */
   handlers(): RouteHandlers {
     const ca = this.#ca;
     return {
@@ -244,7 +266,7 @@ export class JoinController {
     return new JoiningMember(token, this.#peerUrl, { ...this.#deps, isPatient: this.#config.autoBootstrap !== null });
   }
 
-  /** Returns whether there is a new certificate. */
+  /** Renews the certificate if needed, and returns true if a new one was issued. */
   #renew(isDue = false): boolean {
     const { clock, log } = this.#deps;
     try {
@@ -264,7 +286,7 @@ export class JoinController {
     const { timers, log } = this.#deps;
     const { invitation: joinToken } = this.#ca;
     try {
-      // After a rescue or a restore this machine has another member than it was invited as, which votes already.
+      // After a rescue or restore, the member's ID differs from the one in its join token, and it is already a voter.
       if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id) {
         await new JoiningMember(joinToken, this.#peerUrl, {
           ...this.#deps,

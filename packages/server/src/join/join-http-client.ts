@@ -1,4 +1,7 @@
-/** The requests of a join client (lifecycle/src/join/join-client.ts). They show no certificate, and trust only the CA of the join token. */
+/**
+ * The HTTP transport of the join client (lifecycle/src/join/join-client.ts). It presents no client certificate, and
+ * trusts only the CA named in the join token.
+ */
 import { Authorities, judge, readCertificate } from "@quorate/certificates";
 import { JoinClient, type JoinClientWorld, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";

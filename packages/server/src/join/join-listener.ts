@@ -1,6 +1,7 @@
 /**
- * The HTTP side of the join service (lifecycle/src/join): serves POST /join on peer connections that have shown no certificate.
- * With --join-secret a machine may also make the discovery handshake (bootstrap/discovery-handshake.ts), and is given a join token in return.
+ * The HTTP side of the join service (lifecycle/src/join). It serves POST /join on peer connections without a client
+ * certificate. With --join-secret, a machine can also perform the discovery handshake
+ * (bootstrap/discovery-handshake.ts), and receives a join token in return.
  */
 
 import type { TLSSocket } from "node:tls";
@@ -28,7 +29,7 @@ interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> 
   readonly authority: BuiltInCa;
   readonly timers: Timers;
   readonly splits: SplitDetector;
-  /** Default: handshakes are rejected. */
+  /** Handles discovery handshakes. Default: they are rejected. */
   readonly handshakes?: Handshakes | null;
 }
 
@@ -57,7 +58,7 @@ export class JoinListener {
     this.#http = new PeerHttpServer({ raw }, null, HEAD_MS);
   }
 
-  /** Takes over a connection that has shown no certificate. */
+  /** Takes ownership of a connection that has presented no client certificate. */
   accept(socket: TLSSocket): void {
     this.#http.accept(socket, socket, Buffer.alloc(0));
   }
@@ -73,7 +74,7 @@ export class JoinListener {
 
 const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
 
-/** Null if the text is no request. */
+/** Parses a join request. Returns null if it is malformed. */
 function joinRequestIn(text: string): JoinRequest | ObserverRequest | null {
   try {
     const fields = JSON.parse(text) as Record<string, unknown>;

@@ -1,4 +1,7 @@
-/** A new member's side of the join service (join-service.ts): it asks for a certificate, a place and a vote. */
+/**
+ * The joining member's side of the join protocol (join-service.ts): it requests a certificate, then learner membership,
+ * and then promotion to voter.
+ */
 import { createPublicKey } from "node:crypto";
 import type { JoinClient, JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
@@ -14,7 +17,7 @@ export class JoiningMember {
   readonly #own: { readonly code: string; readonly peerUrl: string };
   readonly #client: JoinClient;
 
-  /** Throws BadJoinToken. `peerUrl`: where the others will find this member. */
+  /** Throws BadJoinToken. `peerUrl` is the URL that this member advertises to its peers. */
   constructor(token: string, peerUrl: string, deps: JoinClientWorld) {
     const joinToken = decodeJoinToken(token);
     this.#memberId = joinToken.memberId;
@@ -22,13 +25,13 @@ export class JoiningMember {
     this.#client = joinClientOf(joinToken, deps);
   }
 
-  /** Gets this member's certificate. Rejects with {@link BootstrapError}; nothing has changed then. */
+  /** Obtains and stores this member's certificate. Rejects with {@link BootstrapError}, without changing anything. */
   async obtainCertificate(ca: BuiltInCa): Promise<void> {
     const answer = await this.certificateFor(ca);
     ca.accept(answer.certificate, answer.authority, this.#own.code);
   }
 
-  /** As {@link obtainCertificate}, but the caller stores the certificate. */
+  /** Like {@link obtainCertificate}, but the caller stores the certificate. */
   async certificateFor(ca: BuiltInCa): Promise<Extract<JoinAnswer, { readonly kind: "certificate" }>> {
     const publicKey = createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" }) as string;
     const answer = await this.#client.ask({ ...this.#own, wants: "certificate", publicKey });
@@ -38,7 +41,7 @@ export class JoiningMember {
     return answer;
   }
 
-  /** Becomes a learner of the cluster. The peer port has to be open. Rejects with {@link BootstrapError}. */
+  /** Joins the cluster as a learner. The peer port must already be open. Rejects with {@link BootstrapError}. */
   async enter(): Promise<Bootstrap> {
     const { clusterId, members } = await this.#client.ask({ ...this.#own, wants: "place" });
     return {
@@ -50,7 +53,10 @@ export class JoiningMember {
     };
   }
 
-  /** Resolves when this member has a vote: once it has caught up. Rejects with {@link BootstrapError} if it will never get one. */
+  /**
+   * Resolves when this member has caught up and been promoted to voter. Rejects with {@link BootstrapError} if it can
+   * never be promoted.
+   */
   async untilVoter(membership: Pick<Membership, "voters">): Promise<void> {
     const promoters = (named: readonly string[]): string[] => promotersOf(named, membership.voters());
     await this.#client.ask({ ...this.#own, wants: "vote" }, Number.POSITIVE_INFINITY, promoters);

@@ -1,11 +1,17 @@
-/** Parses an observer's request for a certificate, and signs and verifies its renewals. lifecycle/src/join/observer-admission.ts answers it. */
+/**
+ * Parses an observer's certificate request, and signs and verifies renewal requests.
+ * lifecycle/src/join/observer-admission.ts handles the request.
+ */
 import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import type { Subject } from "@quorate/lifecycle/join/observer-admission";
 import { hostIn } from "../config/join-flags.ts";
 import { isObserverCertificate, validityOf } from "../pki/built-in-ca.ts";
 
-/** Null unless the CA has issued the certificate to an observer, and its key has signed `hosts`. Throws if it is malformed. */
+/**
+ * Verifies a renewal request. Returns null unless the CA issued the certificate to an observer, and the certificate's
+ * key signed `hosts`. Throws if the certificate is malformed.
+ */
 export function verifyRenewal(
   { certificate, signature }: { readonly certificate: string; readonly signature: string },
   hosts: readonly string[],
@@ -27,7 +33,7 @@ function signedOf(hosts: readonly string[]): Buffer {
   return Buffer.from(JSON.stringify(["quorate observer renewal", ...hosts]));
 }
 
-/** Null if the fields of a request's JSON are not those of one. */
+/** Validates the JSON fields of an observer's request. Returns null if they are malformed. */
 export function observerRequestOf({ hosts, nowMs, proof }: Record<string, unknown>): ObserverRequest | null {
   const isHost = (each: unknown): each is string => typeof each === "string" && hostIn(each) === each;
   if (!Array.isArray(hosts) || !hosts.every(isHost) || typeof nowMs !== "number") return null;

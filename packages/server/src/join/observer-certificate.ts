@@ -1,6 +1,7 @@
 /**
- * The certificate of an observer with --address or --join. It has no key to sign one with, so it asks a voter (observer-admission.ts):
- * at first with an invitation, and when half of the time has passed with the certificate that it has.
+ * Manages the certificate of an observer with --address or --join. An observer has no CA key, so it requests
+ * certificates from a voter (observer-admission.ts). It authenticates with a join token the first time, and with its
+ * current certificate for renewals, which are due after half of the lifetime.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
@@ -12,8 +13,8 @@ import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 
 /**
- * The backoff after a renewal whose certificate is due at once: it is by a voter of an earlier release, or a clock is months off. It doubles
- * with each such renewal.
+ * The backoff after a renewal whose certificate is immediately due again, which happens if the voter runs an earlier
+ * release or a clock is off by months. It doubles with each such renewal.
  */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 
@@ -32,14 +33,18 @@ export class ObserverCertificate {
     this.#deps = deps;
   }
 
-  /** Whose certificate the directory has. One that cannot be read, or is not by the directory's authority, counts as none. */
+  /**
+   * The role of the certificate in the directory. Null if it is missing, unreadable, or not signed by the directory's
+   * CA.
+   */
   get holder(): "observer" | "member" | null {
     if (this.#files.hasKey) return "member";
     try {
       const own = this.#files.ownCertificate;
       if (own === null) return null;
       if (!isObserverCertificate(own)) return "member";
-      // A crash may have come between writing a new authority and the certificate by that one.
+      // A crash may have occurred after writing a new CA certificate, but before writing the certificate that it
+      // signed.
       const isSigned = own.verify(new X509Certificate(this.#files.certificatePem).publicKey);
       return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
     } catch (error) {
@@ -48,12 +53,15 @@ export class ObserverCertificate {
     }
   }
 
-  /** Whether the invitation is by the authority that this observer has its certificate from. */
+  /** True if the join token is from the same CA as this observer's certificate. */
   isBy(token: string): boolean {
     return this.holder === "observer" && decodeJoinToken(token).authority.equals(this.#files.fingerprint);
   }
 
-  /** Resolves with the call that puts the new certificate into the directory, which must exist. Rejects with BootstrapError. */
+  /**
+   * Requests a certificate, and resolves with a function that stores it in the directory, which must exist. Rejects
+   * with BootstrapError.
+   */
   async obtain(token: string): Promise<() => void> {
     const publicKey = createPublicKey(this.#files.memberKey()).export({ type: "spki", format: "pem" }) as string;
     const caller = joinClientOf(decodeJoinToken(token), this.#deps);
@@ -62,7 +70,7 @@ export class ObserverCertificate {
     return () => this.#files.accept(certificate, ca, null);
   }
 
-  /** Asks the members at `peerUrls` once, if a new certificate is due. A failure is a warning. */
+  /** If a renewal is due, makes one attempt at the members at `peerUrls`. A failure is only logged as a warning. */
   async renewIfDue(peerUrls: readonly string[]): Promise<void> {
     const { clock, log } = this.#deps;
     if (this.#isRenewing || clock.monotonicMs() < this.#backoffUntilMs) return;

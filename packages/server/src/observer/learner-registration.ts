@@ -1,4 +1,7 @@
-/** Adds and removes a learner as a client of the cluster would, at the first of the voters' client URLs that answers for it. */
+/**
+ * Adds and removes a learner through etcd's Cluster API, at the first voter client URL that responds with the right
+ * cluster ID.
+ */
 import { connect } from "node:net";
 import {
   type Init,
@@ -33,7 +36,10 @@ type Call = <Request extends object, Response extends object>(
 
 const RESPONSE_TIMEOUT_MS = 10_000;
 
-/** Over TLS it shows and trusts what the observer's own client port does, or else its peer port. It has no user's password. */
+/**
+ * Creates the API client. For TLS it uses the certificate and CAs of the observer's client port, or else those of its
+ * peer port. It does not log in with a password.
+ */
 export function membersApiOf(list: MemberList, config: TlsConfigs, deps: ApiDeps): MembersApi {
   return {
     addLearner: (peerURLs) =>
@@ -71,7 +77,7 @@ async function atVoter<T>(
       client = clientAt(url, config, deps);
       const call = callOf(client, deps.clock);
       const { header } = await call("MemberList", [MemberListRequest, MemberListResponse], {});
-      // Members that advertise localhost are not found there from another machine, but some other cluster may be.
+      // If members advertise localhost, that URL may lead to an unrelated cluster on this machine.
       if (header?.clusterId !== clusterId) throw new Error("another cluster answers there");
       isReached = true;
       return await work(call);

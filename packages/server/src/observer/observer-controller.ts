@@ -1,10 +1,10 @@
 /**
- * What the process of an observer does beyond that of a member. The observer itself is member/src/observer.
+ * The process-level tasks that are specific to an observer. The replication logic is in member/src/observer.
  *
- *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (join/observer-certificate.ts)
- *   enter   without a log: finds the cluster, and an id or a learner's place (lifecycle/src/observer)
- *   adopt   refuses a voter's data, and notes that the directory is an observer's (data-directory/observer-state-file.ts)
- *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
+ *   begin   before ports are bound: obtains a certificate, by --join TOKEN or --join-secret (join/observer-certificate.ts)
+ *   enter   without a WAL: finds the cluster, and picks an ID or joins as a learner (lifecycle/src/observer)
+ *   adopt   rejects a voter's data, and marks the directory as an observer's (data-directory/observer-state-file.ts)
+ *   start   keeps the state file and the certificate current; while there is no leader, checks whether the cluster was replaced
  */
 
 import type { Resync } from "@quorate/lifecycle";
@@ -49,18 +49,21 @@ import { quarantineForResync } from "./resync.ts";
 import { givenSeeds, seedsInDns } from "./seed-urls.ts";
 
 const POLL_INTERVAL_MS = 1000;
-/** A machine that has slept for months has a good certificate again within this time. */
+/**
+ * The interval of the renewal check. A machine that was suspended for months has a valid certificate again within this
+ * time.
+ */
 const RENEW_EVERY_MS = 5000;
 const RESPONSE_TIMEOUT_MS = 2000;
 
 export class ObserverController {
   readonly #config: Config;
   readonly #platform: Platform & Waiting;
-  /** Null unless the cluster has an authority of its own. */
+  /** Null unless the cluster uses the built-in CA. */
   readonly #certificate: ObserverCertificate | null;
   #state: ObserverState;
   #inDns: readonly string[] = [];
-  /** Null, and not loaded, without --join-secret. */
+  /** Null without --join-secret, in which case the module is not loaded. */
   #askForJoinToken: (() => Promise<Decision>) | null = null;
   #hasEntered = false;
   #isCheckingReplacement = false;
@@ -72,7 +75,10 @@ export class ObserverController {
     this.#state = readObserverState(config.dataDirectory);
   }
 
-  /** `tell` hears what the start waits for. Rejects with BootstrapError if the start is refused. */
+  /**
+   * Creates the controller and obtains a certificate if needed. `onWaiting` receives a description of what startup is
+   * waiting for. Rejects with BootstrapError if the observer must not start.
+   */
   static async begin(config: Config, world: Platform, onWaiting: (text: string) => void): Promise<ObserverController> {
     const controller = new ObserverController(config, { ...world, tell: onWaiting });
     if (!config.observes)
@@ -85,7 +91,7 @@ export class ObserverController {
     return controller;
   }
 
-  /** The members as they were last known, and as the configuration names them. */
+  /** The peer URLs to contact: those of the last known members, and those from the configuration and DNS. */
   get seeds(): string[] {
     return [...new Set([...this.#state.peerUrls, ...givenSeeds(this.#config), ...this.#inDns])];
   }
@@ -117,7 +123,7 @@ export class ObserverController {
     };
     if (step === "redeemToken" || step === "resyncByToken") {
       const keep = await obtain(joinToken!);
-      // The data goes first, or a crash could leave it with the certificate of another cluster.
+      // Quarantine the data first. Otherwise a crash could leave the old data with another cluster's certificate.
       if (step === "resyncByToken")
         await quarantineForResync(
           this.#config,
@@ -145,8 +151,9 @@ export class ObserverController {
   }
 
   /**
-   * Resolves with who an observer without entries is, however long it has to wait for members. `bindPeerPort` is called if it has to be a
-   * learner. Rejects with BootstrapError, or as that does.
+   * Resolves with the identity of an observer that has no entries, waiting indefinitely for a reachable member.
+   * `bindPeerPort` is called if the observer has to join as a learner. Rejects with BootstrapError, or with the error
+   * of `bindPeerPort`.
    */
   async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
     const world = discoveryDepsOf(this.#platform, client);
@@ -185,7 +192,10 @@ export class ObserverController {
     }, this.#platform);
   }
 
-  /** Call with what the directory has. Throws BootstrapError if that is a voter's and --observer was given, or the system's error. */
+  /**
+   * Call after the data directory is opened, to update the observer state file. Throws BootstrapError if the directory
+   * is a voter's and --observer was given, and file system errors.
+   */
   adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberResources): void {
     const { dataDirectory, observes } = this.#config;
     const members = firstPeers.length > 0 ? firstPeers : membership.members();
@@ -198,7 +208,10 @@ export class ObserverController {
     removeObserverState(dataDirectory);
   }
 
-  /** Call when the member has started. `obsolete` may be called more than once. */
+  /**
+   * Call when the member has started. `obsolete` is called, possibly more than once, if the observer's cluster has been
+   * replaced.
+   */
   start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
     intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
     intervals.every(POLL_INTERVAL_MS, () => {
@@ -215,7 +228,7 @@ export class ObserverController {
   #saveMembersOf({ id, state: { membership } }: Member): void {
     const members = membership.members();
     try {
-      // Somebody has promoted this learner, whose files must never again be taken for disposable.
+      // This learner was promoted to voter, so its files must never again be treated as disposable.
       if (membership.member(id)?.isLearner === false) removeObserverState(this.#config.dataDirectory);
       else if (members.length > 0 && !this.#isCheckingReplacement) {
         this.#saveState({
@@ -229,7 +242,10 @@ export class ObserverController {
     }
   }
 
-  /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
+  /**
+   * Resolves with a user-facing description of the cluster that has replaced the observer's cluster, or with null if
+   * none is known.
+   */
   async #replacementOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
     const connected = upstream!.connections.flatMap(({ urls, status: standing }) => (standing === null ? [] : urls));
@@ -243,19 +259,19 @@ export class ObserverController {
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
-        // With --join CODE it would come back with the certificate that it has.
+        // With --join TOKEN a resync would not help, because the observer would restart with the same certificate.
         if (this.#config.builtInCa?.joinToken !== null) return false;
         const decision = await this.#askForJoinToken?.();
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
       },
     });
     if (found === null) return null;
-    // Members of the old cluster may still answer at some of the seeds.
+    // Store the new cluster ID, because members of the old cluster may still respond at some of the seeds.
     if (found.clusterId !== null) this.#saveState({ clusterId: found.clusterId, peerUrls: seeds });
     return found.why;
   }
 
-  /** Resolves with why DNS names no member. */
+  /** Refreshes the seed URLs from DNS. Resolves with the errors if DNS returned no member. */
   async #queryDns(): Promise<readonly string[]> {
     const { urls, problems } = await seedsInDns(this.#config, machineNames);
     if (urls.length > 0) this.#inDns = urls;

@@ -1,4 +1,7 @@
-/** Quarantines an observer's files on the machine's disk, so that it resyncs. lifecycle/src/observer/resync.ts decides which older ones are deleted. */
+/**
+ * Quarantines an observer's files on the real disk, so that it resyncs from scratch. lifecycle/src/observer/resync.ts
+ * decides which older quarantined files are deleted.
+ */
 
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Resync } from "@quorate/lifecycle";
@@ -12,7 +15,10 @@ import { quarantine, quarantineDirectoryOf } from "../data-directory/staging-and
 
 const SUFFIX = /-observer-[a-z]+$/;
 
-/** Leaves the directory without a member. Rejects with DataDirectoryError, DirectoryLockError or the system's error. */
+/**
+ * Quarantines the observer's files, which leaves the data directory without a member. Rejects with DataDirectoryError,
+ * DirectoryLockError or a file system error.
+ */
 export async function quarantineForResync(
   paths: MemberPaths,
   { cause, why }: Resync,
@@ -39,7 +45,10 @@ export async function quarantineForResync(
   if (pauseMs !== null) await sleep(timers, pauseMs);
 }
 
-/** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
+/**
+ * Throws {@link DataDirectoryError} if --wal-dir holds a WAL that this observer has never opened, because it may belong
+ * to a member.
+ */
 function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
   const { dataDirectory, walDirectory } = paths;
   if (!hasWalElsewhere(paths) || !Wal.exists({ disk, directory: walDirectory })) return;
@@ -49,9 +58,9 @@ function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "dis
   );
 }
 
-/** The log does not count, because its segments are filled before they are used. */
+/** Returns the size of the database files. The WAL is excluded, because its segments are preallocated. */
 function databaseBytes(memberDirectory: string, disk: Platform["disk"]): number {
-  // A crash may have left a directory half made, or half removed.
+  // A crash may have left the directory partly created or partly removed.
   const databases = existsSync(memberDirectory) ? databasesIn(disk, memberDirectory) : [];
   const files = databases.flatMap((each) => readdirSync(each).map((name) => `${each}/${name}`));
   return files.reduce((sum, file) => sum + statSync(file).size, 0);

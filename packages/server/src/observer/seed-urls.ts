@@ -1,4 +1,4 @@
-/** The peer URLs at which an observer looks for members, while it knows none that answers. */
+/** Computes the seed URLs: the peer URLs that an observer contacts while it knows no reachable member. */
 import { isIPv6 } from "node:net";
 import { isWrittenTheSame } from "@quorate/lifecycle/bootstrap/configured-cluster";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
@@ -13,7 +13,10 @@ export type SeedConfig = Pick<
   "advertisePeerUrls" | "builtInCa" | "discoverySrv" | "discoverySrvName" | "initialCluster" | "name"
 >;
 
-/** Those that --join or --initial-cluster names. The latter may name the observer too, and names only it if it is not given. */
+/**
+ * Returns the seeds from --join or --initial-cluster. The observer's own entry is excluded; by default it is the only
+ * one in --initial-cluster.
+ */
 export function givenSeeds({ builtInCa, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
   if (builtInCa === null) {
     const others = initialCluster.filter(
@@ -27,7 +30,10 @@ export function givenSeeds({ builtInCa, initialCluster, name, advertisePeerUrls 
   return [...invited, ...named].map((peer) => `https://${peer}`);
 }
 
-/** Those in the records of --discovery-srv, which need not have the observer; none without that flag. */
+/**
+ * Returns the seeds from the SRV records of --discovery-srv, which need not list the observer. Returns none without
+ * that flag.
+ */
 export async function seedsInDns(
   { discoverySrv: domain, discoverySrvName: serviceName, name }: SeedConfig,
   names: NameService,

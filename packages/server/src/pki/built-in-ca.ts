@@ -1,17 +1,18 @@
 /**
- * The cluster's own authority, and this member's certificate by it, in files that only the member's user can read:
+ * The cluster's built-in CA and this member's certificate, stored in files that only the member's user can read:
  *
- *   <data-dir>/authority/authority.pem   the authority's certificate, which does not end
- *                       authority.key    its key; voters have it, so that each can renew certificates and invite members
- *                       member.pem       this member's certificate, followed by the authority's
- *                       member.key
- *                       invitation       of a member that has no vote yet
- *                       has-run          a member has run here, so a start without its data begins no cluster
+ *   <data-dir>/authority/authority.pem   the CA certificate, which never expires
+ *                        authority.key   the CA key; every voter has it, so that each can renew certificates and issue join tokens
+ *                        member.pem      this member's certificate, followed by the CA certificate
+ *                        member.key
+ *                        invitation      the join token of a member that is not a voter yet
+ *                        has-run         marks that a member has run here, so a start without its data does not bootstrap a new cluster
  *
- * A member's certificate is good for a year, and is renewed when half of that has passed (lifecycle/src/pki/renewal.ts). It is for the member's address, for
- * connections in both directions, and names {@link MEMBER_NAME}: the peer port lets in nobody else, also not clients with
- * certificates by the same authority. An observer's lies in the same file and names {@link OBSERVER_NAME}, with which it may call the
- * peer port, and never gets the key (observer-certificate.ts).
+ * A member certificate is valid for a year, and is renewed after half of that (lifecycle/src/pki/renewal.ts). It covers
+ * the member's address for both server and client use, and has the common name {@link MEMBER_NAME}. The peer port
+ * rejects other names, even in client certificates from the same CA. The exception is an observer's certificate, which
+ * is stored in the same file and has the name {@link OBSERVER_NAME}: it may call the peer port, but cannot fetch the CA
+ * key (observer-certificate.ts).
  */
 
 import {
@@ -45,11 +46,11 @@ const ORGANIZATION = "quorate";
 const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 const SECRET_PURPOSE = "quorate invitations";
 
-/** The files of a directory. Whoever holds an object reads them anew each time: another part may have written them. */
+/** The CA files in one directory. Nothing is cached, because another component may rewrite the files at any time. */
 export class BuiltInCa {
   readonly directory: string;
 
-  /** The directory must exist, for its owner alone. */
+  /** The directory must exist, and be accessible only to its owner. */
   constructor(directory: string) {
     this.directory = directory;
   }
@@ -58,7 +59,7 @@ export class BuiltInCa {
     return existsSync(this.#path("authority.pem"));
   }
 
-  /** This member may sign. */
+  /** True if this member has the CA key, and so can sign certificates. */
   get hasKey(): boolean {
     return existsSync(this.#path("authority.key"));
   }
@@ -76,46 +77,48 @@ export class BuiltInCa {
     return this.#read("authority.pem");
   }
 
-  /** The authority's private key, which only voters may get. */
+  /** The CA's private key, which only voters may receive. */
   get keyPem(): string {
     return this.#read("authority.key");
   }
 
-  /** See join-token.ts. */
+  /** The fingerprint of the CA's public key, as embedded in join tokens (join-token.ts). */
   get fingerprint(): Buffer {
     return fingerprintOf(new X509Certificate(this.certificatePem).publicKey);
   }
 
-  /** The key for the proofs of invitations. All voters have the same. */
+  /** The HMAC key that authenticates join tokens. It is derived from the CA key, so all voters share it. */
   get joinTokenSecret(): Buffer {
     const key = createPrivateKey(this.keyPem).export({ type: "pkcs8", format: "der" });
     return createHmac("sha256", key).update(SECRET_PURPOSE).digest();
   }
 
-  /** The code of the member that this one is to become; null once it votes. */
+  /** The stored join token with which this member is joining, or null once the member is a voter. */
   get invitation(): string | null {
     return existsSync(this.#path("invitation")) ? this.#read("invitation") : null;
   }
 
-  /** The code for one new member. `peerUrls`: of voters that are well. `replaces`: see join-token.ts. */
+  /**
+   * Creates a join token for one new member. `peerUrls` are those of healthy voters. See join-token.ts for `replaces`.
+   */
   invite(peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
     const memberId = randomId();
     const joinToken = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
     return encodeJoinToken(joinToken, this.joinTokenSecret);
   }
 
-  /** The code for any number of observers, and for no member. */
+  /** Creates a join token that admits any number of observers, but no member. */
   inviteObservers(peerUrls: readonly string[], untilMs: number): string {
     const seeds = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
     return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...seeds }, this.joinTokenSecret);
   }
 
-  /** This machine is to join by `invitation`, with the certificate that it has. */
+  /** Stores the join token with which this machine will join, using its existing certificate. */
   saveJoinToken(joinToken: string): void {
     this.#write("invitation", joinToken);
   }
 
-  /** A member that was removed may not sign for the cluster. */
+  /** Deletes the CA key, because a removed member must not sign certificates for the cluster. */
   deleteKey(): void {
     rmSync(this.#path("authority.key"), { force: true });
   }
@@ -128,7 +131,7 @@ export class BuiltInCa {
     if (!this.hasRun) this.#write("has-run", "");
   }
 
-  /** Begins a new authority, in place of any whose key is not here. */
+  /** Creates a new CA. It replaces any stored CA whose key is missing. */
   create(clock: Clock): void {
     const { publicKey, privateKey } = newKeys();
     const name: Name = {
@@ -138,12 +141,12 @@ export class BuiltInCa {
     this.#become(caCertificate(name, privateKey, clock), pemOf(privateKey));
   }
 
-  /** Becomes the same authority as `other`, which has its key. */
+  /** Copies the CA certificate and key from `other`, which must have the key. */
   adopt(other: BuiltInCa): void {
     this.#become(other.certificatePem, other.keyPem);
   }
 
-  /** The key comes last: where it is, the rest belongs to it. */
+  /** Installs a CA. The key is written last, so that its presence implies that the other files belong to it. */
   #become(certificatePem: string, keyPem: string): void {
     const isAnother = !this.exists || !this.#isSameAs(certificatePem);
     for (const name of isAnother ? ["invitation", "member.pem"] : []) rmSync(this.#path(name), { force: true });
@@ -151,7 +154,10 @@ export class BuiltInCa {
     this.#write("authority.key", keyPem);
   }
 
-  /** Voters reissue the CA certificate each for itself, so the key tells whether two are the same CA. A corrupt file is no CA. */
+  /**
+   * True if the stored CA has the same public key. Keys are compared because each voter reissues the CA certificate on
+   * its own. False if the file is corrupt.
+   */
   #isSameAs(certificatePem: string): boolean {
     const { publicKey } = new X509Certificate(certificatePem);
     try {
@@ -162,8 +168,9 @@ export class BuiltInCa {
   }
 
   /**
-   * The CA certificate to hand out: the stored one, or in place of an earlier release's a new one with the same name and key. Join tokens,
-   * and certificates that either of the two has signed, are valid with both. Needs the CA key, and writes nothing.
+   * Returns the CA certificate to distribute. That is the stored one, unless an earlier release created it: then it is
+   * reissued with the same name and key. Join tokens and issued certificates are valid with both versions. Requires the
+   * CA key, and writes nothing.
    */
   #currentCertificatePem(clock: Clock): string {
     const pem = this.certificatePem;
@@ -174,7 +181,10 @@ export class BuiltInCa {
     return caCertificate(nameIn(stored), key, clock);
   }
 
-  /** A certificate of a member at `host`, which is good for `names` too, followed by the authority's. */
+  /**
+   * Issues a member certificate for `host` and the additional `names`. Returns it as PEM, followed by the CA
+   * certificate.
+   */
   certify(publicKey: KeyObject, host: string, clock: Clock, names: readonly string[] = []): string {
     return this.#sign(
       publicKey,
@@ -185,7 +195,10 @@ export class BuiltInCa {
     );
   }
 
-  /** The same for an observer at these hosts. `previous`: the validity of the certificate that the new one replaces. */
+  /**
+   * Like {@link certify}, for an observer with these hosts. `previous` is the validity period of the certificate being
+   * replaced.
+   */
   certifyObserver(
     publicKey: KeyObject,
     hosts: readonly string[],
@@ -196,8 +209,9 @@ export class BuiltInCa {
   }
 
   /**
-   * A key for a client, followed by its certificate and the authority's. While authentication is on, the client is the user `name`. A
-   * member's name is refused by an Error, because it would open the peer port.
+   * Creates a client key and certificate, and returns them as PEM, followed by the CA certificate. With authentication
+   * enabled, the client acts as the user `name`. Throws for the member and observer names, which would grant access to
+   * the peer port.
    */
   identify(name: string, validMs: number, clock: Clock): string {
     if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
@@ -206,7 +220,7 @@ export class BuiltInCa {
     return pemOf(privateKey) + this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock);
   }
 
-  /** Without `hosts` it is for clients alone. */
+  /** Signs a certificate. With empty `hosts`, it is valid for client authentication only. */
   #sign(publicKey: KeyObject, commonName: string, hosts: readonly string[], notAfterMs: number, clock: Clock): string {
     const contents = {
       subject: { organization: ORGANIZATION, commonName },
@@ -223,8 +237,8 @@ export class BuiltInCa {
   }
 
   /**
-   * Issues this member's certificate if there is a {@link renewalReason}, or it `isDue` anyway. A CA certificate of an earlier release is
-   * reissued before it. Does nothing without the CA key.
+   * Reissues this member's certificate if there is a {@link renewalReason}, or if `isDue` forces it. A CA certificate
+   * from an earlier release is reissued first. Does nothing without the CA key.
    */
   renew(
     host: string,
@@ -244,7 +258,10 @@ export class BuiltInCa {
     return "renewed";
   }
 
-  /** Null if this machine has no certificate, or a corrupt one, which a requested renewal replaces. */
+  /**
+   * Returns the validity period of this machine's certificate, or null if it is missing or corrupt. A requested renewal
+   * replaces a corrupt one.
+   */
   #ownValidity(): Validity | null {
     try {
       return validityOf(new X509Certificate(this.#read("member.pem")));
@@ -253,22 +270,23 @@ export class BuiltInCa {
     }
   }
 
-  /** Why this machine needs a new certificate for `hosts`; null if it needs none. */
+  /** Returns why this machine needs a new certificate for `hosts`, or null if it does not. */
   renewalReason(hosts: readonly string[], clock: Clock): RenewalReason | null {
     const own = this.ownCertificate;
     const current = own && { ...validityOf(own), namesAllHosts: hosts.every((each) => isValidForHost(own, each)) };
     return renewalReason(current, clock.wallMs());
   }
 
-  /** This member's own key, which is made when it is first asked for, and never leaves the machine. */
+  /** Returns this member's private key, which is generated on first use and never leaves the machine. */
   memberKey(): KeyObject {
     if (!existsSync(this.#path("member.key"))) this.#write("member.key", pemOf(newKeys().privateKey));
     return createPrivateKey(this.#read("member.key"));
   }
 
   /**
-   * Keeps what another member has signed. `certificatePem`: this member's, followed by the authority's. The invitation comes last: where
-   * it is, the rest belongs to it. An observer keeps none.
+   * Stores a certificate that another member has signed. `certificatePem` is this member's certificate followed by the
+   * CA's. The join token is written last, so that its presence implies that the other files belong to it. An observer
+   * stores no token.
    */
   accept(certificatePem: string, caPem: string, joinToken: string | null): void {
     for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });
@@ -277,7 +295,10 @@ export class BuiltInCa {
     if (joinToken !== null) this.saveJoinToken(joinToken);
   }
 
-  /** This member votes now, and may sign. Throws an Error if the key is not the authority's. */
+  /**
+   * Stores the CA key and deletes the join token, after this member has become a voter. Throws if the key does not
+   * match the CA certificate.
+   */
   becomeVoter(keyPem: string): void {
     if (!new X509Certificate(this.certificatePem).checkPrivateKey(createPrivateKey(keyPem))) {
       throw new Error("the key that another member sent is not the CA key");
@@ -299,22 +320,22 @@ export class BuiltInCa {
   }
 }
 
-/** Whether `pem` begins with the certificate of an authority that a member has made. */
+/** True if `pem` begins with the certificate of a built-in CA. */
 export function isBuiltInCa(pem: string): boolean {
   return OWN_CA_NAME.test(new X509Certificate(pem).subject);
 }
 
-/** Whether a certificate names such a CA as its issuer. The signature is not checked. */
+/** True if the certificate names a built-in CA as its issuer. The signature is not verified. */
 export function isIssuedByBuiltInCa({ issuer }: X509Certificate): boolean {
   return OWN_CA_NAME.test(issuer);
 }
 
-/** `host`: an IP address or a DNS name. */
+/** True if the certificate is valid for `host`, which is an IP address or a DNS name. */
 export function isValidForHost(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
 }
 
-/** The certificate is taken as it is: whether the authority has signed it is not looked at. */
+/** True if the certificate has the observer common name. The signature is not verified. */
 export function isObserverCertificate(certificate: X509Certificate): boolean {
   return commonNameOf(certificate.raw) === OBSERVER_NAME;
 }
@@ -323,7 +344,7 @@ export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
   return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
 }
 
-/** A self-signed CA certificate that does not expire, as PEM. `key` is the private one. */
+/** Creates a self-signed CA certificate that never expires, as PEM. `key` is the CA's private key. */
 function caCertificate(name: Name, key: KeyObject, clock: Clock): string {
   const contents = {
     subject: name,
@@ -342,7 +363,7 @@ function withLocalHosts(hosts: readonly string[]): string[] {
   return [...new Set([...hosts, "127.0.0.1", "::1", "localhost"])];
 }
 
-/** An id for a member or a cluster. Never 0. */
+/** Returns a random, nonzero member or cluster ID. */
 export function randomId(): bigint {
   return randomBytes(8).readBigUInt64BE(0) | 1n;
 }
@@ -355,7 +376,7 @@ function pemOf(key: KeyObject): string {
   return key.export({ type: "pkcs8", format: "pem" }) as string;
 }
 
-/** The name of an authority of ours, from its certificate: "O=quorate\nCN=quorate 1a2b3c4d". */
+/** Parses the name of a built-in CA from its certificate's subject, such as "O=quorate\nCN=quorate 1a2b3c4d". */
 function nameIn({ subject }: X509Certificate): Name {
   const [, organization, commonName] = /^O=(.*)\nCN=(.*)$/.exec(subject)!;
   return { organization: organization!, commonName: commonName! };

@@ -1,4 +1,7 @@
-/** What `quorate cluster certificates` asks of running members: which certificates they show, and to make new ones. */
+/**
+ * Support for `quorate cluster certificates`: fetches and checks the certificates of running members, and requests
+ * renewals.
+ */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { connect } from "node:net";
 import { Authorities, certificatesIn, judge, pemText } from "@quorate/certificates";
@@ -14,26 +17,32 @@ import { ownCertificates } from "./local-ca.ts";
 
 export { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 
-/** The certificates that the server at `to` shows, good or not, its own first. Rejects with an Error for people. */
+/**
+ * Fetches the certificate chain that the server at `to` presents, leaf first, without verifying it. Rejects with a
+ * user-facing Error.
+ */
 export async function certificatesAt(to: ServerAddress, timeoutMs: number): Promise<readonly X509Certificate[]> {
   const socket = connect(to);
   const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)), timeoutMs);
   try {
     return await glanceAt(socket, "host" in to ? to.host : "localhost");
   } catch (error) {
-    // The error for a name with several addresses has no message.
+    // Fall back to the code, because the connection error for a host with several addresses has no message.
     throw new Error(causeOf(error) || (error as NodeJS.ErrnoException).code, { cause: error });
   } finally {
     clearTimeout(timer);
   }
 }
 
-/** The certificates in a PEM file. Throws an Error that says what is wrong with "it". */
+/** Parses the certificates in a PEM file. Throws an Error whose message refers to the file as "it". */
 export function certificatesInFile(contents: Uint8Array | string): X509Certificate[] {
   return certificatesIn(pemText(contents));
 }
 
-/** Throws an Error about "it" if a PEM file has an unencrypted private key that fits none of its `certificates`. */
+/**
+ * Throws if a PEM file has an unencrypted private key that matches none of its `certificates`. The message refers to
+ * the file as "it".
+ */
 export function checkKeyInFile(contents: Uint8Array, certificates: readonly X509Certificate[]): void {
   const text = pemText(contents);
   if (!text.includes("PRIVATE KEY-----") || text.includes("ENCRYPTED")) return;
@@ -43,14 +52,15 @@ export function checkKeyInFile(contents: Uint8Array, certificates: readonly X509
 }
 
 /**
- * Why a verifier that trusts `authorities` refuses the first of `presented` for any host; null if it accepts it, or if only the dates are wrong.
+ * Returns why a verifier that trusts `authorities` rejects the presented leaf certificate, ignoring host names and
+ * validity dates. Returns null if it is accepted.
  */
 export function rejectionApartFromDates(
   presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   purpose: "client" | "server",
 ): string | null {
-  // At this time the leaf itself is valid, so the verifier goes on to its signature.
+  // Verify at a time when the leaf is valid, so that the verifier proceeds to its signature.
   const wallMs = Date.parse(presented[0]!.validTo);
   const verdict = judge(
     presented,
@@ -63,8 +73,8 @@ export function rejectionApartFromDates(
 }
 
 /**
- * Tells a member, in the name of the one in `dataDirectory`, to renew its certificate. Resolves with what went wrong, or with null. Throws
- * if the certificates in that directory cannot be used.
+ * Asks a member to renew its certificate, authenticating with the member certificate in `dataDirectory`. Resolves with
+ * an error message, or with null on success. Throws if the certificates in that directory are unusable.
  */
 export async function requestRenewal(
   dataDirectory: string,

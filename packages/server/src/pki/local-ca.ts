@@ -1,6 +1,6 @@
 /**
- * What the command line does on a member's machine with the authority in its data directory: it invites new members and makes
- * certificates for clients, also while the member does not run.
+ * CLI access to the built-in CA in a local data directory: creates join tokens and client certificates, even while the
+ * member is not running.
  */
 import { X509Certificate } from "node:crypto";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -16,13 +16,14 @@ export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
 export { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 export { isBuiltInCa, isIssuedByBuiltInCa };
 
-/** Where packages and containers keep the data. */
+/** The data directory that the OS packages and container images use. */
 const INSTALLED = "/var/lib/quorate/data";
 
 /**
- * The data directory of the member on this machine that has an authority: the one `given`, or one below `workingDirectory` whose member has
- * an address of this machine, or that of an installed service, or else the only one below `workingDirectory` whose member runs.
- * Null if there is none.
+ * Finds the data directory of a local member that uses the built-in CA, or returns null. If `given` is set, only that
+ * directory is considered. Otherwise it prefers a directory in `workingDirectory` whose member has an address of this
+ * machine, then that of the installed service, and then the only directory in `workingDirectory` whose member is
+ * running.
  */
 export function directoryWithCa(given: string | undefined, workingDirectory: string): string | null {
   if (given !== undefined) return hasCa(given) ? given : null;
@@ -31,17 +32,18 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
     .filter(hasCa);
   const found = here.filter(isOfThisMachine);
   if (hasCa(INSTALLED)) found.push(INSTALLED);
-  // Behind NAT a member's certificate names no address of its machine. A copy of another member's directory is not locked.
+  // Behind NAT, a member's certificate has no local address. The lock identifies the running member, because a copy of
+  // another member's directory is not locked.
   const running =
     found.length > 0 ? [] : here.filter((directory) => lockedFiles([`${directory}/member/lock`])?.length === 1);
   if (running.length === 1) return running[0]!;
-  // A member can do all that an observer can, and sign besides.
+  // Prefer a member to an observer, because only a member can sign certificates.
   return found.find((directory) => !hasObserverState(directory)) ?? found[0] ?? null;
 }
 
 /**
- * The data directory of the member on this machine, with an authority or without; undefined if there is none. Throws an Error for people
- * if it could be several.
+ * Finds the data directory of the local member, with or without the built-in CA, or returns undefined. Throws a
+ * user-facing Error if there are several candidates.
  */
 export function directoryWithData(workingDirectory: string): string | undefined {
   const own = directoryWithCa(undefined, workingDirectory);
@@ -69,8 +71,8 @@ export function divergedDirectory(given: string | undefined, workingDirectory: s
 }
 
 /**
- * Whether the file has the certificate of an authority that a member has made, so that new members come by invitation. `caFile`: its path,
- * or its PEM.
+ * True if the file holds the certificate of a built-in CA, which means that new members join with a join token.
+ * `caFile` is a path or the PEM text itself.
  */
 export function isBuiltInCaFile(caFile: string): boolean {
   try {
@@ -80,7 +82,10 @@ export function isBuiltInCaFile(caFile: string): boolean {
   }
 }
 
-/** Where {@link directoryWithCa} may have overlooked a member, because this user cannot look into its data directory. */
+/**
+ * Returns a data directory that {@link directoryWithCa} may have missed because the current user cannot read it, or
+ * null.
+ */
 export function unreadableDirectory(given: string | undefined, workingDirectory: string): string | null {
   const here = namesIn(workingDirectory).filter((name) => name.endsWith(".etcd"));
   const isUnreadable = (directory: string): boolean => {
@@ -95,7 +100,10 @@ export function unreadableDirectory(given: string | undefined, workingDirectory:
   return possible.find(isUnreadable) ?? null;
 }
 
-/** None if this user may not list the directory: `sudo -u quorate` stays in the home of whoever has typed it. */
+/**
+ * Lists the directory, or returns nothing if permission is denied: `sudo -u quorate` keeps the invoking user's working
+ * directory.
+ */
 function namesIn(workingDirectory: string): string[] {
   try {
     return readdirSync(workingDirectory);
@@ -108,12 +116,12 @@ function namesIn(workingDirectory: string): string[] {
 function isOfThisMachine(directory: string): boolean {
   try {
     const certificate = new X509Certificate(readFileSync(`${directory}/authority/member.pem`));
-    // A member with a name listens on whatever addresses the machine has.
+    // A member with a DNS name listens on all addresses, so it is assumed to be local.
     if (/^DNS:(?!localhost,)/.test(certificate.subjectAltName ?? "")) return true;
     const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
     return addresses.some(({ internal, address }) => !internal && certificate.checkIP(address) !== undefined);
   } catch {
-    // Another user's, who can tell where it is.
+    // The directory probably belongs to another user, who can name it explicitly.
     return false;
   }
 }
@@ -122,7 +130,10 @@ function hasCa(directory: string): boolean {
   return existsSync(`${directory}/authority/authority.pem`);
 }
 
-/** The certificates of the member on this machine, if this user may read them: by them it reaches the others. */
+/**
+ * Returns the paths of the local member's certificate files, for authenticating to the other members. Returns null if
+ * the current user cannot read the key.
+ */
 export function ownCertificates(dataDirectory: string): { caFile: string; certFile: string; keyFile: string } | null {
   const [caFile, certFile, keyFile] = ["authority.pem", "member.pem", "member.key"].map(
     (name) => `${dataDirectory}/authority/${name}`,
@@ -135,7 +146,10 @@ export function ownCertificates(dataDirectory: string): { caFile: string; certFi
   }
 }
 
-/** Throws an Error for people if this machine, or this user, cannot sign. */
+/**
+ * Opens the CA for signing. Throws a user-facing Error if this machine lacks the CA key or the current user cannot read
+ * it.
+ */
 function signingCa(dataDirectory: string): BuiltInCa {
   const ca = new BuiltInCa(`${dataDirectory}/authority`);
   if (hasObserverState(dataDirectory))
@@ -151,22 +165,28 @@ function signingCa(dataDirectory: string): BuiltInCa {
   }
 }
 
-/** The certificate of the authority. Throws an Error for people if this machine, or this user, cannot sign. */
+/** Returns the CA certificate. Throws a user-facing Error if this machine or user cannot sign certificates. */
 export function signingCertificate(dataDirectory: string): X509Certificate {
   return new X509Certificate(signingCa(dataDirectory).certificatePem);
 }
 
-/** The code for `quorate serve --join`, as `BuiltInCa.invite` makes it. Throws an Error for people if this machine, or this user, cannot sign. */
+/**
+ * Creates a join token for `quorate serve --join`; see `BuiltInCa.invite`. Throws a user-facing Error if this machine
+ * or user cannot sign certificates.
+ */
 export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
   return signingCa(dataDirectory).invite(peerUrls, untilMs, replaces);
 }
 
-/** The same for `quorate serve --join CODE --observer` on any number of machines. */
+/** Like {@link invite}, for `quorate serve --join TOKEN --observer` on any number of machines. */
 export function inviteObservers(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
   return signingCa(dataDirectory).inviteObservers(peerUrls, untilMs);
 }
 
-/** What a client called `name` shows, and whom it trusts, as PEM. Throws an Error for people if this machine, or this user, cannot sign. */
+/**
+ * Issues credentials for the client `name`, as PEM: `own` is its key and chain, and `authority` is the CA certificate.
+ * Throws a user-facing Error if this machine or user cannot sign certificates.
+ */
 export function issueClientCertificate(
   dataDirectory: string,
   name: string,

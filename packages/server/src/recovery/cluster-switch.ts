@@ -1,12 +1,12 @@
 /**
- * Carries out the end of a split (lifecycle/src/join/cluster-switch.ts) in the member's process, and passes the request and its outcome
- * between that process and `quorate cluster rejoin`:
+ * Resolves a split brain by moving this member to the other cluster (lifecycle/src/join/cluster-switch.ts). This runs
+ * in the member's process, which exchanges the request and its outcome with `quorate cluster rejoin` through files:
  *
- *   <data-dir>/member/rejoin     the request. The member deletes it before it begins, so a request is tried once
+ *   <data-dir>/member/rejoin     the request. The member deletes it before starting, so each request is tried only once
  *   <data-dir>/rejoin.json       the outcome
  *
- * The files are quarantined before the CA is replaced. After a crash between the two, a start finds that the machine has been a member
- * and has no data, and asks for a join token.
+ * The member's files are quarantined before the CA is replaced. After a crash between the two steps, startup detects a
+ * former member without data, and asks for a join token.
  */
 import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -46,18 +46,21 @@ import { clientOf } from "./member-rejoin.ts";
 import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
 export interface SwitchOutcome {
-  /** False: nothing has changed. */
+  /** True if the member has switched clusters. If false, nothing has changed. */
   readonly isDone: boolean;
-  /** For people: where the data is and how to get it, or why nothing has changed. */
+  /** A user-facing message: where the old data is and how to recover it, or why nothing has changed. */
   readonly text: string;
 }
 
-/** The other cluster has admitted the member. Calling this quarantines its files, and resolves with the configuration to open it with. */
+/**
+ * Leaves the old cluster after the other one has admitted the member. Quarantines the member's files, and resolves with
+ * the configuration to reopen it with.
+ */
 type Leave = () => Promise<Config>;
 
 const RESPONSE_TIMEOUT_MS_MIN = 2000;
 
-/** Leaves a request for the member of the directory, which takes it at once or at its next start. Throws the system's error. */
+/** Writes a switch request, which the member picks up immediately or at its next start. Throws file system errors. */
 export function requestSwitch(dataDirectory: string, text: string): void {
   const path = markerPath(dataDirectory, "switchRequested");
   for (const each of [outcomePath(dataDirectory), `${path}.new`]) rmSync(each, { force: true });
@@ -67,7 +70,7 @@ export function requestSwitch(dataDirectory: string, text: string): void {
   renameSync(`${path}.new`, path);
 }
 
-/** False if the member has taken the request already. */
+/** Deletes the switch request. Returns false if the member has already picked it up. */
 export function withdrawSwitch(dataDirectory: string): boolean {
   try {
     rmSync(markerPath(dataDirectory, "switchRequested"));
@@ -78,15 +81,15 @@ export function withdrawSwitch(dataDirectory: string): boolean {
   }
 }
 
-/** The outcome of the last request; null while there is none. */
+/** Returns the outcome of the last switch request, or null if there is none yet. */
 export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
   const path = outcomePath(dataDirectory);
   return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as SwitchOutcome) : null;
 }
 
 /**
- * Carries out the request in the directory. The member is closed. Resolves with the configuration to open it with, or with null if nothing
- * has changed. Rejects with the system's error.
+ * Executes the switch request in the data directory, while the member is closed. Resolves with the configuration to
+ * reopen the member with, or with null if nothing has changed. Rejects with file system errors.
  */
 export async function switchAsRequested(config: Config, platform: Platform): Promise<Config | null> {
   const { dataDirectory } = config;
@@ -110,7 +113,10 @@ export async function switchAsRequested(config: Config, platform: Platform): Pro
   return admitted;
 }
 
-/** The same for a start whose --join has another cluster's token, which has failed with `failure`. Rejects with BootstrapError instead of null. */
+/**
+ * Like {@link switchAsRequested}, for a start that failed with `failure` because --join has another cluster's token.
+ * Rejects with BootstrapError instead of resolving with null.
+ */
 export async function switchAtStart(config: Config, failure: Error, platform: Platform): Promise<Config> {
   const leave = await admission(config, { token: config.builtInCa!.joinToken! }, false, platform).catch(
     (error: Error) => {
@@ -122,7 +128,10 @@ export async function switchAtStart(config: Config, failure: Error, platform: Pl
   return (await leaveCluster(config, leave, platform)).admitted;
 }
 
-/** Changes nothing. `isExplicit`: the operator has asked to leave the cluster. Rejects with BootstrapError, whose message is a clause. */
+/**
+ * Requests admission to the other cluster, without changing anything locally. `isExplicit` is true if the operator
+ * asked to leave this cluster. Rejects with a BootstrapError whose message can follow "because".
+ */
 async function admission(
   config: Config,
   request: SwitchRequest,
@@ -159,12 +168,14 @@ async function admissionByToken(
     throw new BootstrapError("the join token is one of its own cluster");
   }
   const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);
-  // Otherwise this may be an unrelated cluster, in whose directory the command was typed by mistake.
+  // A cluster with no member at this address may be unrelated, and the command may have been run in the wrong
+  // directory.
   if (!isExplicit && answer.hasMemberThere !== true) {
     throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
   }
   return async () => {
-    // Client files of the cluster that ends are valid only with its CA.
+    // Quarantine a copy of the old CA with the data, because the old cluster's client files are valid only with that
+    // CA.
     cpSync(ca.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
     await quarantine(config, "split", platform);
     ca.accept(answer.certificate, answer.authority, codeIn(token));
@@ -190,7 +201,7 @@ async function admissionByFlags(
     );
   }
   return async () => {
-    // A WAL with the new identity outranks the flags, which would start another empty cluster.
+    // Stage a WAL with the new identity. It overrides the flags, which would bootstrap another empty cluster.
     stage(buildFollower(config.dataDirectory, identity, platform), config.dataDirectory, "following", platform);
     await adoptStaged(config, platform);
     return config;
@@ -210,14 +221,14 @@ async function leaveCluster(
   const quarantineDirectory = resolve(quarantineDirectoryOf(config.dataDirectory));
   const names = (): string[] => (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []);
   const before = names();
-  // The record comes first, so that no crash leaves quarantined writes of which status says nothing.
+  // Write the record first, so that a crash cannot leave quarantined writes that `cluster status` does not report.
   if (record !== null) unmerged.replace(record);
   const admitted = await leave();
   const path = resolve(quarantineDirectory, names().find((name) => !before.includes(name)) ?? "");
   if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
   const directory = shellQuote(path);
   const target = config.builtInCa === null ? ` --endpoints=${shellQuote(config.advertiseClientUrls[0]!)}` : "";
-  // Both clusters have started empty, at revision 1, and share nothing else.
+  // Both clusters started empty, so revision 1 is all that they have in common.
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +
     `cluster, run here: quorate cluster merge ${directory} --after-revision 1${target}`;
@@ -225,7 +236,10 @@ async function leaveCluster(
   return { admitted, text };
 }
 
-/** With every entry of the WAL applied. Null if the data cannot be read, which is no reason to keep two clusters. */
+/**
+ * Reads the member's data with all WAL entries applied. Resolves with null if the data is unreadable, which must not
+ * prevent ending the split brain.
+ */
 async function contentsOf({ dataDirectory, walDirectory }: Config, platform: Platform): Promise<Copy | null> {
   const scratch = `${dataDirectory}/member.counting`;
   rmSync(scratch, { recursive: true, force: true });

@@ -1,4 +1,6 @@
-/** A member remembers across restarts that its database is damaged (lifecycle/src/directory/layout.ts has the marker). */
+/**
+ * Persists across restarts that a member's database is corrupt, in a marker file (lifecycle/src/directory/layout.ts).
+ */
 import { recallCorruption } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/platform";
@@ -12,7 +14,7 @@ export function recordCorruption(text: string, config: Config, log: Log): void {
   advise(config, log);
 }
 
-/** Logs the corruption that an earlier run has found, and tells the member of it. */
+/** Logs the corruption that an earlier run recorded, and marks the member's database as corrupt again. */
 export function restoreCorruptionState(member: Member, config: Config, log: Log): void {
   const text = recallCorruption(member, config.dataDirectory, new NodeDisk());
   if (text === null) return;

@@ -1,4 +1,7 @@
-/** Mends a damaged database (member/src/startup/database-repair.ts) on this machine: with its locks, and over the other members' sockets. */
+/**
+ * Repairs a corrupt database by downloading one from another member (member/src/startup/database-repair.ts), using real
+ * locks and sockets.
+ */
 import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
 import { DatabaseRepair, type Donor, OfflineWal, type Platform } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
@@ -13,9 +16,10 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { clientOf } from "./member-rejoin.ts";
 
 /**
- * Resolves with true if the directory is to be opened anew: it is mended, or a successor waits in it. With false it is as it was, and
- * the log says why. A member that `canRun` with its damage gives up soon. Another one waits for as long as no other member answers at
- * all, as it would wait for them to elect a leader.
+ * Resolves with true if the directory should be reopened, because it was repaired or a staged directory awaits
+ * adoption. With false the directory is unchanged, and the reason is logged. A member that `canRun` despite the
+ * corruption gives up quickly. Any other member keeps waiting while no peer is reachable, just as it would wait for an
+ * election.
  */
 export async function repairDatabase(
   config: Config,
@@ -44,7 +48,9 @@ export async function repairDatabase(
   }
 }
 
-/** Takes the steps that a crash has left. Rejects with DirectoryLockError, the log's error or the system's. */
+/**
+ * Completes a repair that a crash has interrupted. Rejects with DirectoryLockError, a WAL error or a file system error.
+ */
 export async function finishRepair(config: Config, platform: Platform): Promise<void> {
   await withLog(config, platform, (log) => repairOf(config, platform, log).finish());
 }

@@ -2,7 +2,7 @@
  * The route by which a diverged member announces itself (lifecycle/src/disaster-recovery/diverged-peers.ts).
  *
  *   POST   /members/diverged   the sender holds entries that the cluster has lost   204; 410 if the sender was removed
- *   DELETE /members/diverged   an operator has merged them                          the same
+ *   DELETE /members/diverged   an operator has merged those entries                 the same
  */
 import type { DivergedPeers } from "@quorate/lifecycle";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";

@@ -1,17 +1,20 @@
-/** What root makes for a service, as under sudo, has to belong to the service's user. */
+/** Ensures that files which root creates for a member, as under sudo, belong to the member's service user. */
 import { existsSync, lchownSync, readdirSync, rmdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 
 export interface Owner {
   readonly uid: number;
   readonly gid: number;
-  /** The data directory, or else the highest of the directories that have to be made for it. An absolute path. */
+  /**
+   * The absolute path of the data directory or, if its parents are missing, of the topmost directory that has to be
+   * created.
+   */
   readonly directory: string;
 }
 
 /**
- * The owner of member/ if that is not root, else that of the data directory, else that of the nearest directory above it. Call it before
- * any directory is made. Throws the system's error.
+ * Returns the owner of member/ unless that is root, else the owner of the data directory, else that of its nearest
+ * existing ancestor. Call it before creating any directory. Throws file system errors.
  */
 export function ownerFor(dataDirectory: string): Owner {
   let directory = resolve(dataDirectory);
@@ -22,15 +25,18 @@ export function ownerFor(dataDirectory: string): Owner {
   return { uid, gid, directory };
 }
 
-/** Why a member that runs as `owner` could not adopt a directory that root has staged; null if nothing speaks against it. */
+/** Returns why a member that runs as `owner` could not adopt a directory staged by root, or null if it could. */
 export function ownerProblem({ uid, directory }: Owner): string | null {
   const status = statSync(directory, { throwIfNoEntry: false });
-  // The member's user may be in the directory's group.
+  // A group-writable directory is accepted, because the member's user may be in that group.
   if (!isRoot() || status === undefined || status.uid === uid || (status.mode & 0o022) !== 0) return null;
   return `${directory}/member belongs to uid ${uid}, who may not write to ${directory}: give that directory to the same user first`;
 }
 
-/** Gives `directory` and all that is in it to `owner`, if this process is root's. Returns `directory`. Throws the system's error. */
+/**
+ * Recursively changes the owner of `directory` to `owner`, if this process runs as root. Returns `directory`. Throws
+ * file system errors.
+ */
 export function chownedTo({ uid, gid }: Owner, directory: string): string {
   if (!isRoot()) return directory;
   for (const name of ["", ...readdirSync(directory, { recursive: true, encoding: "utf8" })]) {
@@ -39,7 +45,7 @@ export function chownedTo({ uid, gid }: Owner, directory: string): string {
   return directory;
 }
 
-/** Removes the directories above `dataDirectory` that were made for it after {@link ownerFor}, as far as they are empty. */
+/** Removes the empty parent directories of `dataDirectory` that were created after the call of {@link ownerFor}. */
 export function removeEmptyParents({ directory: highest }: Owner, dataDirectory: string): void {
   for (let each = resolve(dataDirectory); each !== highest; ) {
     each = dirname(each);

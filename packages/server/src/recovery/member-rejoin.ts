@@ -1,4 +1,7 @@
-/** Carries out the readmission of a member whose data is of no more use (lifecycle/src/repair/readmission.ts), on this machine's files and sockets. */
+/**
+ * Rejoins a member whose data has become unusable as a new member (lifecycle/src/repair/readmission.ts), using real
+ * files and sockets.
+ */
 
 import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
 import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
@@ -20,9 +23,10 @@ const RESPONSE_TIMEOUT_MS = 2000;
 const JOIN_TOKEN_TTL_MS = 7 * 24 * 60 * 60 * 1000;
 
 /**
- * Resolves with the configuration to open the emptied directory with, or else nothing has changed: with "leaderless" if the member
- * can rejoin once the others have a leader, and with null if it needs an operator. `free` is awaited before files are moved, for a member that has them open.
- * Rejects with DirectoryLockError or the system's error.
+ * Quarantines the member's files if the cluster readmits it, and resolves with the configuration to open the emptied
+ * directory with. Otherwise nothing changes: it resolves with "leaderless" if the member can rejoin once its peers have
+ * a leader, and with null if an operator must intervene. `free` is awaited before the files are moved, so that a
+ * running member can close them. Rejects with DirectoryLockError or a file system error.
  */
 export async function rejoin(
   config: Config,
@@ -41,8 +45,8 @@ export async function rejoin(
     quarantine: async () => void (await quarantine(config, cause, platform)),
   });
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
-  // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
-  // Without any, a machine with a secret would look for the others once more.
+  // The new join token is stored in the directory, and the one from --join may be the old token of the original join.
+  // With --join-secret the stored token is passed on, because otherwise the machine would run discovery again.
   const joinToken = config.builtInCa?.autoBootstrap ? new BuiltInCa(config.builtInCa.directory).invitation : null;
   const ca = config.builtInCa === null ? null : { ...config.builtInCa, joinToken };
   return {
@@ -52,7 +56,10 @@ export async function rejoin(
   };
 }
 
-/** Tells the other members that this one has diverged. Resolves with false if its cluster has removed it, or was replaced. */
+/**
+ * Notifies the other members that this member has diverged. Resolves with false if the cluster has removed the member,
+ * or was replaced.
+ */
 export async function announceDivergence(config: Config, isMerged: boolean, platform: Platform): Promise<boolean> {
   const cached = readCachedMemberList(config.dataDirectory);
   if (cached === null) return true;
@@ -69,7 +76,7 @@ export async function announceDivergence(config: Config, isMerged: boolean, plat
   return [...(await fanOut(others, isStillMemberAt)).answers.values()].every(Boolean);
 }
 
-/** What an operator can do for a member that {@link rejoin} has found no way for. */
+/** Returns advice for the operator when {@link rejoin} could not readmit the member automatically. */
 export function rejoinAdvice(config: Config, cause: RejoinCause): string {
   const { name, builtInCa: ca, dataDirectory } = config;
   const wayIn =
@@ -99,13 +106,19 @@ async function isAwaited(config: Config, cached: Roster | null, platform: Platfo
   return [...answers.values()].some(({ members }) => members.some(isSuccessor));
 }
 
-/** False for the token by which this member came, which a unit file keeps. */
+/**
+ * True if --join has a token for a new member. False for the token with which this member originally joined, which may
+ * still be in its unit file.
+ */
 function hasUnusedToken({ builtInCa: ca }: Config, cached: Roster | null): boolean {
   const code = ca?.joinToken ?? null;
   return code !== null && decodeJoinToken(code).memberId !== cached?.memberId;
 }
 
-/** With "now", the directory has a join token. */
+/**
+ * Issues a join token for this machine with its own CA key, if it can rejoin. If the result is "now", the token is
+ * stored in the data directory.
+ */
 async function issueOwnJoinToken(
   config: Config,
   cached: Roster | null,
@@ -153,7 +166,9 @@ async function redeemJoinToken(config: Config, platform: Platform): Promise<bool
   }
 }
 
-/** Asks other members in the name of the one that `config` describes. Throws the reason if a file for TLS is refused. */
+/**
+ * Creates a peer client that authenticates as the member which `config` describes. Throws if a TLS file is unusable.
+ */
 export function clientOf(config: Config, { clock, timers, log }: Platform): PeerClient {
   const tls = new Credentials(config.peerTls, clock, log);
   return new PeerClient({

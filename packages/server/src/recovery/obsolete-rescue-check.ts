@@ -1,4 +1,7 @@
-/** Looks for the members of the old cluster before a staged rescue is adopted (lifecycle/src/disaster-recovery/staged-rescue.ts). */
+/**
+ * Probes the members of the old cluster before a staged rescue is adopted
+ * (lifecycle/src/disaster-recovery/staged-rescue.ts).
+ */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { lookForAll } from "@quorate/lifecycle/disaster-recovery/survivors";
 import type { Platform } from "@quorate/member";
@@ -8,7 +11,7 @@ import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { clientOf } from "./member-rejoin.ts";
 
-/** Withdraws the rescued successor if the old cluster has a majority again. */
+/** Discards the staged rescue if the old cluster has regained its quorum. */
 export async function cancelRescueIfObsolete(config: Config, platform: Platform): Promise<void> {
   const cached = readCachedMemberList(config.dataDirectory);
   if (cached === null) return;

@@ -1,4 +1,7 @@
-/** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
+/**
+ * Fences the members of a cluster that a rescue or restore has replaced, by rejecting their peer requests. lineage.ts
+ * defines the response contents.
+ */
 
 import { lineageOf, newsFor } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER, positionIn } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
@@ -10,7 +13,7 @@ import type { PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
 import type { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
-/** The response to any request by a member of a cluster that was replaced; null for other callers. */
+/** Returns the fencing response for any request from a member of a replaced cluster, or null for other callers. */
 export function supersededResponse(
   member: MemberView,
   unmerged: UnmergedWritesFile,

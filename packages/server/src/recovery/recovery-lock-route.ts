@@ -1,4 +1,4 @@
-/** A member's recovery lock (lifecycle/src/disaster-recovery/recovery-lock.ts) on the peer port. */
+/** Serves a member's recovery lock (lifecycle/src/disaster-recovery/recovery-lock.ts) on the peer port. */
 import { RecoveryLock } from "@quorate/lifecycle";
 import { isForming } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";

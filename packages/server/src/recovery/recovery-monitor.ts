@@ -1,7 +1,8 @@
 /**
- * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date and looks for a staged directory. A
- * cluster that has replaced its own says so when it rejects a stream (lineage.ts).
- * If its database is damaged, it also asks the others whether one of them could give it a whole one (database-repair.ts).
+ * Monitors a running member for recovery events. Twice per second it updates the cached member list, and checks for a
+ * directory staged by a rescue or restore. It also learns from rejected streams that the cluster was replaced
+ * (lineage.ts). If the database is corrupt, it asks the peers whether one can supply an intact database
+ * (database-repair.ts).
  */
 
 import { existsSync } from "node:fs";
@@ -23,7 +24,7 @@ interface RecoveryMonitorOptions {
   readonly client: Pick<PeerClient, "databaseOffer" | "supersession">;
   readonly dataDirectory: string;
   readonly log: Log;
-  /** May be called more than once. */
+  /** Called when the member must be interrupted for a recovery or repair, possibly more than once. */
   readonly replaced: (interruption: Interruption) => void;
 }
 
@@ -89,7 +90,7 @@ export class RecoveryMonitor {
     const kind = stagedIn(dataDirectory);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
-    // The others are back, and may have acknowledged writes that the rescued copy lacks.
+    // The cluster has a leader again, and may have acknowledged writes that the rescued copy lacks.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }
 }

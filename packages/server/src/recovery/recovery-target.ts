@@ -1,12 +1,13 @@
 /**
- * The data directory in which `quorate cluster rescue` and `restore` begin a new cluster. The member in it may run meanwhile: nothing of
- * its own is touched here. It finds its successor (staging-and-quarantine.ts) and starts again as that, and the members that are taken along hear of
- * it when they call (lineage.ts).
+ * The data directory in which `quorate cluster rescue` and `restore` bootstrap a new cluster. Its member may keep
+ * running, because none of the member's own files are modified here. The member detects the staged directory
+ * (staging-and-quarantine.ts) and restarts from it. The other retained members learn of the new cluster when they
+ * contact it (lineage.ts).
  *
- *   read copies ─▶ look for the members ─▶ build ─▶ offer ─▶ until the new cluster serves
- *   └──────────── nothing has changed ─────────────┘
+ *   read copies ─▶ probe the members ─▶ build ─▶ stage ─▶ wait until the new cluster serves
+ *   └─────────── nothing has changed ───────────┘
  *
- * lifecycle/src/disaster-recovery/new-cluster.ts has the invariants of the new cluster.
+ * lifecycle/src/disaster-recovery/new-cluster.ts states the invariants of the new cluster.
  */
 
 import { existsSync, rmSync, statSync } from "node:fs";
@@ -64,28 +65,39 @@ export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
 export { isRunningIn, readCachedMemberList };
 
 export interface RecoveryTargetOptions {
-  /** Flags of `quorate serve` without their dashes, which say where the data is and, for an empty directory, who its member will be. */
+  /**
+   * The flags of `quorate serve`, without dashes. They locate the data and, for an empty directory, define the new
+   * member.
+   */
   readonly settings: Settings;
-  /** The files of the certificate that this command shows at https peer URLs. Null: the certificates in the data directory. */
+  /**
+   * The certificate files with which this command authenticates to https peer URLs. Null uses the certificates in the
+   * data directory.
+   */
   readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
 }
 
 export interface CorruptDirectory {
   readonly path: string;
   readonly files: MemberFiles;
-  /** Fails as `salvageCopy` does. */
+  /** Salvages the directory. Throws like `salvageCopy`. */
   readonly salvage: (sources: SalvageSources) => SalvagedCopy;
 }
 
 export interface NewClusterPlan extends NewClusterOptions {
   readonly copy: Copy;
-  /** Other copies that were read, of which one may have the key of the authority. */
+  /** The other copies that were read. One of them may contain the CA key. */
   readonly others: readonly Copy[];
-  /** Other members of `old`. One with a `dataDirectory` is on this machine and does not run, so its directory is made ready here. */
+  /**
+   * The other members of `old` that the new cluster retains. A member with a `dataDirectory` is local and stopped, so
+   * its directory is prepared here.
+   */
   readonly along: readonly (OldMember & { readonly dataDirectory?: string })[];
 }
 
-/** A member looks for a successor twice a second, and gives its calls a second to end. */
+/**
+ * A running member checks for a staged directory twice per second, and then gives its open calls one second to finish.
+ */
 const ADOPTION_TIMEOUT_MS = 20_000;
 const RESPONSE_TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 100;
@@ -96,14 +108,17 @@ export class RecoveryTarget {
   readonly #client: PeerClient;
   readonly #scratch: string;
   readonly #owner: Owner;
-  /** The data directory did not exist when the site was opened. */
+  /** True if the data directory did not exist when this object was created. */
   readonly #isNew: boolean;
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
-  /** The successor that a running member has yet to take. */
+  /** The kind of staged directory that the running member has yet to adopt, or null. */
   #offered: "rescued" | "restored" | null = null;
 
-  /** Rejects with the reason if the directory cannot be used, or another such command works in it. Close it after use. */
+  /**
+   * Locks the data directory for a recovery. Rejects if it is unusable, or another recovery command is using it. Close
+   * the result after use.
+   */
   static async open(options: RecoveryTargetOptions): Promise<RecoveryTarget> {
     const target = new RecoveryTarget(options);
     rejectEtcdData(target.config, target.#platform.disk);
@@ -121,7 +136,8 @@ export class RecoveryTarget {
       );
     }
     makeDurably(target.#scratch, target.#platform);
-    // If this command is killed, the next one takes the owner from the directories that this one has made.
+    // Change the owner right away: if this command is killed, the next one derives the owner from the directories
+    // created here.
     if (target.#isNew && existsSync(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
     target.#lock = await DirectoryLock.acquire(target.#scratch);
     rmSync(`${target.#scratch}/work`, { recursive: true, force: true });
@@ -131,7 +147,7 @@ export class RecoveryTarget {
   private constructor({ settings, tls }: RecoveryTargetOptions) {
     this.config = configOf(settings, true);
     const directory = resolve(this.config.dataDirectory);
-    // On the data's own disk, which has room, and from which a directory can be renamed into place.
+    // The scratch directory is on the data's own volume, which has enough space and allows an atomic rename into place.
     this.#scratch = existsSync(directory) ? `${directory}/recovering` : `${directory}.recovering`;
     this.#owner = ownerFor(directory);
     this.#isNew = !existsSync(directory);
@@ -150,12 +166,17 @@ export class RecoveryTarget {
     return hasMemberData(this.config);
   }
 
-  /** Who gets the files that this command makes, if it runs as root; null for any other user, who keeps them. */
+  /**
+   * The user who will own the new files if this command runs as root. Null for any other user, who remains the owner.
+   */
   get owner(): Owner | null {
     return isRoot() ? this.#owner : null;
   }
 
-  /** The backup settings that a copy or the member here has recorded, the most recent kind of record first. */
+  /**
+   * Returns the backup settings that the local member or one of the copies has recorded. Settings files take precedence
+   * over the settings inside a copy's data.
+   */
   backupSettingsOf(copies: readonly Copy[]): BackupSettings | undefined {
     const directories = [this.config.dataDirectory, ...copies.map(({ path }) => path)];
     return [...directories.map(savedSettings), ...copies.map(({ backups }) => backups)].find(
@@ -163,14 +184,17 @@ export class RecoveryTarget {
     );
   }
 
-  /** A path on the data's own disk at which nothing is yet. Whatever is put there goes when the site is closed. */
+  /** Returns an unused path on the data's own volume. Anything created there is removed by {@link close}. */
   freePath(): string {
     const path = `${this.#scratch}/work/copy-${++this.#copyCount}`;
     makeDurably(dirname(path), this.#platform);
     return path;
   }
 
-  /** Default: the directory here. `walOfPath` defaults to its member/wal. Rejects with an Error that says what is wrong with the copy. */
+  /**
+   * Reads the copy at `path`, by default the local data directory. `walOfPath` defaults to member/wal in the copy.
+   * Rejects with an Error that describes the problem with the copy.
+   */
   read(path?: string, walOfPath?: string): Promise<Copy> {
     const { dataDirectory, walDirectory } = this.config;
     const scratch = this.freePath();
@@ -181,8 +205,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * Verifies a data directory whose member does not run; default: the one here. Resolves with null if it is no directory of Quorate, or
-   * if no data in it is corrupt. Fails as `filesOf` does.
+   * Verifies the data directory of a stopped member, by default the local one. Resolves with null if it is not a
+   * Quorate data directory, or none of its data is corrupt. Throws like `filesOf`.
    */
   async findCorruption(path?: string): Promise<CorruptDirectory | null> {
     const paths = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
@@ -196,8 +220,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * The files of a data directory that has a database and no WAL, such as one of a member with --wal-dir; null for anything else. No
-   * cluster can begin with them, but a salvage can take records from them. Fails as `filesOf` does.
+   * Reads the files of a data directory that has a database but no WAL, such as that of a member with --wal-dir.
+   * Resolves with null for any other path. No cluster can be bootstrapped from these files, but a salvage can use their
+   * records. Throws like `filesOf`.
    */
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
     if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !hasDatabase(`${path}/member`))
@@ -208,14 +233,14 @@ export class RecoveryTarget {
     return filesOf({ dataDirectory: path, walDirectory });
   }
 
-  /** The members that run, the one here included. */
+  /** Probes all members, including the local one, and resolves with those that are running. */
   findRunningMembers({ members, clusterId }: Roster): Promise<Sighting[]> {
     return lookForAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#platform.timers), ownUrls: [] });
   }
 
   /**
-   * The peer URL at which a cluster answers that goes on without the member here: by a rescue or a restore, or with the old id, as after
-   * --force-new-cluster. Null if none does.
+   * Resolves with the peer URL of a cluster that has continued without the local member: after a rescue or restore, or
+   * under the old cluster ID, as after --force-new-cluster. Resolves with null if there is none.
    */
   async replacementClusterOf({ members, clusterId, memberId }: Roster): Promise<string | null> {
     const client = this.#client;
@@ -235,7 +260,10 @@ export class RecoveryTarget {
     return members.find((each) => answers.get(each))?.peerUrls[0] ?? null;
   }
 
-  /** Takes the recovery locks of the running members of the new cluster. Resolves with null, or with why the command must not go on. */
+  /**
+   * Acquires the recovery locks of the new cluster's running members. Resolves with null, or with the reason why the
+   * command must abort.
+   */
   async lockMembers({ old, own, along }: NewClusterPlan, isRunning: boolean): Promise<string | null> {
     if (old === null) return null;
     const running = [...(isRunning ? [own] : []), ...along.filter(({ dataDirectory }) => dataDirectory === undefined)];
@@ -244,40 +272,46 @@ export class RecoveryTarget {
     );
   }
 
-  /** Whether the new cluster gets an authority that no client knows. A voter that is taken along would hand the old one's key over. */
+  /**
+   * True if the new cluster gets a new CA, which no client trusts yet. That is not needed if a retained voter can
+   * supply the old CA key.
+   */
   createsCa(plan: NewClusterPlan): boolean {
     const ca = this.#keylessCa();
     return ca !== null && this.#caSource(ca, plan).kind === "create";
   }
 
-  /** The member here has been shown to lack entries that it had confirmed, and does not start. */
+  /**
+   * True if a log rollback was detected: the local member lacks entries that it had acknowledged, and refuses to start.
+   */
   get isRolledBack(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "rolledBack"));
   }
 
-  /** The member here holds committed entries that its cluster has lost, and does not start. */
+  /** True if the local member holds committed entries that its cluster has lost, and refuses to start. */
   get isDiverged(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "diverged"));
   }
 
-  /** The member here has heard of such a cluster. */
+  /** True if the local member has learned that a rescue or restore replaced its cluster. */
   get isSuperseded(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "superseded"));
   }
 
-  /** Listens in place of a member that does not run, for members that have joined while it was away. See `callerAt`. */
+  /** Listens on the peer URL of a stopped member, to detect members that joined while it was down. See `callerAt`. */
   callerAt(peerUrl: string): Promise<string | null> {
     return callerAt(parseUrl(peerUrl), this.#platform.timers);
   }
 
   /**
-   * Builds the new cluster's first member. Nothing has changed before the call that it resolves with puts that in place. If the member
-   * here `isRunning`, the call waits until it has taken its successor, and rejects with RefusedError if it does not.
+   * Builds the first member of the new cluster, and resolves with a function that stages it. Nothing changes until that
+   * function is called. If the local member `isRunning`, the function waits until it has adopted the staged directory,
+   * and rejects with RefusedError if it does not.
    */
   async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = plan;
     const platform = this.#platform;
-    // A snapshot has no identity file. It counts as a copy of the history here.
+    // A snapshot has no identity file, so it is assumed to share the history of the local data directory.
     const [source, ids] =
       plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
@@ -295,7 +329,8 @@ export class RecoveryTarget {
       );
       const followers = new Map<string, string>();
       try {
-        // Whatever needs space comes before the first directory is staged, so that a full volume changes nothing.
+        // Do everything that needs disk space before staging the first directory, so that a full volume changes
+        // nothing.
         for (const { member, there } of stopped) {
           makeDurably(there, platform);
           followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, platform));
@@ -333,13 +368,19 @@ export class RecoveryTarget {
     }
   }
 
-  /** The members of the new cluster, as the one here lists them; those that serve have client URLs. Null: it does not answer yet. */
+  /**
+   * Fetches the new cluster's member list from the local member, or resolves with null if it does not respond yet.
+   * Members that are serving have client URLs.
+   */
   async membersOf({ clusterId, memberId, members }: Bootstrap): Promise<readonly Member[] | null> {
     const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, RESPONSE_TIMEOUT_MS);
     return list.kind === "answered" && list.clusterId === clusterId ? list.members : null;
   }
 
-  /** Removes the scratch folder, and a successor that a running member has not taken. May be called again. */
+  /**
+   * Removes the scratch directory, and any staged directory that a running member has not adopted. Safe to call
+   * repeatedly.
+   */
   close(): void {
     if (this.#lock === null) return;
     if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered);
@@ -349,13 +390,19 @@ export class RecoveryTarget {
     this.#lock = null;
   }
 
-  /** Null if the member here has no authority, or has its key. */
+  /**
+   * Returns the built-in CA if its key is missing here. Returns null if the local member does not use the built-in CA,
+   * or has the key.
+   */
   #keylessCa(): BuiltInCa | null {
     const ca = new BuiltInCa(`${this.config.dataDirectory}/authority`);
     return (this.config.builtInCa !== null || ca.exists) && !ca.hasKey ? ca : null;
   }
 
-  /** A new machine, or a learner's, takes the authority that came with a copy, so that clients' certificates stay good, or makes one. */
+  /**
+   * Provides a CA for a new machine or a former learner. It adopts the CA of a copy if possible, so that client
+   * certificates stay valid, and otherwise creates one.
+   */
   #provideCa(plan: NewClusterPlan): void {
     const ca = this.#keylessCa();
     if (ca === null) return;
@@ -374,13 +421,18 @@ export class RecoveryTarget {
   }
 }
 
-/** A member whose database is lost altogether still has its log, and the note of whose database it was. */
+/**
+ * True if the directory holds a member. A member that has lost its entire database still has its WAL and its `owner`
+ * file.
+ */
 function hasMemberData({ dataDirectory, walDirectory }: MemberPaths): boolean {
   if (hasDatabase(`${dataDirectory}/member`)) return true;
   return existsSync(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
 }
 
-/** Lets a diverged member quarantine its files and rejoin. Throws the system's error. */
+/**
+ * Writes the marker file that allows a diverged member to quarantine its files and rejoin. Throws file system errors.
+ */
 export function markMerged(dataDirectory: string): void {
   writePrivateFile(markerPath(dataDirectory, "merged"), "");
 }

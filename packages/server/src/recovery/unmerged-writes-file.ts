@@ -1,7 +1,7 @@
 /**
- * `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks, and `dismissed.json` those whose writes were
- * merged or given up. lifecycle/src/disaster-recovery/unmerged-ledger.ts decides their contents. They lie beside `member/`, so they stay
- * when the member rejoins or follows another rescue.
+ * `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks, and `dismissed.json`
+ * lists those whose writes were merged or discarded. lifecycle/src/disaster-recovery/unmerged-ledger.ts determines the
+ * contents. The files are outside of `member/`, so they survive when the member rejoins or follows another rescue.
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { ClusterReport, UnmergedWrites } from "@quorate/health";
@@ -23,10 +23,13 @@ export class UnmergedWritesFile {
   readonly #dataDirectory: string;
   readonly #log: Log;
   #ledger: Ledger;
-  /** What the files hold. After a failed write it lags, and the next change or copy writes again. */
+  /**
+   * The contents of the files on disk. After a failed write this differs from `#ledger`, and the next update writes
+   * again.
+   */
   #stored: Ledger;
 
-  /** A file that cannot be read or written is a warning: fencing and serving must not depend on it. */
+  /** Read and write errors are only logged as warnings, because fencing and serving must not depend on these files. */
   constructor(dataDirectory: string, log: Log) {
     this.#dataDirectory = dataDirectory;
     this.#log = log;
@@ -42,15 +45,21 @@ export class UnmergedWritesFile {
     return this.#ledger.dismissed;
   }
 
-  /** The record is durable on return. The file is written only when a caller has something new, a few times after a rescue. */
+  /**
+   * Durably records an old member that has contacted this one. The file is written only for new information, which
+   * happens a few times after a rescue.
+   */
   recordCaller(lineage: Lineage, caller: OldCaller): void {
     for (const record of withCaller([], lineage, caller)) this.add(record);
   }
 
-  /** As {@link recordCaller}, for a member of a rival history. */
+  /** Like {@link recordCaller}, for a member of a cluster with a competing history. */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
-  /** As {@link add}, for a split. It replaces the cluster's record that names no directory, which an unfinished quarantine leaves. */
+  /**
+   * Like {@link add}, after a split brain. Replaces any record for the same cluster that has no directory, which an
+   * interrupted quarantine leaves behind.
+   */
   replace(record: UnmergedWrites): void {
     const others = this.records.filter(
       ({ clusterId, forRoot }) => clusterId !== record.clusterId || forRoot !== undefined,
@@ -58,7 +67,7 @@ export class UnmergedWritesFile {
     this.#save({ ...this.#ledger, open: [...others, record] });
   }
 
-  /** Takes over the records of the other members. Malformed ones are left out. */
+  /** Merges in the records from the other members' status reports, skipping malformed ones. */
   copyFrom({ members }: ClusterReport): void {
     const others = members.map(({ report }) => ({
       open: recordsAmong(report?.unmerged),

@@ -1,10 +1,10 @@
 /**
- * Makes the server's side of TLS handshakes for one listener. It takes a socket whose first bytes are a handshake, and
- * returns a TLS socket whose certificate has been checked, or logs who was turned away and why (etcd's "rejected
- * connection on ..."). Every TLS connection to a member comes through here.
+ * Performs the server side of TLS handshakes for one listener. It takes a socket whose first bytes are a handshake, and
+ * either yields a TLS socket with a verified client certificate, or logs the rejection and its reason (etcd's "rejected
+ * connection on ..."). Every incoming TLS connection of a member passes through here.
  *
- * Clients resume sessions by tickets. All listeners of one {@link Credentials} share the key of the tickets, so that a
- * client can resume at any of them. The key changes with the files (credentials.ts).
+ * Clients resume sessions with tickets. All listeners of one {@link Credentials} share the ticket key, so a client can
+ * resume at any of them. The key is rotated whenever the TLS files change (credentials.ts).
  */
 import type { Socket } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
@@ -18,31 +18,36 @@ import type { Credentials, LoadedFiles } from "./credentials.ts";
 import { causeOf } from "./pem-files.ts";
 
 export interface TlsAcceptorOptions {
-  /** The kind of port. On a client port handshakes begin one a turn, on a peer port at once. */
+  /**
+   * The kind of port. A client port starts one handshake per event-loop turn, and a peer port starts them immediately.
+   */
   readonly endpoint: "client" | "peer";
-  /** The protocols offered above TLS (ALPN), in order of preference. Clients that do not negotiate may speak any. */
+  /** The ALPN protocols, in order of preference. Clients that do not use ALPN may speak any of them. */
   readonly protocols: readonly string[];
-  /** How long a handshake may take. */
+  /** The handshake timeout. */
   readonly handshakeMs: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Default: the machine's resolver. */
+  /** The DNS resolver. Default: the system's. */
   readonly resolver?: Resolver;
   /**
-   * Tells a client that speaks HTTP/1.1 why it is refused, and closes the connection. Default: the connection is closed, if
-   * there was no certificate with an alert of TLS.
+   * Sends a rejected HTTP/1.1 client the reason, and closes the connection. Default: the connection is just closed,
+   * with a TLS alert if the client sent no certificate.
    */
   readonly explainRejection?: (secure: TLSSocket, error: string) => void;
-  /** Those without a certificate are expected, and not worth a warning. Default false. */
+  /**
+   * True if clients without a certificate are expected, because joining members have none. They are then logged at
+   * debug level. Default: false.
+   */
   readonly expectsJoiningMembers?: boolean;
 }
 
 /** What the listener knows of a client before the handshake. */
 interface PendingClient {
-  /** Called when the handshake's turn has come, from when on the client can go on. Default: nothing. */
+  /** Called when the queued handshake starts, from which point the client can make progress. Default: no callback. */
   begins?(): void;
-  /** It may speak HTTP/1.1, and so is no gRPC client. Default false. */
+  /** True if the client may speak HTTP/1.1, and so is not a gRPC client. Default: false. */
   readonly maySpeakHttp1?: boolean;
 }
 
@@ -50,10 +55,10 @@ export class TlsAcceptor {
   readonly #credentials: Credentials;
   readonly #options: TlsAcceptorOptions;
   readonly #queue: HandshakeQueue;
-  /** Replaced when the files change; handshakes under way keep theirs. */
+  /** The TLS context, which is replaced when the files change. Handshakes in progress keep the old one. */
   #current: { readonly files: LoadedFiles; readonly context: SecureContext } | null = null;
 
-  /** `credentials` must have a certificate for the server to show. */
+  /** `credentials` must include a server certificate. */
   constructor(credentials: Credentials, options: TlsAcceptorOptions) {
     this.#credentials = credentials;
     this.#options = options;
@@ -61,8 +66,8 @@ export class TlsAcceptor {
   }
 
   /**
-   * Takes over a paused socket. Calls `accepted` with the TLS socket once its client has been let in; otherwise the
-   * socket is closed.
+   * Takes ownership of a paused socket. Calls `accepted` with the TLS socket once the client is verified, and otherwise
+   * closes the socket.
    */
   accept(socket: Socket, accepted: (secure: TLSSocket) => void, client: PendingClient = {}): void {
     const begin = (): void => {
@@ -70,7 +75,7 @@ export class TlsAcceptor {
       client.begins?.();
       this.#begin(socket, accepted, client.maySpeakHttp1 === true ? this.#options.explainRejection : undefined);
     };
-    // Members are few, and no client can be served before they have reached each other.
+    // Peer handshakes skip the queue: there are few peers, and no client can be served until they are connected.
     if (this.#options.endpoint === "peer") begin();
     else this.#queue.add(begin);
   }
@@ -84,21 +89,21 @@ export class TlsAcceptor {
     const { protocols, handshakeMs, clock } = this.#options;
     const { config } = this.#credentials;
     const files = this.#credentials.current();
-    // Taken now, because a closed socket no longer knows its remote address.
+    // Read the remote address now, because it is unavailable once the socket is closed.
     const remote = remoteOf({ socket });
-    // A tls.Server would drop the intermediate certificates before we could look at them (nodejs/node#65579).
+    // A tls.Server would discard the intermediate certificates before we could verify them (nodejs/node#65579).
     const options = {
       isServer: true,
       secureContext: this.#contextOf(files),
       requestCert: config.requireClientCertificate,
-      // OpenSSL refuses clients that show no certificate, unless they can be told why. A certificate that is shown is
-      // judged by certificate-verification.ts instead.
+      // OpenSSL rejects clients without a certificate, unless we can send them the reason over HTTP. A presented
+      // certificate is verified by certificate-verification.ts instead.
       rejectUnauthorized: config.requireClientCertificate && explainRejection === undefined,
       ALPNProtocols: [...protocols],
       handshakeTimeout: handshakeMs,
     };
     const secure = new TLSSocket(socket, options);
-    // The context forbids it as well, and credentials.ts says why.
+    // The TLS context forbids renegotiation too; credentials.ts explains why.
     secure.disableRenegotiation();
     let isOver = false;
     const reject = (rejection: Rejection, level: "debug" | "warn" = "warn"): void => {
@@ -114,7 +119,8 @@ export class TlsAcceptor {
     secure.on("error", fail);
     // Without a tls.Server, OpenSSL's errors and a handshake's timeout are emitted under this name.
     secure.on("_tlsError", fail);
-    // Port scans and health checks close the connection without a word, and would fill the log.
+    // Debug level, because port scans and health checks close the connection without a handshake and would flood the
+    // log.
     secure.once("close", () => reject({ error: "EOF", names: null }, "debug"));
     secure.once("secure", () => {
       const resolver = this.#options.resolver ?? process.getBuiltinModule("node:dns/promises");
@@ -144,8 +150,8 @@ export class TlsAcceptor {
 
   #log(remote: string, secure: TLSSocket, { error, names }: Rejection, level: "debug" | "warn"): void {
     const { endpoint, log } = this.#options;
-    // `names` is null for a certificate that is not trusted: its names could fill the log, 88 KB
-    // at a time. etcd omits them, too.
+    // `names` is null for an untrusted certificate, whose names could flood the log with 88 KB per line. etcd omits
+    // them too.
     const presented =
       names === null ? {} : { "ip-addresses": names.addresses.map(addressText), "dns-names": names.hosts };
     log[level](`rejected connection on ${endpoint} endpoint`, {
@@ -158,14 +164,15 @@ export class TlsAcceptor {
 }
 
 /**
- * Begins one TLS handshake in each turn of the event loop. A handshake costs a signature, about a
- * millisecond. After a restart thousands of clients connect at once, and neither heartbeats nor connected
- * clients may have to wait for all of them.
+ * Starts one TLS handshake per event-loop turn. A handshake costs a signature, about a millisecond. After a restart,
+ * thousands of clients connect at once, and heartbeats and connected clients must not wait for all of them.
  */
 export class HandshakeQueue {
   readonly #nextTurn: (run: () => void) => void;
   readonly #turn: () => void = () => this.#beginOne();
-  /** Handshakes in the order they came. Those before `#at` have begun; new ones are added to `#later`. */
+  /**
+   * The queued handshakes, in arrival order. Those before index `#at` have started; new ones are appended to `#later`.
+   */
   #batch: (() => void)[] = [];
   #at = 0;
   #later: (() => void)[] = [];
@@ -176,7 +183,7 @@ export class HandshakeQueue {
     this.#nextTurn = nextTurn;
   }
 
-  /** Calls `begin` in one of the next turns, in order. It must not throw. */
+  /** Queues `begin` for a later event-loop turn, in FIFO order. `begin` must not throw. */
   add(begin: () => void): void {
     this.#later.push(begin);
     this.#setTurn();
@@ -201,7 +208,7 @@ export class HandshakeQueue {
   }
 }
 
-/** How long the client may take to ask, and to read the answer. */
+/** The time that a rejected client gets to send its request and read the response. */
 const REJECTION_TIMEOUT_MS = 5000;
 const NOTHING_RECEIVED = Buffer.alloc(0);
 const CERTIFICATE_REQUIRED = "this server asks for a client certificate; with curl: --cert FILE --key FILE\n";
@@ -212,14 +219,15 @@ interface RejectedClientDeps {
 }
 
 /**
- * Tells a client over HTTP why its certificate is refused. TLS has alerts for that, and they get lost: over TLS 1.3 a client has
- * finished its handshake, and sent its request, before the server sees its certificate. Closing a connection on which a request has
- * not been read resets it, and then many clients report the reset and not the alert. Node sends an alert only if there is no
- * certificate at all.
+ * Reports over HTTP why a client's certificate was rejected. TLS alerts are unreliable for this: with TLS 1.3, a client
+ * finishes its handshake and sends its request before the server sees its certificate. Closing a connection with an
+ * unread request resets it, and many clients then report the reset instead of the alert. Node also sends an alert only
+ * if there is no certificate at all.
  *
- * Nothing of the member can be reached from here: whatever is asked gets the same answer, by a server without any methods.
+ * The member is not reachable through this connection: a server without any RPC methods gives every request the same
+ * response.
  *
- * Answers the client's first request with status 403 and `error`, why it was refused, and closes the connection.
+ * Responds to the client's first request with status 403 and the reason `error`, and closes the connection.
  */
 export function explainRejection(secure: TLSSocket, error: string, { clock, timers }: RejectedClientDeps): void {
   const body = error === NO_CERTIFICATE ? CERTIFICATE_REQUIRED : `certificate refused: ${error}\n`;

@@ -1,19 +1,21 @@
-/** Tells when the certificates on which a member depends start and stop being valid, and who renews each. */
+/**
+ * Reports the validity periods of the certificates that a member depends on, and who is responsible for renewing each.
+ */
 import type { X509Certificate } from "node:crypto";
 import { dirname } from "node:path";
 import { certificatesIn } from "@quorate/certificates";
 import type { Certificate } from "@quorate/health";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 
-/** It belongs to the process: it only remembers what files have said, so that they are not parsed for each report. */
+/** A process-wide cache, so that the certificates are not parsed again for each status report. */
 const CACHE: WeakMap<LoadedFiles, { readonly certificates: readonly Certificate[]; readonly atMs: number }> =
   new WeakMap();
-/** Which certificate of a renewed CA counts depends on the time. */
+/** Cache entries expire, because the current time determines which certificate of a renewed CA applies. */
 const CACHE_MS = 60_000;
 
 /**
- * Those of the files as they are now; empty without TLS. `caDirectory`: where a cluster with an authority of its own keeps this
- * member's certificate, else null.
+ * Returns the validity of the certificates in the current TLS files, or an empty list without TLS. `caDirectory` is the
+ * directory of the built-in CA, or null if the cluster does not use it.
  */
 export function expiriesOf(
   { client, peer }: Readonly<Record<"client" | "peer", Credentials>>,
@@ -51,12 +53,15 @@ function expiriesIn(
   return cas.length === 0 ? [own] : [own, { shownTo, ...validityOf(cas), renewer: "authority" }];
 }
 
-/** The time in which all of these are valid. */
+/** Returns the period in which all the certificates are valid. */
 function validityOf(all: readonly X509Certificate[]): Pick<Required<Certificate>, "fromMs" | "untilMs"> {
   return { fromMs: Math.max(...all.map(fromMsOf)), untilMs: Math.min(...all.map(untilMsOf)) };
 }
 
-/** Those that vouch for the first of `chain`, at any remove. Of an authority that was renewed, the later certificate counts once it is valid. */
+/**
+ * Returns the direct and indirect issuers of the first certificate in `chain`. For a renewed CA, the later certificate
+ * is used once it is valid.
+ */
 function issuersOf(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[],

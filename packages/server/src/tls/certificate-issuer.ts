@@ -1,12 +1,12 @@
 /**
- * Writes X.509 certificates (RFC 5280, section 4.1). Node can sign but not write them, and the few kinds that members make take less
- * code than a library.
+ * Creates X.509 certificates (RFC 5280, section 4.1). Node can sign but not encode them, and the few kinds that members
+ * need take less code than a library.
  *
  *   Certificate  SEQUENCE { tbsCertificate, algorithm, signature BIT STRING }
  *   tbs          SEQUENCE { [0] 2, serial, algorithm, issuer, validity, subject, public key, [3] extensions }
  *
- * All keys are on the curve P-256, which every client and browser takes. The extensions are those that strict verifiers require, such as
- * `openssl verify -x509_strict` and Python from 3.13 on.
+ * All keys use the curve P-256, which every client and browser supports. The extensions are those that strict verifiers
+ * require, such as `openssl verify -x509_strict` and Python 3.13 and later.
  */
 
 import type { KeyObject, X509Certificate } from "node:crypto";
@@ -27,21 +27,24 @@ export interface Name {
 export interface CertificateContents {
   readonly subject: Name;
   readonly publicKey: KeyObject;
-  /** The issuing machine's time, in milliseconds since 1970. It is recorded in the serial number, and limits nothing. */
+  /**
+   * The issuer's current time, in milliseconds since 1970. It is only recorded in the serial number, and does not
+   * affect validity.
+   */
   readonly issuedAtMs: number;
-  /** At most {@link NEVER_MS}. */
+  /** The expiry time, at most {@link NEVER_MS}. */
   readonly notAfterMs: number;
-  /** May sign other certificates. */
+  /** True if the certificate may sign other certificates. */
   readonly isCa: boolean;
   /** Bits of {@link KeyUsage}. */
   readonly keyUsage: number;
-  /** Values of {@link Purpose}; none: any. */
+  /** The extended key usages, as values of {@link Purpose}. An empty list allows any purpose. */
   readonly purposes: readonly string[];
-  /** Names and IP addresses that it is valid for. */
+  /** The DNS names and IP addresses that the certificate is valid for. */
   readonly hosts: readonly string[];
 }
 
-/** The name and the key that sign a certificate. One that signs itself has its own here. */
+/** The name and key that sign a certificate. For a self-signed certificate they are the subject's own. */
 export interface Issuer {
   readonly name: Name;
   readonly key: KeyObject;
@@ -49,7 +52,7 @@ export interface Issuer {
 
 const ECDSA_WITH_SHA256 = element(Tag.Sequence, objectId("1.2.840.10045.4.3.2"));
 
-/** The certificate as PEM. */
+/** Creates and signs a certificate, and returns it as PEM. */
 export function issue(contents: CertificateContents, issuer: Issuer): string {
   const { createPublicKey, sign } = process.getBuiltinModule("node:crypto");
   const tbs = element(
@@ -68,7 +71,10 @@ export function issue(contents: CertificateContents, issuer: Issuer): string {
   return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`;
 }
 
-/** A serial number is: the byte 1, which keeps it positive and in its shortest form │ the time of issue, 6 bytes │ 12 random bytes. */
+/**
+ * Creates a serial number: the byte 1, which keeps the DER integer positive and minimal, then 6 bytes of issue time,
+ * then 12 random bytes.
+ */
 function serialOf(issuedAtMs: number): Buffer {
   const serial = process.getBuiltinModule("node:crypto").randomBytes(19);
   serial[0] = 1;
@@ -76,7 +82,10 @@ function serialOf(issuedAtMs: number): Buffer {
   return serial;
 }
 
-/** The {@link CertificateContents.issuedAtMs} of a certificate that {@link issue} has written; null for one of an earlier release. */
+/**
+ * Returns the {@link CertificateContents.issuedAtMs} of a certificate that {@link issue} created, or null for a
+ * certificate from an earlier release.
+ */
 export function issuedAtMsOf({ serialNumber }: X509Certificate): number | null {
   const digits = /^01([0-9A-F]{12})[0-9A-F]{24}$/i.exec(serialNumber)?.[1];
   return digits === undefined ? null : Number.parseInt(digits, 16);
@@ -96,14 +105,15 @@ function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buff
   const isTrue = element(Tag.Boolean, Buffer.from([0xff]));
   const extension = (id: string, critical: boolean, value: Buffer): Buffer =>
     element(Tag.Sequence, objectId(id), ...(critical ? [isTrue] : []), element(Tag.OctetString, value));
-  // The number of unused bits stands before them.
+  // A DER BIT STRING starts with the number of its unused trailing bits.
   const unused = Math.clz32(keyUsage & -keyUsage) ^ 31;
   return [
     extension("2.5.29.15", true, element(Tag.BitString, Buffer.from([unused, keyUsage]))),
     ...(purposes.length === 0 ? [] : [extension("2.5.29.37", false, element(Tag.Sequence, ...purposes.map(objectId)))]),
     extension("2.5.29.19", true, element(Tag.Sequence, ...(isCa ? [isTrue] : []))),
     extension("2.5.29.14", false, element(Tag.OctetString, keyIdOf(publicKey))),
-    // The authority key identifier names the key alone, and no serial number, so that it fits every certificate of that CA.
+    // The authority key identifier has only the key ID and no serial number, so that it matches every reissued
+    // certificate of that CA.
     extension("2.5.29.35", false, element(Tag.Sequence, element(0x80, keyIdOf(issuerKey)))),
     ...(hosts.length === 0
       ? []
@@ -111,19 +121,22 @@ function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buff
   ];
 }
 
-/** This must never change: OpenSSL compares it with the identifier in the CA certificates that clients already hold. */
+/**
+ * Computes the key identifier. The algorithm must never change, because OpenSSL compares the result with the CA
+ * certificates that clients already hold.
+ */
 function keyIdOf(publicKey: KeyObject): Buffer {
   const { hash } = process.getBuiltinModule("node:crypto");
   return hash("sha1", publicKey.export({ type: "spki", format: "der" }), "buffer");
 }
 
-/** GeneralName: [2] a name, [7] the bytes of an address. */
+/** Encodes a GeneralName: [2] for a DNS name, or [7] for the bytes of an IP address. */
 function alternativeName(host: string): Buffer {
   const address = addressBytes(host);
   return address === null ? element(0x82, latin(host)) : element(0x87, address);
 }
 
-/** UTCTime has two digits for the year, and ends in 2049. */
+/** Encodes a time. UTCTime has a two-digit year and ends in 2049, so later times use GeneralizedTime. */
 function time(ms: number): Buffer {
   const digits = `${new Date(ms).toISOString().replace(/[-:T]|\.\d+Z$/g, "")}Z`;
   return Number(digits.slice(0, 4)) < 2050

@@ -1,11 +1,10 @@
 /**
- * Decides whether the other side of a TLS connection is let in, on every port and whichever side dialled.
- * There is one implementation, because a rule that a single listener forgets protects nothing: in etcd one
- * listener ignored the revocation list.
+ * Verifies the remote side of a TLS connection, on every port and in both directions. There is a single implementation
+ * so that no listener can miss a rule: in etcd, one listener ignored the revocation list.
  *
- *   both      trusted by Go's rules (packages/certificates); not revoked; an allowed common name, or valid for an allowed host
- *   accepted  also: there is a certificate at all; it names the remote address, if that is configured
- *   dialled   also: valid for the host that we dialled
+ *   all        trusted by Go's rules (packages/certificates); not revoked; an allowed common name, or valid for an allowed host
+ *   incoming   also: a certificate is present; it matches the remote address, if that check is configured
+ *   outgoing   also: valid for the dialed host
  */
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
@@ -24,20 +23,23 @@ import { plainAddress } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 
-/** Finds the names of an address and the addresses of a name, as node:dns/promises does. */
+/** Does forward and reverse DNS lookups, like node:dns/promises. */
 export interface Resolver {
   reverse(address: string): Promise<string[]>;
   lookup(name: string, options: { all: true }): Promise<{ readonly address: string }[]>;
 }
 
-/** Why we refuse the server that we dialled as `host`, or null. `presented`: the certificates that it has sent, its own first. */
+/**
+ * Returns why the server dialed as `host` is rejected, or null to accept it. `presented` is the server's certificate
+ * chain, leaf first.
+ */
 export function verifyDialedServer(
   { config, clock }: Credentials,
   files: LoadedFiles,
   host: string,
   presented: readonly X509Certificate[],
 ): Refusal | null {
-  // With --peer-auto-tls all members sign their own certificates, and no authority vouches for them.
+  // With --peer-auto-tls, all members use self-signed certificates, so there is no CA to verify against.
   if (config.selfSigned !== null) return null;
   const options: VerifyOptions = { authorities: files.dialCas(), purpose: "server", wallMs: clock.wallMs() };
   const verdict = judge(presented, options, host);
@@ -52,8 +54,8 @@ export const NO_CERTIFICATE = "tls: client didn't provide a certificate";
 export interface Rejection {
   readonly error: string;
   /**
-   * The names in the certificate, for the log; null if the certificate is not trusted,
-   * because then the names mean nothing.
+   * The certificate's subject alternative names, for logging. Null if the certificate is untrusted, because the names
+   * are then meaningless.
    */
   readonly names: AlternativeNames | null;
 }
@@ -66,8 +68,8 @@ interface Accepted {
 }
 
 /**
- * Checks a client or member that has connected to us, after the handshake. `done` gets null, or why it is refused.
- * `presented`: the certificates that it has sent, its own first.
+ * Verifies an incoming client or peer after the handshake. `done` receives null, or the reason for the rejection.
+ * `presented` is the remote certificate chain, leaf first.
  */
 export function checkAccepted(
   secure: TLSSocket,
@@ -75,7 +77,7 @@ export function checkAccepted(
   { config, files, wallMs, resolver }: Accepted,
   done: (rejection: Rejection | null) => void,
 ): void {
-  // In this case the handshake did not ask for a certificate.
+  // The handshake did not request a client certificate.
   if (!config.requireClientCertificate) return done(null);
   const leaf = presented[0];
   if (leaf === undefined) return done({ error: NO_CERTIFICATE, names: null });
@@ -93,8 +95,8 @@ export function checkAccepted(
 }
 
 /**
- * The chain that vouches for a client, or why there is none. The chain is empty if the session was resumed: it was
- * checked when the session began.
+ * Returns the client's verified chain, or the reason why verification failed. The chain is empty for a resumed session,
+ * which was verified in its full handshake.
  */
 function chainOfClient(
   secure: TLSSocket,
@@ -129,9 +131,8 @@ function checkRemoteAddress(
 }
 
 /**
- * Which certificate of a trusted chain was revoked, in words; null if none was.
- * Like etcd we look up the serial numbers of all certificates that were shown, and in addition
- * those of the authorities in the chain.
+ * Returns an error message if a certificate of a trusted chain was revoked, or null. Like etcd, it checks the serial
+ * numbers of all presented certificates; it also checks those of the CAs in the chain.
  */
 function revocationOf(
   { revoked }: LoadedFiles,
@@ -154,7 +155,10 @@ function isAllowed({ allowedCommonNames, allowedHostnames }: TlsConfig, leaf: X5
   return allowedHostnames.some((host) => isNamed(names, host));
 }
 
-/** Whether an address has one of the names: by a reverse look-up, where wildcards count, or by looking up each name. */
+/**
+ * Resolves with true if the address matches one of the DNS names, either by a reverse lookup, which supports wildcards,
+ * or by resolving each name.
+ */
 async function hasName(address: string, names: readonly string[], resolver: Resolver): Promise<boolean> {
   const wildcards = names.filter((each) => each.startsWith("*.")).map((each) => each.slice(1));
   const plain = names.filter((each) => !each.startsWith("*."));
@@ -172,14 +176,14 @@ async function hasName(address: string, names: readonly string[], resolver: Reso
 const COMMON_NAME = objectId("2.5.4.3");
 
 /**
- * Reads the common name of a certificate's subject, which identifies a user. It is read from the bytes, because the
- * text that OpenSSL makes of a subject is ambiguous (escapes, several attributes in one line).
+ * Reads the common name of a certificate's subject, which identifies a user. It is parsed from the DER bytes, because
+ * OpenSSL's text form of a subject is ambiguous (escapes, several attributes on one line).
  *
  *   Certificate  SEQUENCE { tbsCertificate SEQUENCE { [0] version?, serial, signature, issuer, validity, subject, ... }, ... }
  *   Name         SEQUENCE OF SET OF SEQUENCE { type OBJECT IDENTIFIER, value }
  *
- * The last common name, which is the one Go takes. "" if there is none, or if the bytes are not strictly DER, which
- * OpenSSL does not demand. `certificate`: all bytes of the certificate.
+ * Returns the last common name, as Go does. Returns "" if there is none, or if `certificate` is not strict DER, which
+ * OpenSSL does not require.
  */
 export function commonNameOf(certificate: Buffer): string {
   try {
@@ -209,7 +213,7 @@ function lastNameIn(certificate: Buffer): string {
 function textOf(bytes: Buffer, { tag, start, end }: Element): string {
   switch (tag) {
     case Tag.BmpString:
-      // The text is big-endian UTF-16, and Node knows only the little-endian kind.
+      // A BMPString is big-endian UTF-16, and Node decodes only little-endian.
       return (end - start) % 2 !== 0 ? "" : Buffer.from(bytes.subarray(start, end)).swap16().toString("utf16le");
     case Tag.Utf8String:
     case Tag.PrintableString:
@@ -219,7 +223,7 @@ function textOf(bytes: Buffer, { tag, start, end }: Element): string {
       // Go reads this obsolete encoding as Latin-1.
       return bytes.toString("latin1", start, end);
     default:
-      // Go reads no other encodings. An empty name belongs to no user.
+      // Go supports no other encodings. The empty name matches no user.
       return "";
   }
 }

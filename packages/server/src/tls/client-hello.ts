@@ -1,18 +1,19 @@
 /**
- * Reads the first message of a TLS handshake, which is not encrypted, to see whether HTTP/2 is all that the client
- * speaks, as with gRPC clients. If there is no place for it, the client can then be turned away before the handshake
- * costs a signature. Formats: RFC 8446, section 4.1.2, and RFC 7301, section 3.1.
+ * Parses the unencrypted TLS ClientHello to detect clients that speak only HTTP/2, such as gRPC clients. If no
+ * connection slot is free, such a client can be rejected before the handshake costs a signature. Formats: RFC 8446,
+ * section 4.1.2, and RFC 7301, section 3.1.
  */
 const CLIENT_HELLO = 1;
 const PROTOCOL_NEGOTIATION = 16;
 const RECORD_HEADER_BYTES = 5;
 const MOST_RECORD_BYTES = 16 * 1024;
-/** The headers of the record and the message, the version and the random number. */
+/** The size of the record header, the message header, the version and the random bytes. */
 const BEFORE_SESSION_ID = RECORD_HEADER_BYTES + 4 + 2 + 32;
 
 /**
- * `received` begins with a handshake record. Returns null if more bytes are needed. False also if the record is no
- * ClientHello, or holds only a part of one: the handshake will show then what the client speaks.
+ * Returns true if the client offers only HTTP/2, or null if more bytes are needed. `received` must begin with a
+ * handshake record. Also returns false if the record is not a complete ClientHello; the handshake then determines the
+ * protocol.
  */
 export function speaksOnlyHttp2(received: Buffer): boolean | null {
   if (received.length < RECORD_HEADER_BYTES) return null;
@@ -34,7 +35,7 @@ export function speaksOnlyHttp2(received: Buffer): boolean | null {
       at = end;
     }
   } catch (error) {
-    // The message is shorter than its lengths say.
+    // The message is shorter than its length fields declare.
     if (!(error instanceof RangeError)) throw error;
   }
   return false;

@@ -1,4 +1,4 @@
-/** TLS connections to a cluster as its client, with the certificates in files that are read once. */
+/** Opens TLS connections to a cluster as a client. The certificate files are read once. */
 import { connect as connectTcp } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { type ClientTrust, clientContext, connectAsClient, SystemTrust } from "@quorate/certificates/machine";
@@ -8,11 +8,11 @@ export interface ClientTlsOptions {
   /** The client's certificate and key; both or neither. */
   readonly certFile: string | null;
   readonly keyFile: string | null;
-  /** The authorities to trust; null for the machine's. */
+  /** The file with the trusted CAs, or null for the system's trust store. */
   readonly caFile: string | null;
-  /** False: any server is accepted. */
+  /** False disables the verification of server certificates. */
   readonly checksServer: boolean;
-  /** The time now, in milliseconds since 1970. */
+  /** Returns the current time, in milliseconds since 1970. */
   readonly wallMs: () => number;
 }
 
@@ -32,8 +32,8 @@ export class ClientTls {
   }
 
   /**
-   * Opens a connection for HTTP/2. A server that is refused ends it with an error that says why, and hears nothing. `name` is the name
-   * that its certificate has to be for; default: the host that is dialled.
+   * Opens a connection for HTTP/2. If the server's certificate is rejected, the socket fails with the reason before any
+   * application data is sent. `name` is the name that the certificate must be valid for; default: the dialed host.
    */
   connect(to: ServerAddress, name?: string): TLSSocket {
     const host = name ?? ("host" in to ? to.host : "localhost");

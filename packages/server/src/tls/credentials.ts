@@ -1,21 +1,22 @@
 /**
- * Holds the certificates, keys, authorities and revocation list of one port. It reads and checks the files of a
- * TlsConfig, and reads them again when they change. Every handshake, accepted or dialled, asks for
+ * Holds the certificates, keys, trusted CAs and revocation list of one port. It loads and validates the files of a
+ * TlsConfig, and reloads them when they change. Every incoming and outgoing handshake calls
  * {@link Credentials.current}.
  *
- *   current ── a second since the last look? ── no ─▶ the loaded files
- *                        │ yes: stat                        ▲
- *                        ├── as they were ──────────────────┤
- *                        └── changed: read, check ── good ──┘   ticket keys anew
- *                                               └─── bad ───▶ one warning; what that file was before stays in use
+ *   current ── a second since the last check? ── no ─▶ the loaded files
+ *                        │ yes: stat                         ▲
+ *                        ├── unchanged ──────────────────────┤
+ *                        └── changed: read, check ── valid ──┘   new ticket keys
+ *                                               └─── invalid ──▶ one warning; that file's previous contents stay in use
  *
  * Invariants:
- *  - a certificate and its key fit together, and are replaced together: if only one has been
- *    changed yet, both old ones stay;
- *  - every certificate and the revocation list are whole;
- *  - a damaged file does not hold back the others: a revocation takes effect even while the new certificate is damaged;
- *  - session tickets from before a change are void, so that no session outlives the trust it was made under;
- *  - open connections are never touched.
+ * - a certificate and its key always match, and are replaced together: while only one has changed, both old ones stay
+ *   in use;
+ * - every loaded certificate and the revocation list are intact;
+ * - a corrupt file does not block the others: a revocation takes effect even while the new certificate is corrupt;
+ * - a change invalidates earlier session tickets, so that no session outlives the trust settings it was established
+ *   under;
+ * - open connections are never affected.
  */
 
 import type { X509Certificate } from "node:crypto";
@@ -29,29 +30,29 @@ import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
 import { type KeyPair, readPair, readRevoked, readTrusted, type TrustedCas } from "./pem-files.ts";
 
-/** How long a changed file may go unnoticed. */
+/** The minimum interval between checks for changed files. */
 const RECHECK_MS = 1000;
 /** What OpenSSL expects: a name, an encryption key and an authentication key of 16 bytes each. */
 const TICKET_KEY_BYTES = 48;
 
-/** The files as they were read at one time. */
+/** A consistent view of the TLS files, as loaded at one point in time. */
 export interface LoadedFiles {
   /**
-   * For a server's context; null if there is no certificate to show. Servers with the same
-   * options accept each other's tickets.
+   * The options for a server's TLS context, or null if there is no server certificate. Servers with the same options
+   * accept each other's session tickets.
    */
   readonly serverOptions: SecureContextOptions | null;
-  /** The context for connections that we open, made when it is first needed. */
+  /** Returns the TLS context for outgoing connections, which is created on first use. */
   dialContext(): SecureContext;
-  /** Serial numbers of certificates to refuse; null if there is no list. */
+  /** The serial numbers of revoked certificates, or null if there is no revocation list. */
   readonly revoked: ReadonlySet<bigint> | null;
-  /** The authorities trusted for clients and members that connect to us. */
+  /** Returns the CAs trusted for incoming connections from clients and members. */
   acceptCas(): Authorities;
-  /** The authorities trusted for members that we dial. */
+  /** Returns the CAs trusted for outgoing connections to members. */
   dialCas(): Authorities;
   /** The verified certificates whose sessions can be resumed. */
   readonly verified: VerifiedLeaves;
-  /** The files' certificates: those that we show, each followed by its chain, and those that we trust. */
+  /** The certificates as PEM: our own, each followed by its chain, and the trusted CAs. */
   readonly pems: { readonly own: readonly string[]; readonly trusted: string | null };
 }
 
@@ -60,7 +61,7 @@ export class Credentials {
   readonly clock: Clock;
   readonly #log: Log;
   readonly #presented: WatchedFiles<KeyPair | null>;
-  /** The certificate for connections that we open: the same as `#presented`, unless another one is configured. */
+  /** The certificate for outgoing connections. It is the same as `#presented`, unless a separate one is configured. */
   readonly #dialled: WatchedFiles<KeyPair | null>;
   readonly #trusted: WatchedFiles<TrustedCas | null>;
   readonly #revoked: WatchedFiles<ReadonlySet<bigint> | null>;
@@ -82,7 +83,10 @@ export class Credentials {
     this.#loaded = this.#load();
   }
 
-  /** The files as they were at most a second ago. Returns the same object as long as no file has changed. */
+  /**
+   * Returns the loaded files, which are at most one second stale. Returns the same object as long as no file has
+   * changed.
+   */
   current(): LoadedFiles {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.#checkedMs >= RECHECK_MS) {
@@ -120,8 +124,8 @@ export class Credentials {
       if (warning !== null) this.#log.warn(warning);
     }
     const rules: SecureContextOptions = {
-      // OpenSSL names these authorities to clients and completes our chain with them. Whom we
-      // trust is decided by Go's rules (packages/certificates).
+      // OpenSSL advertises these CAs to clients, and uses them to complete our chain. Trust is decided by Go's rules
+      // instead (packages/certificates).
       ca: trusted === null ? [] : trusted.pem,
       minVersion,
       maxVersion,
@@ -129,8 +133,8 @@ export class Credentials {
     };
     const context = (): SecureContext =>
       process.getBuiltinModule("node:tls").createSecureContext({ ...rules, ...pemOf(dialled) });
-    // Where TLS is configured this is made at once, so that a file that OpenSSL refuses is
-    // found before a connection needs it.
+    // If TLS is configured, create the context eagerly, so that a file which OpenSSL rejects is detected before a
+    // connection needs it.
     let dialContext = presented === null && dialled === null && trusted === null ? null : context();
     return {
       serverOptions: presented === null ? null : { ...rules, ...pemOf(presented), ...sessionOptions() },
@@ -163,8 +167,8 @@ class WatchedFiles<T> {
   }
 
   /**
-   * Reads the files if they have changed; whether there is a new value. Throws what is
-   * wrong with them, once per change.
+   * Rereads the files if they have changed, and returns true if there is a new value. Throws if they are invalid, once
+   * per change.
    */
   recheck(): boolean {
     // Taken before reading, so that a change during the reading is noticed the next time.
@@ -188,7 +192,7 @@ function watchedFile<T>(file: string | null, read: (file: string) => T): Watched
     : new WatchedFiles<T | null>([file], () => read(file));
 }
 
-/** A text that differs whenever a file has been written, replaced, linked elsewhere or removed. */
+/** Returns a string that changes whenever one of the files is written, replaced, relinked or removed. */
 function fingerprintOf(files: readonly string[]): string {
   return files
     .map((file) => {
@@ -207,9 +211,9 @@ function pemOf(pair: KeyPair | null): SecureContextOptions {
 }
 
 /**
- * Options by which all servers with the same files accept each other's session tickets: a common key and session
- * context. Renegotiation is forbidden, because a client that has been let in could then show another certificate, which
- * is not checked, and pass for another user.
+ * Returns the options that let all servers with the same files accept each other's session tickets: a shared key and
+ * session context. Renegotiation is disabled, because an authenticated client could use it to present another,
+ * unverified certificate and impersonate another user.
  */
 function sessionOptions(): SecureContextOptions {
   const { constants, randomBytes } = process.getBuiltinModule("node:crypto");
@@ -220,17 +224,19 @@ function sessionOptions(): SecureContextOptions {
   };
 }
 
-/** Takes some 10 MB. Beyond it the oldest are forgotten, and verified anew by the certificates that they show. */
+/**
+ * The cache size, which takes about 10 MB. Beyond it the oldest entries are evicted, and those clients are verified
+ * again from the certificates they present.
+ */
 const LEAVES_MAX = 65_536;
 
 /**
- * Remembers the client certificates that were verified in a full handshake. A resumed session shows only the
- * client's own certificate, without the intermediate ones, so it cannot be verified again; and having a ticket
- * proves nothing, because tickets are sent before the certificate is checked. There is a new list whenever the TLS
- * files change (credentials.ts).
+ * Caches the client certificates that were verified in a full handshake. A resumed session carries only the leaf
+ * certificate, without intermediates, so it cannot be verified again. A ticket proves nothing either, because tickets
+ * are sent before the certificate is verified. The cache is replaced whenever the TLS files change.
  */
 class VerifiedLeaves {
-  /** By fingerprint: until when all certificates of the client's chain are valid, in milliseconds since 1970. */
+  /** Maps a certificate's fingerprint to the earliest expiry in its chain, in milliseconds since 1970. */
   readonly #untilMs = new Map<string, number>();
 
   add({ fingerprint256 }: X509Certificate, untilMs: number): void {
@@ -244,11 +250,11 @@ class VerifiedLeaves {
   }
 }
 
-/** Logs at a member's start, in etcd's words, which TLS files are used, and which TLS settings are ignored. */
+/** Logs at startup, with etcd's messages, which TLS files are used and which TLS settings are ignored. */
 export function logTls(config: Config, log: Log): void {
   logPort("peer", config.peerTls, config.listenPeerUrls, log);
   const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
-  // With --address this machine's own clients need no TLS, and nobody has to be told.
+  // With --address, the plaintext URL for local clients is intended, so it gets no warning.
   logPort("client", config.tls, config.builtInCa === null ? urls : urls.filter(isTls), log);
 }
 
@@ -277,7 +283,7 @@ function textOf({ keyPair, dialKeyPair, trustedCaFile, usesCommonNames, crlFile 
   );
 }
 
-/** The certificates of the client port and of the peer port, and the rules for those that the other side shows. */
+/** The TLS credentials and verification rules of the client port and the peer port. */
 export interface PortCredentials {
   readonly client: Credentials;
   readonly peer: Credentials;

@@ -1,4 +1,4 @@
-/** Makes TLS connections to other members. */
+/** Opens TLS connections to other members. */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
@@ -6,8 +6,9 @@ import { verifyDialedServer } from "./certificate-verification.ts";
 import type { Credentials } from "./credentials.ts";
 
 /**
- * Makes a TLS connection to a member over `raw`, which may still be connecting. If we refuse
- * it, the socket's error says why, and it has heard nothing from us. `protocols` are offered by ALPN; default: none.
+ * Opens a TLS connection to a member over `raw`, which may still be connecting. If the member's certificate is
+ * rejected, the socket fails with the reason before any application data is sent. `protocols` are offered by ALPN;
+ * default: none.
  */
 export function dialMember(
   credentials: Credentials,
@@ -22,10 +23,10 @@ export function dialMember(
   );
 }
 
-/** Judges the certificates that a server shows, its own first. Null accepts them. */
+/** Verifies the certificate chain that a server presents, leaf first. Returns null to accept it. */
 export type ServerCheck = Parameters<typeof connectVerified>[1];
 
-/** As {@link dialMember}, for a machine that has no certificate to show. */
+/** Like {@link dialMember}, but without a client certificate. */
 export function dialAnonymously(check: ServerCheck, host: string, raw: Socket): TLSSocket {
   return connectVerified({ socket: raw, context: clientContext({}), host }, check);
 }

@@ -1,6 +1,4 @@
-/**
- * Reads and checks the files that TLS is configured with. A problem with one of them is an {@link UnusableTlsFile}.
- */
+/** Reads and validates the configured TLS files. Any problem with a file is thrown as an {@link UnusableTlsFile}. */
 import type { KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { Authorities, authoritiesIn, certificatesIn, pemText, trustedByMember } from "@quorate/certificates";
@@ -8,22 +6,22 @@ import { elementAt, elementsOf, MalformedDer, Tag } from "@quorate/certificates/
 import { SECURITY_LEVEL } from "@quorate/certificates/machine";
 import type { KeyPairFiles } from "../config/tls.ts";
 
-/** A revocation list of a million certificates has 40 MB. A larger file is refused. */
+/** The maximum size of a TLS file. For comparison, a revocation list with a million certificates has 40 MB. */
 const FILE_BYTES_MAX: number = 64 * 1024 * 1024;
 const RSA_MIN_BITS = 1024;
 const SAFE_RSA_BITS = 2048;
 
-/** A file cannot be read, or does not hold what it should. The message is one line and names the file. */
+/** A TLS file is unreadable or has invalid contents. The message is one line and names the file. */
 export class UnusableTlsFile extends Error {
   readonly kind = "UnusableTlsFile";
 }
 
 /** A certificate and its key, as PEM. */
 export interface KeyPair {
-  /** The certificate, followed by the others in its file. */
+  /** The leaf certificate, followed by the other certificates in its file. */
   readonly cert: string;
   readonly key: string;
-  /** A warning for the log about a weak key that is used all the same; null if there is none. */
+  /** A warning to log if the key is weak but still accepted, or null. */
   readonly warning: string | null;
 }
 
@@ -41,13 +39,13 @@ export function readPair({ certFile, keyFile }: KeyPairFiles): KeyPair {
   return { cert, key, warning: warningOf(certificates[0]!.publicKey, keyFile) };
 }
 
-/** The authorities that are trusted. */
+/** The trusted CA certificates. */
 export interface TrustedCas {
   readonly pem: string;
   readonly cas: Authorities;
 }
 
-/** Reads the CA file of a member, which is refused if only one of its certificates is damaged, or cannot be read by Go's rules. */
+/** Reads a member's CA file. Rejects the file if any certificate in it is corrupt or invalid by Go's rules. */
 export function readTrusted(file: string): TrustedCas {
   const pem = pemText(readTlsFile(file));
   try {
@@ -61,7 +59,7 @@ export function readTrusted(file: string): TrustedCas {
   }
 }
 
-/** Reads a CA file as clients do, which can do without the damaged certificates in it. */
+/** Reads a client's CA file, skipping any corrupt certificates in it. */
 export function readTrustedByClient(file: string): TrustedCas {
   const pem = pemText(readTlsFile(file));
   try {
@@ -109,20 +107,23 @@ function readTlsFile(file: string): Buffer {
   }
 }
 
-/** Throws an error if the key does not belong to the certificate, or if clients would refuse it. */
+/** Throws if the key does not match the certificate, or if clients would reject the key. */
 function checkKeyMatches(leaf: X509Certificate, key: string): void {
-  // Loaded only here, because a member without TLS does not need them.
+  // Loaded lazily, because a member without TLS does not need these modules.
   const { createPrivateKey } = process.getBuiltinModule("node:crypto");
   const { createSecureContext } = process.getBuiltinModule("node:tls");
   const privateKey = createPrivateKey(key);
-  // OpenSSL accepts a key of another kind than the certificate's, and would then show no certificate.
+  // OpenSSL accepts a key of a different type than the certificate's, and would then present no certificate.
   if (!leaf.checkPrivateKey(privateKey)) throw new Error("private key does not match the certificate");
   const bits = privateKey.asymmetricKeyDetails?.modulusLength ?? RSA_MIN_BITS;
   if (bits < RSA_MIN_BITS) throw new Error(`${bits}-bit RSA keys are insecure, and nobody would talk to us`);
   createSecureContext({ cert: leaf.toString(), key, ciphers: `DEFAULT:${SECURITY_LEVEL}` });
 }
 
-/** The first private key in a PEM text. If there is none, the whole text, so that OpenSSL says what is wrong with it. */
+/**
+ * Returns the first private key in a PEM text. If there is none, returns the entire text, so that OpenSSL reports the
+ * error.
+ */
 function firstKeyIn(pem: string): string {
   return /^-----BEGIN ([A-Z0-9 ]*PRIVATE KEY)-----.*?^-----END \1-----/ms.exec(pem)?.[0] ?? pem;
 }
@@ -133,7 +134,7 @@ function warningOf({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject, keyFi
   return `TLS key ${keyFile} has ${bits} bits, which can be broken; use RSA with at least ${SAFE_RSA_BITS}, or ECDSA`;
 }
 
-/** The file is no revocation list, so it is not known which certificates are revoked. */
+/** The certificate revocation list cannot be parsed. */
 export class MalformedRevocationList extends Error {
   readonly kind = "MalformedRevocationList";
   constructor(options?: ErrorOptions) {
@@ -143,8 +144,8 @@ export class MalformedRevocationList extends Error {
 }
 
 /**
- * Reads the serial numbers from a certificate revocation list (RFC 5280, section 5.1). They are all that etcd looks at.
- * Node could only hand the list to OpenSSL, which then refuses every certificate whose issuer has no list.
+ * Reads the serial numbers from a certificate revocation list (RFC 5280, section 5.1). etcd uses nothing else from the
+ * list. Node could only pass the list to OpenSSL, which then rejects every certificate whose issuer has no list.
  *
  *   CertificateList  SEQUENCE { tbsCertList SEQUENCE { version?, signature, issuer, thisUpdate, nextUpdate?,
  *                    revokedCertificates? SEQUENCE OF SEQUENCE { serial INTEGER, ... }, ... }, ... }

@@ -1,8 +1,9 @@
 /**
- * Makes the certificate and key for --auto-tls and --peer-auto-tls under <data-dir>/fixtures, if they are missing or
- * the certificate has expired. (etcd goes on using an expired one, which clients that check certificates refuse.)
+ * Generates the certificate and key for --auto-tls and --peer-auto-tls under <data-dir>/fixtures, if they are missing
+ * or the certificate has expired. (etcd keeps using an expired one, which verifying clients reject.)
  *
- * A certificate that is not yet valid is kept, with a warning: the clock may be behind now, and clients may trust that very certificate.
+ * A certificate that is not yet valid is kept, with a warning: the local clock may be slow, and clients may have pinned
+ * that certificate.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -14,7 +15,7 @@ import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "./certificate-issuer.ts";
 
 interface AutoTlsDeps {
-  /** Makes a directory that no other user can read, unless it exists. Its parent exists. */
+  /** Creates a directory that only its owner can read, unless it exists. The parent directory must exist. */
   makePrivate(directory: string): void;
   readonly clock: Clock;
   readonly log: Log;
@@ -24,7 +25,10 @@ const YEAR_MS: number = 365 * 24 * 60 * 60 * 1000;
 const NOT_YET_VALID =
   "the self-signed certificate is not yet valid; if this machine's clock is right, delete the file and restart to get a new one";
 
-/** Does nothing unless the configuration asks for it. Throws the system's error if a file cannot be written. */
+/**
+ * Generates the files if auto TLS is configured and they are needed. Throws a file system error if a file cannot be
+ * written.
+ */
 export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePrivate, clock, log }: AutoTlsDeps): void {
   if (selfSigned === null || keyPair === null) return;
   const { certFile, keyFile } = keyPair;
@@ -49,7 +53,10 @@ export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePriva
   log.info("created key file", { path: keyFile });
 }
 
-/** Null for a file that is no certificate: what is wrong with it will be reported when it is read for use. */
+/**
+ * Returns the certificate's validity period, or null if the file is not a certificate. That error is reported later,
+ * when the file is loaded.
+ */
 function validityIn(certFile: string): { readonly fromMs: number; readonly untilMs: number } | null {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   try {
@@ -61,18 +68,18 @@ function validityIn(certFile: string): { readonly fromMs: number; readonly until
 }
 
 interface SelfSignedOptions {
-  /** Names and IP addresses. */
+  /** The DNS names and IP addresses that the certificate is valid for. */
   readonly hosts: readonly string[];
   readonly issuedAtMs: number;
-  /** At most NEVER_MS. */
+  /** The expiry time, at most NEVER_MS. */
   readonly notAfterMs: number;
 }
 
 const NAME: Name = { organization: "etcd" };
 
 /**
- * Makes a self-signed certificate as etcd does for --auto-tls: for the hosts given and for use by servers. The key is on the curve
- * P-256, since browsers refuse etcd's P-521.
+ * Creates a self-signed server certificate for the given hosts, as etcd does for --auto-tls. The key uses the curve
+ * P-256, because browsers reject etcd's P-521.
  */
 export function makeSelfSigned(options: SelfSignedOptions): { certificatePem: string; keyPem: string } {
   const { publicKey, privateKey } = process.getBuiltinModule("node:crypto").generateKeyPairSync("ec", {
