@@ -12,7 +12,10 @@ import type { CallWorker, WorkerCommands } from "./worker-process.ts";
 
 const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
 
-/** An attempt at three o'clock that keeps one backup, at a place with those of one and two. `steps` tells what was done. */
+/**
+ * Runs an attempt at 3:00 that retains one backup, in a destination with backups from 1:00 and 2:00. `steps` records
+ * the actions.
+ */
 function attempt(
   t: TestContext,
   changed: Partial<WorkerCommands>,
@@ -60,7 +63,7 @@ test("the last backup is removed only after the next is stored", async (t) => {
   assert.deepEqual(readdirSync(scratch), []);
 });
 
-test("whichever step fails, nothing comes after it, and no file stays on the member's disk", async (t) => {
+test("a failed step aborts the attempt, and leaves no file on the member's disk", async (t) => {
   for (const kind of ["prepare", "try", "claim", "put"]) {
     const { made, steps, scratch } = attempt(t, { [kind]: refusing });
     await assert.rejects(made, /refused/);
@@ -69,7 +72,7 @@ test("whichever step fails, nothing comes after it, and no file stays on the mem
   }
 });
 
-test("a snapshot that a compaction has overtaken is taken again, but not for ever", async (t) => {
+test("a snapshot that raced with a compaction is retaken, a limited number of times", async (t) => {
   const verdicts = ["overtaken", "same"] as const;
   let count = 0;
   const { made, steps } = attempt(t, { try: async () => verdicts[count++]! });
@@ -78,7 +81,7 @@ test("a snapshot that a compaction has overtaken is taken again, but not for eve
   await assert.rejects(attempt(t, { try: async () => "overtaken" }).made, /compactions came between/);
 });
 
-test("a backup whose name is taken gets the next second, and is never stored under a name that it has not claimed", async (t) => {
+test("a backup whose name is taken uses the next second, and is never stored under an unclaimed name", async (t) => {
   let count = 0;
   const { backup } = await attempt(t, { claim: async () => ++count === 3 }).made;
   assert.equal(backup.name, nameOf(3).replace("00Z", "02Z"));
@@ -87,6 +90,6 @@ test("a backup whose name is taken gets the next second, and is never stored und
   assert.equal(steps.at(-1), "claim");
 });
 
-test("a place that lets nothing be removed still gets its backup", async (t) => {
+test("a destination that forbids deletions still receives the backup", async (t) => {
   assert.equal((await attempt(t, { expire: refusing }).made).removalProblem, "refused");
 });

@@ -29,7 +29,7 @@ async function prepared(t: TestContext): Promise<{ folder: DirectoryDestination;
   return { folder: directory, file: join(root, "file") };
 }
 
-test("what is put is listed and fetched, and only its owner may read it", async (t) => {
+test("a stored backup can be listed and fetched, and only its owner may read it", async (t) => {
   const { folder: directory, file } = await prepared(t);
   await directory.put(file, nameOf(1));
   assert.deepEqual(readdirSync(directory.text), [nameOf(1)]);
@@ -40,7 +40,7 @@ test("what is put is listed and fetched, and only its owner may read it", async 
     assert.equal(statSync(path).mode & 0o077, 0, path);
 });
 
-test("other files, folders and links are no backups, whatever their names", async (t) => {
+test("other files, directories and links are not listed as backups, whatever their names", async (t) => {
   const { folder: directory, file } = await prepared(t);
   writeFileSync(join(directory.text, "notes.txt"), "");
   mkdirSync(join(directory.text, nameOf(1)));
@@ -48,14 +48,14 @@ test("other files, folders and links are no backups, whatever their names", asyn
   assert.deepEqual(await directory.list(), []);
 });
 
-test("a put that fails leaves nothing", async (t) => {
+test("a failed put leaves no file", async (t) => {
   const { folder: directory, file } = await prepared(t);
   mkdirSync(join(directory.text, nameOf(1)));
   await assert.rejects(directory.put(file, nameOf(1)));
   assert.deepEqual(readdirSync(directory.text), [nameOf(1)]);
 });
 
-test("unfinished files are removed if they are this cluster's and nobody writes them", async (t) => {
+test("partial files are removed if they belong to this cluster and are abandoned", async (t) => {
   const { folder: directory } = await prepared(t);
   const [abandoned, ...others] = [nameOf(1), nameOf(2, "c2"), "mine.db", nameOf(3)].map(
     (name) => `${name}.0123abcd.partial`,
@@ -68,7 +68,7 @@ test("unfinished files are removed if they are this cluster's and nobody writes 
   assert.deepEqual(readdirSync(directory.text).sort(), others.sort());
 });
 
-test("bytes that come back changed are noticed", async () => {
+test("a mismatch on read-back is detected", async () => {
   const bytes = (text: string): Readable => Readable.from([Buffer.from(text)]);
   await assert.rejects(
     compare(bytes("sent"), async () => bytes("sen")),
@@ -76,7 +76,7 @@ test("bytes that come back changed are noticed", async () => {
   );
 });
 
-test("what would fill the member's disk is refused", () => {
+test("a backup that would fill the member's disk is rejected", () => {
   assert.throws(
     () => checkFreeSpace(tmpdir(), "it", 2 ** 60),
     /no space left on the member's disk: it needs \d+ MiB and leaves 256 MiB free/,

@@ -19,11 +19,11 @@ after(() => rmSync(root, { recursive: true }));
 
 interface Start extends Partial<LedgerOptions> {
   readonly keep?: string;
-  /** The member whose files it starts with. */
+  /** The member whose files this member starts with. */
   readonly from?: Member;
 }
 
-/** A member that is started at `startHour`, and whose revision follows the hour. */
+/** A fake member that starts at `startHour`, and whose revision grows with the hour. */
 class Member {
   readonly directory = mkdtempSync(join(root, "data-"));
   readonly ledger: Ledger;
@@ -72,7 +72,7 @@ async function production(keep = "3h"): Promise<{ destination: Backup[]; origina
   return { destination, original, series };
 }
 
-test("a restart continues the series, and a shorter --backup-keep holds at once", async () => {
+test("a restart continues the series, and a shorter --backup-keep applies immediately", async () => {
   const { destination, original, series } = await production();
   const restarted = new Member(destination, 3, { from: original, keep: "1h" });
   assert.equal((await restarted.backUp([3])).series, series);
@@ -95,7 +95,7 @@ for (const [how, start] of Object.entries(CLONES)) {
   });
 }
 
-test("a clone that looks just like a reboot deletes nothing of the original, which goes on as before", async () => {
+test("a clone that is indistinguishable from a reboot deletes none of the original's backups, and the original is unaffected", async () => {
   const { destination, original, series } = await production();
   const clone = new Member(destination, 2.5, { from: original, location: REBOOTED, keep: "1h" });
   for (let hour = 3; hour < 9; hour++) {
@@ -107,7 +107,7 @@ test("a clone that looks just like a reboot deletes nothing of the original, whi
   assert.deepEqual([clone.kept?.isShared, original.kept?.isShared], [true, true]);
 });
 
-test("two that boot from one disk image both keep the backups from before", async () => {
+test("two members booted from one disk image both keep the earlier backups", async () => {
   const { destination, original } = await production();
   const twins = [0, 1].map(() => new Member(destination, 3, { from: original, location: REBOOTED }));
   for (let hour = 3; hour < 9; hour++) for (const twin of twins) await twin.backUp([hour]);
@@ -137,7 +137,7 @@ test("a member that kept running confirms the records of one that was rebooted o
   }
 });
 
-test("a clone with the machine's memory leaves the series when it sees a backup that it did not make", async () => {
+test("a clone that includes the machine's memory starts a new series when it sees a backup that it did not make", async () => {
   const { destination, original, series } = await production();
   const clone = new Member(destination, 0, { from: original, keep: "1h" });
   await original.backUp([3]);
@@ -154,14 +154,14 @@ test("the last backup of a member that has gone down without reporting it expire
   assert.deepEqual(hoursOf(destination), [4]);
 });
 
-test("backups of an earlier release stay, and are counted", async () => {
+test("backups of an earlier release are kept and counted", async () => {
   const destination = [backupOf("quorate-20251201T000000Z-rev1-c1.db", 7)!];
   const member = new Member(destination, 0, { keep: "1h" });
   await member.backUp([0, 1]);
   assert.deepEqual([destination.length, member.kept], [2, { count: 1, sizeBytes: 7, isShared: false }]);
 });
 
-test("a ledger that is cut short, or is another cluster's, has no records, and neither has a report that makes no sense", async () => {
+test("a truncated ledger, another cluster's ledger and a malformed report all yield no records", async () => {
   const { original } = await production();
   assert.deepEqual(new Member([], 0, { from: original, clusterId: "c2" }).ledger.records, []);
   const [record] = original.ledger.records;
@@ -175,7 +175,7 @@ test("a ledger that is cut short, or is another cluster's, has no records, and n
   assert.deepEqual(new Member([], 0, { from: original }).ledger.records, []);
 });
 
-test("a copy of a data directory has another location, however much is preserved", () => {
+test("a copy of a data directory has a different location, whatever attributes the copy preserves", () => {
   mkdirSync(join(root, "a/member"), { recursive: true });
   cpSync(join(root, "a"), join(root, "b"), { recursive: true, preserveTimestamps: true });
   assert.notEqual(locationOf(join(root, "a")).directory, locationOf(join(root, "b")).directory);

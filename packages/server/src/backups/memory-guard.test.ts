@@ -10,7 +10,10 @@ import { killCountAt, MemoryGuard, pauseMsAfterKills, withKillMarker } from "./m
 const MIB = 1024 * 1024;
 const NEVER = new AbortController().signal;
 
-/** A guard under a limit of 1000 MiB, whose checks find these MiB free, and the last for ever. No time passes between checks. */
+/**
+ * Creates a guard with a limit of 1000 MiB, whose successive checks see these amounts of free memory; the last value
+ * repeats. No time passes between checks.
+ */
 function guardWith(...freeMib: number[]): { guard: MemoryGuard; delaysMs: number[] } {
   const delaysMs: number[] = [];
   const timers: Timers = {
@@ -33,7 +36,7 @@ async function untilAborted(signal: AbortSignal): Promise<never> {
   throw new Error("aborted");
 }
 
-test("work that would not leave the reserve is not begun", async () => {
+test("work that would eat into the memory reserve is not started", async () => {
   await assert.rejects(guardWith(149).guard.run(100 * MIB, NEVER, assert.fail as never), {
     message:
       "not enough memory: it needs about 100 MiB and leaves 50 MiB for the member, and 149 MiB of the cgroup's limit of 1000 MiB are free",
@@ -48,7 +51,7 @@ test("work is aborted when the reserve is reached, and checks get more frequent 
   assert.deepEqual(delaysMs, [400, 100, 10]);
 });
 
-test("a member that stops aborts the work too", async () => {
+test("stopping the member also aborts the work", async () => {
   const stopping = new AbortController();
   const running = guardWith(900).guard.run(MIB, stopping.signal, (signal) => {
     setImmediate(() => stopping.abort());
@@ -57,7 +60,7 @@ test("a member that stops aborts the work too", async () => {
   await assert.rejects(running, { message: "aborted" });
 });
 
-test("only a kill leaves the mark, and the pause grows with each", async (t) => {
+test("only a kill leaves the marker file, and the pause grows with each kill", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "scratch/kills");

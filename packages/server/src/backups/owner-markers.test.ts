@@ -1,4 +1,4 @@
-/** Clusters with the same id that share a folder or a bucket. */
+/** Tests clusters with the same ID that share a directory or a bucket. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -48,7 +48,7 @@ const DESTINATIONS: Readonly<Record<string, (t: TestContext) => Promise<BackupDe
 };
 
 for (const [kind, open] of Object.entries(DESTINATIONS)) {
-  test(`in a ${kind}, a listing tells who wrote each backup, and an expired one goes with its marker`, async (t) => {
+  test(`in a ${kind}, a listing shows the series of each backup, and an expired backup is deleted with its marker`, async (t) => {
     const destination = await open(t);
     for (const [hour, series] of [OURS, CLONE, ""].entries()) await store(t, destination, at(hour, series));
     assert.deepEqual(await seriesIn(destination), [OURS, CLONE, ""]);
@@ -58,7 +58,7 @@ for (const [kind, open] of Object.entries(DESTINATIONS)) {
     assert.deepEqual([await seriesIn(destination), (await destination.names("")).length], [[CLONE, ""], 3]);
   });
 
-  test(`in a ${kind}, nobody gets a name that is stored or claimed, and two never get the same`, async (t) => {
+  test(`in a ${kind}, a stored or claimed name cannot be claimed, and two writers never get the same name`, async (t) => {
     const destination = await open(t);
     await store(t, destination, at(0, ""));
     assert.equal(await claim(destination, at(0, CLONE), digestOf("")), false);
@@ -92,14 +92,14 @@ for (const [kind, open] of Object.entries(DESTINATIONS)) {
   });
 }
 
-test("a backup with markers of two series is nobody's", async (t) => {
+test("a backup with markers of two series belongs to neither", async (t) => {
   const destination = await openDestination(scratch(t));
   await store(t, destination, at(0, OURS));
   await destination.putEmpty((await destination.names(".owner-"))[0]!.replace(OURS, CLONE));
   assert.deepEqual(await seriesIn(destination), [""]);
 });
 
-test("a file in a folder is never overwritten", async (t) => {
+test("a file in a directory destination is never overwritten", async (t) => {
   const destination = await openDestination(scratch(t));
   await store(t, destination, at(0, OURS));
   await assert.rejects(store(t, destination, at(0, "")), /has just been written by another/);
@@ -107,7 +107,7 @@ test("a file in a folder is never overwritten", async (t) => {
   assert.equal((await destination.names("")).length, 2);
 });
 
-test("an object that cannot be read stays, unless it is archived", async (t) => {
+test("an unreadable object is not deleted, unless it is in archive storage", async (t) => {
   const s3 = await FakeS3.start(t);
   const destination = await bucketAt(s3);
   await store(t, destination, at(0, OURS));

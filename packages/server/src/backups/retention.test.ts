@@ -15,7 +15,7 @@ function seenAt(hour: number, revision = 1e9): ClusterPosition {
   return { clusterId: "c1", revision, nowMs: START_MS + hour * HOUR_MS };
 }
 
-/** What is left after a backup in each of these hours. */
+/** Returns the backups that remain after making one in each of these hours. */
 function after(hours: readonly number[], keep: string, before: readonly Backup[] = []): Backup[] {
   let kept = [...before];
   for (const hour of hours) {
@@ -37,22 +37,22 @@ test("24h,30d keeps all of the last day, and the last one of each of thirty days
   ]);
 });
 
-test("a third span reaches further back", () => {
+test("a third retention span keeps older backups", () => {
   const hours = hoursOf(after(range(0, 28 * 24), "1h,2d,4w"));
   assert.deepEqual(hours, [7 * 24 - 1, 14 * 24 - 1, 21 * 24 - 1, 27 * 24 - 1, 28 * 24 - 1]);
 });
 
-test("a year without backups, or a clock that jumps by one, costs as much as one more day", () => {
+test("a year without backups, or a clock jump of a year, expires no more than one extra day would", () => {
   const before = after(range(0, 40 * 24), "24h,30d");
   const left = after([405 * 24], "24h,30d", before);
   assert.deepEqual(hoursOf(before.filter((each) => !left.includes(each))), [10 * 24 + 23, 39 * 24]);
 });
 
-test("the latest stays, however little is to be kept and however old it is", () => {
+test("the latest backup is always kept, regardless of its age and the retention", () => {
   assert.deepEqual(hoursOf(expiredOf([at(0), at(1)], seenAt(9999), parseRetention("1s"), HOUR_MS)), [0]);
 });
 
-test("backups of another cluster, of a revision yet to come, or from the future neither count nor expire", () => {
+test("backups of another cluster, of a future revision, or with a future date are ignored and never expire", () => {
   const strangers = [at(0, 1, "c2"), at(9, 9, "c2"), at(1, 500), at(99, 3)];
   const all = [...strangers, at(2), at(3)];
   assert.deepEqual(expiredOf(all, seenAt(10, 100), parseRetention("1h"), HOUR_MS), [at(2)]);
@@ -60,7 +60,7 @@ test("backups of another cluster, of a revision yet to come, or from the future 
   assert.equal(latestOf(strangers, seenAt(10, 100)), null);
 });
 
-test("after the clock was set back, the latest is that with the latest data", () => {
+test("after the clock was set back, the latest backup is the one with the highest revision", () => {
   const all = [at(5, 50), at(6, 60), at(4, 70)];
   assert.deepEqual(latestOf(all, seenAt(6)), at(4, 70));
   assert.deepEqual(expiredOf(all, seenAt(6), parseRetention("1s"), HOUR_MS), [at(5, 50)]);

@@ -1,4 +1,7 @@
-/** What a real server does not do on demand. tests/backups.test.ts and tests/s3.test.ts have real ones. */
+/**
+ * Tests faults that a real S3 server cannot produce on demand. tests/backups.test.ts and tests/s3.test.ts use real
+ * servers.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -50,7 +53,7 @@ function atFirst(count: number, fault: (call: S3Call) => unknown): (call: S3Call
 const unavailable = (call: S3Call): Promise<void> => call.refuse(503, "SlowDown");
 const silent = (): void => {};
 
-/** Begins the answer with SMALL, and sends only so much of it. */
+/** Starts a response with the contents of SMALL, but sends only its first `sizeBytes`. */
 function begin({ response }: S3Call, sizeBytes: number, then: () => void = () => response.destroy()): void {
   response.writeHead(200, { "content-length": SMALL.bytes.length, ...etagOf(SMALL.bytes) });
   response.write(SMALL.bytes.subarray(0, sizeBytes), then);
@@ -75,7 +78,7 @@ test("uploads carry the MD5 that Object Lock requires, and none of the checksums
   assert.equal(s3.operations.filter((each) => each === "UploadPart").length, 2);
 });
 
-test("the SDK's checksum takes the place of the MD5 if a variable asks for it", async (t) => {
+test("the SDK's checksum replaces the MD5 if an environment variable requests it", async (t) => {
   const { s3 } = await bucket(t);
   const destination = await open(s3, {}, { AWS_REQUEST_CHECKSUM_CALCULATION: "when_supported" });
   await assert.rejects(destination.put(SMALL.path, NAME), /501 NotImplemented: A header you provided/);
@@ -91,7 +94,7 @@ test("every size up to S3's limit fits into 10,000 parts, of which 32 MiB or a s
   }
 });
 
-test("a listing has all pages, and sizes beyond 2^32", async (t) => {
+test("a listing includes all pages, and supports sizes above 2^32", async (t) => {
   const page = (name: string, rest: string): string =>
     `<ListBucketResult><Contents><Key>a/${name}</Key><Size>${2 ** 32 + 5}</Size></Contents>${rest}</ListBucketResult>`;
   const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>next</NextContinuationToken>";
@@ -108,7 +111,7 @@ test("a listing has all pages, and sizes beyond 2^32", async (t) => {
   );
 });
 
-test("a page that is no listing, or only the start of one, is not taken for the bucket's contents", async (t) => {
+test("a response that is not a listing, or is truncated, is not mistaken for the bucket's contents", async (t) => {
   const cut = "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>";
   for (const page of ["Welcome", "", "<html><body>Welcome</body></html>", cut, Buffer.alloc(17 * MIB)]) {
     const { place: destination } = await bucket(t, { ListObjectsV2: (call) => call.answer(200, page) });
@@ -137,7 +140,7 @@ const FAILED_READS: Readonly<Record<string, (call: S3Call) => unknown>> = {
 };
 
 for (const [what, fault] of Object.entries(FAILED_READS)) {
-  test(`${what} during verification: once is no failure, and always does not delete the backup`, async (t) => {
+  test(`${what} during verification: one occurrence is tolerated, and a persistent one does not delete the backup`, async (t) => {
     await (await bucket(t, { GetObject: atFirst(1, fault) })).place.put(SMALL.path, NAME);
     const { s3, place: destination } = await bucket(t, { GetObject: fault });
     await assert.rejects(destination.put(SMALL.path, NAME), /was uploaded and is kept/);
@@ -145,7 +148,7 @@ for (const [what, fault] of Object.entries(FAILED_READS)) {
   });
 }
 
-test("an object that is read back changed twice is deleted, or the error says that it could not be", async (t) => {
+test("an object that reads back wrong twice is deleted, or the error reports that the deletion failed", async (t) => {
   const { s3, place: destination } = await bucket(t, { GetObject: (call) => call.answer(200, "something else") });
   await assert.rejects(
     destination.put(SMALL.path, NAME),
@@ -156,7 +159,7 @@ test("an object that is read back changed twice is deleted, or the error says th
   await assert.rejects(destination.put(SMALL.path, NAME), /could not be deleted: .* needs s3:DeleteObject/);
 });
 
-test("an error inside the 200 that completes an upload is retried, and fails the backup if it stays", async (t) => {
+test("an error inside the 200 response that completes an upload is retried, and fails the backup if it persists", async (t) => {
   const error = '<?xml version="1.0" encoding="UTF-8"?>\n  \n<Error><Code>InternalError</Code></Error>';
   for (const body of [error, ` \n${error}\n`, "  "]) {
     const fault = (call: S3Call): Promise<void> => call.answer(200, body);
@@ -173,7 +176,7 @@ test("an error inside the 200 that completes an upload is retried, and fails the
   await destination.put(IN_PARTS.path, NAME);
 });
 
-test("an upload whose completion lost its answer is verified like any other", async (t) => {
+test("an upload whose completion response was lost is verified like any other", async (t) => {
   const lost = (call: S3Call): Promise<void> => {
     t.mock.method(call.response, "end", () => call.response.destroy());
     return call.serve();
@@ -183,7 +186,7 @@ test("an upload whose completion lost its answer is verified like any other", as
   assert.equal(s3.operations.at(-1), "GetObject");
 });
 
-test("a failed upload is aborted, and its own error is told even if the abort fails", async (t) => {
+test("a failed upload is aborted, and its original error is reported even if the abort fails", async (t) => {
   const { s3, place: destination } = await bucket(t, { UploadPart: (call) => call.refuse(507, "QuotaExceeded") });
   await assert.rejects(destination.put(IN_PARTS.path, NAME), { message: "the server answers 507 QuotaExceeded" });
   assert.equal(s3.uploads.size, 0);
@@ -191,7 +194,7 @@ test("a failed upload is aborted, and its own error is told even if the abort fa
   await assert.rejects(destination.put(IN_PARTS.path, NAME), /507 QuotaExceeded/);
 });
 
-test("uploads are aborted later if they are this cluster's, old, and have got no part lately", async (t) => {
+test("abandoned uploads are aborted if they belong to this cluster, are old, and have no recent part", async (t) => {
   const names = [NAME, NAME.replace("c1", "c2"), NAME.replace("0101", "0102"), "quorate-mine", NAME, OF_A_CLONE];
   const uploads = names.map((name, i) => `<Upload><Key>a/${name}</Key><UploadId>u${i}</UploadId></Upload>`).join("");
   const moving = "<ListPartsResult><Part><LastModified>2026-01-01T23:00:00Z</LastModified></Part></ListPartsResult>";
@@ -208,12 +211,12 @@ test("uploads are aborted later if they are this cluster's, old, and have got no
   );
 });
 
-test("a server that refuses to list uploads, or hangs in that, still takes backups", async (t) => {
+test("backups work with a server that rejects or hangs on listing uploads", async (t) => {
   await (await bucket(t)).place.prepare("c1", 0);
   await (await bucket(t, { ListMultipartUploads: silent }, STALLING)).place.prepare("c1", 0);
 });
 
-test("a download that breaks goes on where it was, also at a server without ranges", async (t) => {
+test("a broken download resumes at the same offset, even with a server without range support", async (t) => {
   const { s3, place: destination } = await bucket(t, {
     GetObject: atFirst(1, (call) => begin(call, 1000, () => call.response.socket!.end())),
   });
@@ -244,12 +247,12 @@ test("a request that stalls fails with the server's name, wherever it stalls", a
   await assert.rejects(destination.list(), stalled);
 });
 
-test("over HTTPS, transfers that move take as long as they need, and report their progress", async (t) => {
+test("over HTTPS, transfers that make progress do not time out, and report their progress", async (t) => {
   const { pem, keyPem } = buildCertificate({ name: "s3", extensions: [alternativeNames("IP:7f000001")] });
   const caPath = join(directory, "ca.pem");
   writeFileSync(caPath, `\uFEFF${pem.replaceAll("\n", "\r\n")}`);
   const s3 = await FakeS3.start(t, { cert: pem, key: keyPem });
-  // The kernel takes the whole upload at once, so the client sees no progress until the answer comes.
+  // The kernel buffers the entire upload, so the client sees no progress until the response arrives.
   s3.faults.PutObject = async (call) => {
     await sleep(1500);
     await call.serve();
@@ -268,7 +271,7 @@ test("over HTTPS, transfers that move take as long as they need, and report thei
   assert.ok(progress >= 30);
 });
 
-test("errors name their cause, and hold nothing that the server quotes of the credentials", async (t) => {
+test("errors name their cause, and contain no credentials that the server echoes", async (t) => {
   const token = "FwoGZXIvYXdzEBYaDHqa0AP1/abc+def==";
   const quoted = `the-id the-secret ${token} ${encodeURIComponent(token)} ${token.slice(3, 30)} \u001b[2J`;
   const { s3 } = await bucket(t);

@@ -1,4 +1,7 @@
-/** Variables and profiles, as people save them. The sources of credentials that read the process's variables are in tests/s3.test.ts. */
+/**
+ * Tests environment variables and profiles in the forms that users save them. tests/s3.test.ts covers the credential
+ * sources that read `process.env`.
+ */
 import assert from "node:assert/strict";
 import dns from "node:dns";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -36,7 +39,7 @@ property("a value is found inside whatever it was saved with", (round) => {
   }
 });
 
-test("variables from a Secret or an env file are sent as clean ones are", async (t) => {
+test("environment variables from a Secret or an env file are cleaned before use", async (t) => {
   const s3 = await FakeS3.start(t);
   const clean = { ...KEYS, AWS_SESSION_TOKEN: "the-token", AWS_REGION: "my_region", AWS_ENDPOINT_URL: s3.endpoint };
   for (const save of SAVED) {
@@ -51,7 +54,7 @@ test("variables from a Secret or an env file are sent as clean ones are", async 
   }
 });
 
-test("keys that cannot be right are refused by the name of their variable", async () => {
+test("invalid keys are rejected with the name of their environment variable", async () => {
   const rows = [
     [{ AWS_SECRET_ACCESS_KEY: "\n" }, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not both set"],
     [
@@ -67,7 +70,7 @@ test("keys that cannot be right are refused by the name of their variable", asyn
     await assert.rejects(openDestination("s3://vault", { ...KEYS, ...wrong }), { message });
 });
 
-test("the bucket is in Amazon's host name and in the path of other servers, unless a setting says otherwise", async () => {
+test("addressing is virtual-hosted for AWS and path-style for other servers, unless configured otherwise", async () => {
   const addressOf = async (bucket: string, variables: Record<string, string> = {}): Promise<unknown> => {
     const { endpoint, isPathStyle } = await settingsOf(bucket, { ...KEYS, ...variables });
     return [endpoint, isPathStyle];
@@ -105,7 +108,7 @@ test("requests go to the endpoint's path, or to the bucket's own host", async (t
   );
 });
 
-test("a profile gives the keys and the server, also as Windows saves it and with quotes", async (t) => {
+test("a profile supplies the keys and the endpoint, even with Windows encoding and quotes", async (t) => {
   const s3 = await FakeS3.start(t);
   const credentials = `\uFEFF[backup]\r\naws_access_key_id = "profile-id"\r\naws_secret_access_key='x' \r\n`;
   const config = `\uFEFF[profile backup]\r\nregion = eu-west-1\r\nendpoint_url = "${s3.endpoint}"\r\n`;
@@ -116,7 +119,7 @@ test("a profile gives the keys and the server, also as Windows saves it and with
   }
 });
 
-test("keys in variables come before those of a profile, whose settings count only if it is named", async (t) => {
+test("keys in environment variables override a profile, whose settings then apply only if it is named explicitly", async (t) => {
   const s3 = await FakeS3.start(t);
   const settings = "region = eu-west-1\nservices = own\ns3 =\n  addressing_style = virtual";
   const HOME = home(t, {
@@ -132,7 +135,7 @@ test("keys in variables come before those of a profile, whose settings count onl
   assert.deepEqual(s3.signers, ["the-id"]);
 });
 
-test("a file of credentials that was rotated is read again when the server says that the token has expired", async (t) => {
+test("a rotated credentials file is reread when the server reports an expired token", async (t) => {
   const s3 = await FakeS3.start(t);
   const keys = (id: string): string =>
     `[default]\naws_access_key_id=${id}\naws_secret_access_key=x\naws_session_token=y`;
@@ -144,7 +147,7 @@ test("a file of credentials that was rotated is read again when the server says 
   assert.deepEqual(s3.signers, ["old", "new"]);
 });
 
-test("without credentials the error says where they were looked for", async (t) => {
+test("without credentials, the error lists the sources that were tried", async (t) => {
   const HOME = home(t, {});
   const environment = { HOME, AWS_EC2_METADATA_DISABLED: "true", AWS_SHARED_CREDENTIALS_FILE: join(HOME, "gone") };
   await assert.rejects(

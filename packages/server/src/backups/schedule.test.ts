@@ -5,7 +5,10 @@ import { backoffMsAfter, cautionMs, nextBackupMember } from "./schedule.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** Members a, b and c, in an order that is not that of their ids. null: it does not answer, or has no --backup-to. */
+/**
+ * Returns which of the members a, b and c is next; they are passed out of ID order. Null stands for a member that is
+ * unreachable or lacks --backup-to.
+ */
 function nextMemberOf(...told: readonly (Partial<BackupsReport> | null)[]): string | null {
   const usual = { place: "/backups", everyMs: HOUR_MS, watchedMs: 0, isReady: true };
   return nextBackupMember(
@@ -16,7 +19,7 @@ function nextMemberOf(...told: readonly (Partial<BackupsReport> | null)[]): stri
 const last = (ageMs: number): Partial<BackupsReport> => ({ last: { name: "n", timeMs: 0, revision: 1, ageMs } });
 const failed = (ageMs: number): Partial<BackupsReport> => ({ failure: { cause: "full", ageMs } });
 
-test("the first backup is due at once, from the member with the lowest id", () => {
+test("the first backup is due immediately, from the member with the lowest ID", () => {
   assert.equal(nextMemberOf({}, {}, {}), "a");
 });
 
@@ -25,31 +28,31 @@ test("a backup that any member knows of counts for all", () => {
   assert.equal(nextMemberOf({}, last(9 * HOUR_MS), last(HOUR_MS)), "a");
 });
 
-test("another member stands in for one that is gone or not ready", () => {
+test("another member takes over from one that is down or not ready", () => {
   assert.equal(nextMemberOf(null, {}, {}), "b");
   assert.equal(nextMemberOf(null, { isReady: false }, {}), "c");
   assert.equal(nextMemberOf({ isReady: false }), null);
 });
 
-test("members wait for one at work, but not for ever", () => {
+test("members wait for a peer's running backup, but not forever", () => {
   assert.equal(nextMemberOf({}, { isReady: false, workingMs: HOUR_MS - 1 }), null);
   assert.equal(nextMemberOf({}, { isReady: false, workingMs: HOUR_MS }), "a");
 });
 
-test("members that fail take turns, after those that have not tried", () => {
+test("failing members take turns, after those that have not tried", () => {
   assert.equal(nextMemberOf(failed(10), {}, {}), "b");
   assert.equal(nextMemberOf(failed(10), failed(30), failed(20)), "b");
 });
 
-test("a member that failed before the last backup tries first at the next", () => {
+test("a member that failed before the last backup goes first for the next one", () => {
   assert.equal(nextMemberOf(last(HOUR_MS), {}, failed(HOUR_MS + 10)), "c");
 });
 
-test("nobody waits for a member whose own interval has not passed", () => {
+test("no member waits for a peer whose own interval has not elapsed", () => {
   assert.equal(nextMemberOf({ everyMs: 24 * HOUR_MS }, last(HOUR_MS)), "b");
 });
 
-test("pauses after failures double, up to a quarter of an hour or the interval", () => {
+test("the backoff after failures doubles, up to 15 minutes or the interval", () => {
   assert.deepEqual(
     [1, 2, 3, 5000].map((count) => backoffMsAfter(count, HOUR_MS)),
     [5000, 10_000, 20_000, 900_000],
@@ -57,7 +60,7 @@ test("pauses after failures double, up to a quarter of an hour or the interval",
   assert.equal(backoffMsAfter(3, 1000), 1000);
 });
 
-test("members with little memory wait for one that has fallen silent, and while one pauses after a kill", () => {
+test("members that are low on memory wait for a peer that has stopped responding, or that pauses after a kill", () => {
   const backups = { place: "/b", everyMs: 3_600_000, watchedMs: 0, isReady: true };
   assert.equal(cautionMs(["a"], [{ id: "a", backups }], 3_600_000), 0);
   assert.equal(cautionMs([], [], 3_600_000), 0);

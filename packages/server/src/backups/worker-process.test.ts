@@ -7,7 +7,7 @@ import type { Timers } from "@quorate/platform";
 import { FakeS3 } from "../testing/fake-s3.ts";
 import { BackupWorkers, type WorkerRequest } from "./worker-process.ts";
 
-test("a worker that does not answer in time is given up, and the next one works", async () => {
+test("a worker that times out is killed, and the next worker succeeds", async () => {
   let timeIsUp = (): void => {};
   const timers: Timers = {
     after: (_delayMs, fire) => {
@@ -28,7 +28,7 @@ test("a worker that does not answer in time is given up, and the next one works"
   await assert.rejects(interrupted, { message: "the member is stopping" });
 });
 
-test("a member of an earlier release, whose files were upgraded under it, hears nothing before its backup is stored", async (t) => {
+test("a member of an earlier release, whose installation was upgraded while it ran, gets no message before its backup is stored", async (t) => {
   const s3 = await FakeS3.start(t);
   const env = {
     ...process.env,

@@ -26,16 +26,16 @@ function member(t: TestContext, asked: () => void): Promise<HostPort> {
   return placeOf(t, createServer(temporaryCertificate(), handshakes.router(status)));
 }
 
-test("who knows the secret is told how a machine stands", async (t) => {
+test("a caller that knows the secret receives the machine's status", async (t) => {
   assert.deepEqual(await handshakes.handshake(await member(t, () => {})), STATUS);
 });
 
-test("another secret gets no invitation, and is named as the cause", async (t) => {
+test("a wrong secret gets no join token, and the error names the secret as the cause", async (t) => {
   const other = await Handshakes.of("another secret of the tests", new MachineTimers());
   await assert.rejects(other.handshake(await member(t, assert.fail)), /another --join-secret/);
 });
 
-test("a proxy that ends TLS and passes everything on gets no invitation", async (t) => {
+test("a proxy that terminates TLS and forwards everything gets no join token", async (t) => {
   const place = await member(t, assert.fail);
   const proxy = createTlsServer(temporaryCertificate(), (near) => {
     const far = connect({ ...place, rejectUnauthorized: false });
@@ -47,7 +47,7 @@ test("a proxy that ends TLS and passes everything on gets no invitation", async 
   await assert.rejects(handshakes.handshake(await placeOf(t, proxy)), /another --join-secret/);
 });
 
-test("an answer without the proof is not believed", async (t) => {
+test("a response without the proof is rejected", async (t) => {
   const stranger = createServer(temporaryCertificate(), (_request, response) => response.end(JSON.stringify(STATUS)));
   await assert.rejects(handshakes.handshake(await placeOf(t, stranger)), /another --join-secret/);
 });

@@ -18,7 +18,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** The URL of a port that takes connections and says nothing. */
+/** Resolves with the URL of a port that accepts connections and never responds. */
 function silentPort(): Promise<string> {
   const server = createServer((socket) => socket.on("error", () => {}));
   servers.push(server);
@@ -46,19 +46,19 @@ async function found(
 }
 
 // covers: MB-19
-test("a member of the cluster that answers is found, with its revision if it tells", async () => {
+test("a responding member of the cluster is found, with its revision if it reports one", async () => {
   const url = await silentPort();
   const answer: MembersOutcome = { kind: "answered", clusterId: CLUSTER, members: [] };
   assert.deepEqual(await found(url, answer, { revision: 9 }), [{ url, revision: 9 }]);
   assert.deepEqual(await found(url, answer), [{ url, revision: null }]);
 });
 
-test("so is one that takes connections but does not answer: it may hang, or refuse our certificate", async () => {
+test("a port that accepts connections but does not respond counts as a survivor: the member may hang, or reject our certificate", async () => {
   const url = await silentPort();
   assert.deepEqual(await found(url, UNREACHABLE), [{ url, revision: null }]);
 });
 
-test("a proxy that accepts connections and closes them, because its backend is down, is no member", async () => {
+test("a proxy that accepts connections and closes them, because its backend is down, does not count as a member", async () => {
   for (const close of ["end", "resetAndDestroy"] as const) {
     const url = await silentPort();
     servers.at(-1)!.on("connection", (socket) => setTimeout(() => socket[close](), 20));
@@ -66,7 +66,7 @@ test("a proxy that accepts connections and closes them, because its backend is d
   }
 });
 
-test("a member whose peer port has no room is found, whether it rejects the probe or closes it for another connection", async (t) => {
+test("a member whose peer port has no free connection slot is found, whether it rejects or evicts the probe", async (t) => {
   for (const seeds of [0, 1]) {
     const clock = new MachineClock();
     const door = new ConnectionLimiter({
@@ -92,7 +92,7 @@ test("a member whose peer port has no room is found, whether it rejects the prob
 });
 
 // covers: MB-19
-test("a member that has joined while this one was away is found where it says it is", async () => {
+test("a member that joined while this one was down is found at its advertised URL", async () => {
   const lost = await silentPort();
   servers.pop()!.close();
   const url = await silentPort();
@@ -109,7 +109,7 @@ test("a member that has joined while this one was away is found where it says it
   assert.deepEqual(await found(lost, answer, { callers, revision: 9 }), [{ url, revision: 9 }]);
 });
 
-test("an address that somebody else has now, or nobody, has no survivor", async () => {
+test("an address that is unused, or used by something else, has no survivor", async () => {
   const url = await silentPort();
   assert.deepEqual(await found(url, { kind: "answered", clusterId: 8n, members: [] }), []);
   assert.deepEqual(await found(url, { ...UNREACHABLE, isOtherService: true }), []);

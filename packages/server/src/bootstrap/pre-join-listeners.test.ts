@@ -14,7 +14,7 @@ import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { PreJoinListeners } from "./pre-join-listeners.ts";
 
-test("a machine that waits notices a member that calls it, though the member hangs up on its certificate", async (t) => {
+test("a machine that is waiting to join detects a dialing member, although the member rejects its certificate", async (t) => {
   const [clock, timers] = [new MachineClock(), new MachineTimers()];
   const directory = mkdtempSync(join(tmpdir(), "waiting-room-"));
   t.after(() => rmSync(directory, { recursive: true }));

@@ -30,7 +30,7 @@ const timers: Timers = {
   nextTurn: (run) => void setImmediate(run),
 };
 
-/** What the server was asked: method, key, token. */
+/** The requests that the server received: method, key and token. */
 const asked: string[] = [];
 let watcher: ServerCall | null = null;
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -150,7 +150,7 @@ test("rows are read and written as a client does", () =>
     assert.deepEqual(asked, ["range k l undefined", "put k v undefined"]);
   }));
 
-test("a watch hands on rows in the order they come, and breaks when the server ends it", () =>
+test("a watch delivers rows in order, and fails when the server closes it", () =>
   withRegistry({}, async (registry) => {
     const watch = registry.watch("k", "l", 10);
     const first = watch.next();
@@ -167,14 +167,14 @@ test("a watch hands on rows in the order they come, and breaks when the server e
     watch.cancel();
   }));
 
-test("an endpoint that is down is passed over, and the one that answered is kept", () =>
+test("an endpoint that is down is skipped, and the responding one stays in use", () =>
   withRegistry({ "discovery-endpoints": `http://127.0.0.1:${downPort},http://127.0.0.1:${port}` }, async (registry) => {
     await registry.put("k", "1");
     await registry.put("k", "2");
     assert.deepEqual(asked, ["put k 1 undefined", "put k 2 undefined"]);
   }));
 
-test("a call fails when nobody answers, in time or at all", async () => {
+test("a call fails if no endpoint responds before the timeout", async () => {
   await withRegistry(
     { "discovery-endpoints": `http://127.0.0.1:${downPort},unix://${import.meta.dirname}/nowhere` },
     async (registry) => {
@@ -203,7 +203,7 @@ test("a user is authenticated once, and again after a failure", () =>
     ]);
   }));
 
-test("an invalid endpoint and a missing file are refused before any request", async () => {
+test("an invalid endpoint and a missing file are rejected before any request", async () => {
   await assert.rejects(
     withRegistry({ "discovery-endpoints": "ftp://a:1" }, async () => {}),
     new BootstrapError('--discovery-endpoints has "ftp://a:1", which is no endpoint'),

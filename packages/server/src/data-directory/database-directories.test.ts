@@ -21,7 +21,7 @@ function ended(begin: (done: Done) => unknown): Promise<void> {
 
 let made: Promise<string> | undefined;
 
-/** Puts a snapshot file of a database that has applied the entry 9 at `path`. */
+/** Writes a snapshot file with applied index 9 to `path`. */
 async function writeSnapshot(path: string): Promise<void> {
   made ??= makeSnapshot(join(root, "made.db"));
   copyFileSync(await made, path);
@@ -48,7 +48,7 @@ function make(name: string): DatabaseDirectories {
   return new DatabaseDirectories(join(root, name), join(root, name, "snap"), silentLog);
 }
 
-test("a snapshot file without a name is read by several at once", async () => {
+test("an unlinked snapshot file supports concurrent reads", async () => {
   const databases = make("shared");
   const path = databases.outgoingPath();
   await writeSnapshot(path);
@@ -66,7 +66,7 @@ test("a snapshot file without a name is read by several at once", async () => {
 });
 
 // covers: SN-02
-test("a snapshot that comes again while what was made of it is being discarded is refused, and taken later", async () => {
+test("a snapshot that arrives again while its earlier database is being discarded is rejected, and accepted later", async () => {
   const databases = make("again");
   const [first] = databases.open() as [Storage];
   const path = databases.outgoingPath();
@@ -83,7 +83,7 @@ test("a snapshot that comes again while what was made of it is being discarded i
 });
 
 // covers: SN-04 (etcd#14246)
-test("a database that was not built or removed to its end does not keep the member from starting", async () => {
+test("a partly built or partly removed database does not prevent the member from starting", async () => {
   const databases = make("cut-off");
   const [first] = databases.open() as [Storage];
   const path = databases.outgoingPath();

@@ -30,7 +30,7 @@ property("a roster is read as it was written, and a damaged one is none or has i
   }
 });
 
-test("a roster with an id that is none is not read", () => {
+test("a cached member list with an invalid ID is ignored", () => {
   const good = { clusterId: "a", memberId: "b", members: [], replaces: ["c"] };
   assert.notEqual(readAs(JSON.stringify(good)), null);
   for (const wrong of [{ clusterId: "b2b9265dcf4690071992547409934cbc" }, { memberId: 11 }, { replaces: [null] }]) {

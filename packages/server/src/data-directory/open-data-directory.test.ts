@@ -1,4 +1,4 @@
-/** The data directory on the machine's own disk: the order in which things become durable, and directories that are refused. */
+/** Tests the data directory on the real disk: the order of fsyncs, and which directories are rejected. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -35,7 +35,7 @@ import { type OpenedMember, openDataDirectory } from "./open-data-directory.ts";
 const root = mkdtempSync(join(tmpdir(), "data-directory-"));
 after(() => rmSync(root, { recursive: true }));
 
-/** Writes down which directories are synced, and which files are made, in order. */
+/** Records the directory fsyncs and file creations, in order. */
 class RecordingDisk extends NodeDisk {
   readonly calls: string[] = [];
 
@@ -61,7 +61,7 @@ function configFor(directory: string, settings: Readonly<Record<string, string>>
   return configOf(new Map(Object.entries({ name: "m", "data-dir": directory, ...settings })), true);
 }
 
-/** All names below, but for the lock, which every start renews. */
+/** Lists all files recursively, except for the lock file, which every start recreates. */
 function contentsOf(directory: string): string[] {
   const names = readdirSync(directory, { recursive: true }).map(String);
   return names.filter((name) => !name.startsWith("lock")).sort();
@@ -85,7 +85,7 @@ async function close({ parts, locks }: OpenedMember): Promise<void> {
 }
 
 // covers: WA-06, WA-07
-test("every directory is durable in its parent before the log is made in it", async () => {
+test("every directory's parent is fsynced before the WAL is created in it", async () => {
   const disk = new RecordingDisk();
   const directory = join(root, "new", "deep", "data");
   await close(await openFor(configFor(directory), platformOf(disk)));
@@ -95,7 +95,7 @@ test("every directory is durable in its parent before the log is made in it", as
     const at = disk.calls.indexOf(`sync ${parent}`);
     assert.ok(at >= 0 && at < log, parent);
   }
-  // A crash may have come between making and syncing: the next start syncs again.
+  // A crash may have occurred between the mkdir and the fsync, so the next start fsyncs again.
   disk.calls.length = 0;
   await close(await openFor(configFor(directory), platformOf(disk)));
   assert.ok(disk.calls.includes(`sync ${directory}`) && disk.calls.includes(`sync ${join(root, "new", "deep")}`));
@@ -114,7 +114,7 @@ test("only the owner may enter new directories and read new files", async () => 
   }
 });
 
-test("an existing directory keeps its rights, with etcd's warning about them", async () => {
+test("an existing directory keeps its permissions, and etcd's warning about them is logged", async () => {
   const warnings: unknown[] = [];
   const log: Log = { ...silentLog, warn: (message, fields) => warnings.push([message, fields]) };
   const directory = join(root, "open");
@@ -128,7 +128,7 @@ test("an existing directory keeps its rights, with etcd's warning about them", a
 
 const isRoot = process.getuid?.() === 0;
 
-test("another user's directory is good if our group may write to it", {
+test("another user's directory is accepted if our group may write to it", {
   skip: !isRoot && "needs root",
 }, async () => {
   const [user, group] = [2001, 2000];
@@ -151,7 +151,7 @@ test("another user's directory is good if our group may write to it", {
   assert.deepEqual([statSync(config.walDirectory).uid, statSync(config.walDirectory).mode & 0o7777], [0, 0o2775]);
 });
 
-test("a database without its log is refused, and neither is touched", async () => {
+test("a database without its WAL is rejected, and nothing is modified", async () => {
   const directory = join(root, "no-log");
   await close(await openFor(configFor(directory), platformOf(new NodeDisk())));
   rmSync(join(directory, "member/wal"), { recursive: true });
@@ -163,7 +163,7 @@ test("a database without its log is refused, and neither is touched", async () =
   assert.deepEqual(contentsOf(join(directory, "member")), before);
 });
 
-test("a database cut short refuses the start, naming the file", async () => {
+test("a truncated database fails the start with an error that names the file", async () => {
   const directory = join(root, "cut-short");
   await close(await openFor(configFor(directory), platformOf(new NodeDisk())));
   const database = join(directory, "member/db/manifest");
@@ -174,7 +174,7 @@ test("a database cut short refuses the start, naming the file", async () => {
   });
 });
 
-test("a directory of etcd's is refused before anything is made in it", async () => {
+test("an etcd data directory is rejected before anything is created in it", async () => {
   for (const file of ["member/snap/db", "member/wal/0000000000000000-0000000000000000.wal"]) {
     const directory = join(root, `etcd-${file.length}`);
     mkdirSync(join(directory, file, ".."), { recursive: true });
@@ -185,7 +185,7 @@ test("a directory of etcd's is refused before anything is made in it", async () 
   }
 });
 
-/** A database as etcd makes them, with these rows in its bucket "key". */
+/** Writes a database in etcd's format, with these rows in the bucket "key". */
 function writeEtcdDatabase(path: string, rows: readonly string[]): void {
   const file = new NodeDisk().open(path, "create");
   const writer = new BboltWriter({ sink: file });
@@ -198,7 +198,7 @@ function writeEtcdDatabase(path: string, rows: readonly string[]): void {
   file.close();
 }
 
-test("a member starts beside the empty database that an etcd left, and no file of a stranger is touched", async () => {
+test("a member starts despite the empty database that etcd left, and modifies no file that is not its own", async () => {
   const config = configFor(join(root, "visited"));
   await close(await openFor(config, platformOf(new NodeDisk())));
   const snap = join(config.dataDirectory, "member/snap");
@@ -213,7 +213,7 @@ test("a member starts beside the empty database that an etcd left, and no file o
   assert.deepEqual(readFileSync(join(snap, "db")), before);
 });
 
-test("an etcd that runs on our directory and has stored nothing yet is to be stopped first", {
+test("an etcd that is running on the directory must be stopped first, even if it has stored nothing", {
   skip: without("flock"),
 }, async () => {
   const config = configFor(join(root, "beside"));
@@ -229,7 +229,7 @@ test("an etcd that runs on our directory and has stored nothing yet is to be sto
   await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
-test("a directory with the data of both, ours and an etcd's, is refused, and the reason says what to do", async () => {
+test("a directory with both Quorate's and etcd's data is rejected, and the error explains what to do", async () => {
   const config = configFor(join(root, "both"));
   await close(await openFor(config, platformOf(new NodeDisk())));
   const snap = join(config.dataDirectory, "member/snap");
@@ -239,7 +239,7 @@ test("a directory with the data of both, ours and an etcd's, is refused, and the
     () => writeEtcdDatabase(path, ["a"]),
     () => writeFileSync(path, "damaged, and perhaps precious"),
     () => {
-      // etcd ended before it put the database that its leader had sent in the empty one's place.
+      // etcd exited before it replaced its empty database with the one received from its leader.
       writeEtcdDatabase(path, []);
       writeEtcdDatabase(join(snap, `${index}.snap.db`), ["a"]);
       writeFileSync(join(snap, `${term}-${index}.snap`), "");
@@ -260,7 +260,7 @@ test("a directory with the data of both, ours and an etcd's, is refused, and the
 });
 
 // covers: WA-07
-test("a start that ended with an empty log goes on as the member that the log names, or is refused", async () => {
+test("after a start that left an empty WAL, the member keeps the WAL's identity or is rejected", async () => {
   const config = configFor(join(root, "begun-early"));
   const platform = platformOf(new NodeDisk());
   const identity = configuredIdentity(config);
@@ -272,7 +272,7 @@ test("a start that ended with an empty log goes on as the member that the log na
       assert.deepEqual(stored, { kind, memberId, clusterId });
       return Promise.resolve(found);
     });
-  // Entries that name other members would not fit the log of the others.
+  // Bootstrap entries for a different membership would conflict with the peers' Raft logs.
   await assert.rejects(opened({ ...identity, clusterId: 5n }), {
     message: /start it with the flags of its first start/,
   });
@@ -281,7 +281,7 @@ test("a start that ended with an empty log goes on as the member that the log na
   await close({ parts, locks });
 });
 
-test("a member that has begun keeps its identity, whatever the flags of a later start say", async () => {
+test("a member with entries keeps its identity, regardless of the flags of a later start", async () => {
   const other = { "initial-cluster-token": "another" };
   const directory = join(root, "begun");
   const { parts, locks } = await openFor(configFor(directory), platformOf(new NodeDisk()));
@@ -291,7 +291,7 @@ test("a member that has begun keeps its identity, whatever the flags of a later 
   await close(again);
 });
 
-test("a directory in use is refused, and free again after a refused start", async () => {
+test("a directory in use is rejected, and a failed start releases its lock", async () => {
   const directory = join(root, "used");
   const first = await openFor(configFor(directory), platformOf(new NodeDisk()));
   await assert.rejects(openFor(configFor(directory), platformOf(new NodeDisk())));
@@ -300,7 +300,7 @@ test("a directory in use is refused, and free again after a refused start", asyn
   assert.equal(existsSync(join(directory, "member/db")), true);
 });
 
-test("the log in another member's directory is refused while that member runs", async () => {
+test("a WAL in another member's directory is rejected while that member runs", async () => {
   const config = configFor(join(root, "owner"));
   const first = await openFor(config, platformOf(new NodeDisk()));
   const thief = configFor(join(root, "thief"), { "wal-dir": config.walDirectory });
@@ -309,7 +309,7 @@ test("the log in another member's directory is refused while that member runs", 
   await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
-test("a link to a log is locked where it leads, also when the directory was copied with it", async () => {
+test("a symlinked WAL is locked at its target, even if the directory was copied with the link", async () => {
   const config = configFor(join(root, "linked"));
   const log = join(root, "fast-disk");
   mkdirSync(log);
@@ -324,7 +324,7 @@ test("a link to a log is locked where it leads, also when the directory was copi
   await close(await openFor(config, platformOf(new NodeDisk())));
 });
 
-test("a log elsewhere is locked too: two members cannot write the same one", async () => {
+test("a WAL outside of the data directory is locked too, so two members cannot share it", async () => {
   const log = { "wal-dir": join(root, "shared-log") };
   const first = await openFor(configFor(join(root, "one"), log), platformOf(new NodeDisk()));
   await assert.rejects(openFor(configFor(join(root, "two"), log), platformOf(new NodeDisk())));
@@ -333,8 +333,8 @@ test("a log elsewhere is locked too: two members cannot write the same one", asy
 });
 
 /**
- * The contents of all files below a directory, without locks: every start renews those. They are named by their hashes, as a
- * difference between megabytes takes assert longer to describe than a test may run.
+ * Returns the hashes of all files below a directory, except for lock files, which every start recreates. Hashes are
+ * compared because assert would take too long to describe a difference between megabytes.
  */
 function bytesOf(directory: string): Map<string, string> {
   const names = contentsOf(directory).filter((name) => !name.endsWith("lock") && !name.includes("/lock"));
@@ -342,13 +342,16 @@ function bytesOf(directory: string): Map<string, string> {
   return new Map(files.map((name) => [name, hashOf(readFileSync(join(directory, name)))]));
 }
 
-/** Without the zeros at the end: a log fills its next file with them in the background, even after it was closed. */
+/**
+ * Hashes the bytes without trailing zeros, because the WAL preallocates its next segment in the background, even after
+ * it is closed.
+ */
 function hashOf(bytes: Uint8Array): string {
   const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
   return createHash("sha256").update(bytes.subarray(0, end)).digest("hex");
 }
 
-test("another member's log is refused, nothing is changed, and both members start with their own", async () => {
+test("another member's WAL is rejected without changes, and both members still start with their own", async () => {
   const configs = ["first", "second"].map((name) => ({
     own: { "initial-cluster-token": name, "wal-dir": join(root, `log-of-${name}`) },
     directory: join(root, `exchanged-${name}`),
@@ -368,7 +371,7 @@ test("another member's log is refused, nothing is changed, and both members star
     await close(await openFor(configFor(directory, own), platformOf(new NodeDisk())));
 });
 
-test("a directory of an earlier release, which does not say whose it is, opens and says so afterwards", async () => {
+test("a directory of an earlier release, which has no owner file, opens and gets one", async () => {
   const config = configFor(join(root, "unowned"));
   const first = await openFor(config, platformOf(new NodeDisk()));
   await close(first);
@@ -378,7 +381,7 @@ test("a directory of an earlier release, which does not say whose it is, opens a
   assert.equal(BigInt(`0x${readFileSync(owner, "latin1").trim()}`), first.parts.id);
 });
 
-test("a new member may begin where another's database and log were removed", async () => {
+test("a new member may start where another member's database and WAL were removed", async () => {
   const directory = join(root, "emptied");
   const first = await openFor(configFor(directory), platformOf(new NodeDisk()));
   await close(first);

@@ -13,7 +13,9 @@ const root = fs.mkdtempSync(join(tmpdir(), "directories-"));
 after(() => fs.rmSync(root, { recursive: true }));
 const platform = machinePlatform(silentLog);
 
-/** A member with two segments, and a successor with one. Each file says whose it is. */
+/**
+ * Creates a member with two WAL segments, and a staged directory with one. Each file's contents identify its origin.
+ */
 function paths(isLogElsewhere: boolean) {
   const dataDirectory = fs.mkdtempSync(join(root, "data-"));
   const walDirectory = isLogElsewhere ? `${dataDirectory}-log` : `${dataDirectory}/member/wal`;
@@ -38,7 +40,7 @@ function contents(directory: string): string[] {
   return names.sort().map((name) => `${name.replace(/^.*Z-/, "")} ${fs.readFileSync(join(directory, name))}`);
 }
 
-/** Has the `count`th change of a file fail, as if the process had ended before it. */
+/** Makes the `count`th file operation fail, as if the process had crashed before it. */
 async function takeOverUntil(count: number, at: ReturnType<typeof paths>): Promise<boolean> {
   const real = { renameSync: fs.renameSync, rmSync: fs.rmSync, copyFileSync: fs.copyFileSync };
   let left = count;
@@ -62,7 +64,7 @@ async function takeOverUntil(count: number, at: ReturnType<typeof paths>): Promi
 }
 
 for (const isLogElsewhere of [false, true]) {
-  test(`after a crash at any step the successor takes over whole, and all old files are aside (log ${isLogElsewhere ? "elsewhere" : "within"})`, async () => {
+  test(`after a crash at any step, the staged directory is adopted completely and all old files are quarantined (WAL ${isLogElsewhere ? "elsewhere" : "within"})`, async () => {
     for (let count = 1, isDone = false; !isDone; count++) {
       const at = paths(isLogElsewhere);
       isDone = await takeOverUntil(count, at);
@@ -76,14 +78,14 @@ for (const isLogElsewhere of [false, true]) {
   });
 }
 
-test("--force-new-cluster has done its work for the successor, too", async () => {
+test("the marker of a used --force-new-cluster carries over to the adopted directory", async () => {
   const at = paths(false);
   fs.writeFileSync(`${at.dataDirectory}/member/forced`, "");
   await adoptStaged(at, platform);
   assert.ok(fs.existsSync(`${at.dataDirectory}/member/forced`));
 });
 
-test("a member that runs is not touched, and its successor can be withdrawn", async () => {
+test("a running member is not modified, and its staged directory can be withdrawn", async () => {
   const at = paths(false);
   const lock = await DirectoryLock.acquire(`${at.dataDirectory}/member`);
   await assert.rejects(adoptStaged(at, platform), { kind: "DirectoryLock" });

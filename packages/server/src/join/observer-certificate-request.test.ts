@@ -32,7 +32,7 @@ function hostWith(memberIds: readonly bigint[], removedIds: readonly bigint[]) {
   return { members: () => memberIds.map((id) => ({ id })), isRemoved: (id: bigint) => removedIds.includes(id) };
 }
 
-/** "admitted", or why not. */
+/** Returns "admitted", or the reason for the rejection. */
 function verdictOn(proof: ObserverRequest["proof"], nowMs = NOW_MS, host = hostWith([], [])): string {
   const answer = admitObserver(
     { wants: "observer", hosts, nowMs, proof },
@@ -48,7 +48,7 @@ function verdictOn(proof: ObserverRequest["proof"], nowMs = NOW_MS, host = hostW
   return "admitted";
 }
 
-test("an invitation of either kind lets observers in until it ends", () => {
+test("a join token of either kind admits observers until it expires", () => {
   for (const invite of ["invite", "inviteObservers"] as const) {
     const token = ca[invite](VOTERS, NOW_MS);
     assert.equal(verdictOn({ code: token, publicKey }), "admitted");
@@ -59,14 +59,14 @@ test("an invitation of either kind lets observers in until it ends", () => {
   }
 });
 
-test("an invitation by which a member has come lets no observer in", () => {
+test("a join token that a member has already used admits no observer", () => {
   const token = ca.invite(VOTERS, NOW_MS);
   const used = [decodeJoinToken(token).memberId];
   for (const host of [hostWith(used, []), hostWith([], used)])
     assert.match(verdictOn({ code: token, publicKey }, NOW_MS, host), /was used by a member/);
 });
 
-test("an observer that has crashed between a new authority and its certificate by that one asks again", () => {
+test("an observer that crashed between storing a new CA and its new certificate requests one again", () => {
   const own = newAuthority();
   own.accept(foreign.certifyObserver(createPublicKey(own.memberKey()), hosts, clock), foreign.certificatePem, null);
   const config = {
@@ -85,7 +85,7 @@ test("an observer that has crashed between a new authority and its certificate b
   assert.ok(!certificate.isBy(ca.inviteObservers(VOTERS, NOW_MS)));
 });
 
-test("a certificate is renewed, ended or not and for new hosts, only for the observer that has its key", () => {
+test("a certificate is renewed, even if expired or for new hosts, only for the observer that holds its key", () => {
   const longAgo = { ...clock, wallMs: () => Date.UTC(2020, 0, 1) };
   const certificate = ca.certifyObserver(createPublicKey(key), ["10.0.0.8"], longAgo);
   const signature = signatureOf(hosts, key);
@@ -100,7 +100,7 @@ test("a certificate is renewed, ended or not and for new hosts, only for the obs
   }
 });
 
-test("a request with missing or odd fields is none", () => {
+test("a request with missing or invalid fields is rejected", () => {
   const whole = { hosts, nowMs: 0, proof: { code: "", publicKey } };
   assert.notEqual(observerRequestOf(whole), null);
   for (const odd of [
@@ -115,7 +115,7 @@ test("a request with missing or odd fields is none", () => {
   }
 });
 
-test("a voter whose clock is behind gives an observer no certificate that expires sooner than the one it has", () => {
+test("a voter with a slow clock never issues an observer a certificate that expires before its current one", () => {
   const certificate = ca.certifyObserver(createPublicKey(key), hosts, clock);
   const proof = { certificate, signature: signatureOf(hosts, key) };
   const voter = {

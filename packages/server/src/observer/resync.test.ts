@@ -11,7 +11,10 @@ import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
 import { quarantineForResync } from "./resync.ts";
 
-/** Each life ends for its cause, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */
+/**
+ * Runs one resync per element of `lives`, each with its cause and a database that contains its text. Resolves with the
+ * texts left in quarantine, oldest first.
+ */
 async function keptAfter(t: TestContext, lives: readonly (readonly [ResyncCause, string])[]): Promise<string[]> {
   const dataDirectory = mkdtempSync(join(tmpdir(), "fresh-start-"));
   t.after(() => rmSync(dataDirectory, { recursive: true }));
@@ -34,12 +37,12 @@ async function keptAfter(t: TestContext, lives: readonly (readonly [ResyncCause,
     .map((name) => readFileSync(join(quarantineDirectory, name, "member/db/records"), "utf8"));
 }
 
-test("the only copy of a lost cluster outlasts any number of empty ones, of which the last three are kept", async (t) => {
+test("the only copy of a lost cluster's data outlasts any number of empty ones, of which the last three are kept", async (t) => {
   const empty = ["1", "2", "3", "4", "5"].map((text) => ["diverged", text] as const);
   assert.deepEqual(await keptAfter(t, [["diverged", "all keys"], ...empty]), ["all keys", "3", "4", "5"]);
 });
 
-test("damaged files displace only damaged ones", async (t) => {
+test("quarantined corrupt files evict only other corrupt ones", async (t) => {
   const lives = [
     ["superseded", "1"],
     ["damaged", "22"],
@@ -48,7 +51,7 @@ test("damaged files displace only damaged ones", async (t) => {
   assert.deepEqual(await keptAfter(t, lives), ["1", "333"]);
 });
 
-test("a log at --wal-dir stays where it is, unless the observer has opened it before", async (t) => {
+test("a WAL at --wal-dir is not moved unless the observer has opened it before", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "fresh-start-"));
   t.after(() => rmSync(root, { recursive: true }));
   const paths = { dataDirectory: join(root, "data"), walDirectory: join(root, "log") };

@@ -7,7 +7,7 @@ const OWN_URL = "http://10.0.0.9:2380";
 const configWith = (flags: Record<string, string> = {}) =>
   configOf(new Map(Object.entries({ name: "o", "initial-advertise-peer-urls": OWN_URL, ...flags })), false);
 
-test("flags and DNS name the members, with the observer or without it", async () => {
+test("seeds come from the flags and from DNS, whether or not those list the observer", async () => {
   assert.deepEqual(givenSeeds(configWith()), []);
   assert.deepEqual(givenSeeds(configWith({ "initial-cluster": `a=http://a:2380,o=${OWN_URL}` })), ["http://a:2380"]);
   assert.deepEqual(givenSeeds(configWith({ "initial-cluster": `a=${OWN_URL}` })), [OWN_URL]);

@@ -25,13 +25,13 @@ const known: readonly Entry[] = [
   entry(3, EntryType.ConfChange, change),
 ];
 
-test("entries that can be applied are all known", () => {
+test("applicable entries are not reported as unknown", () => {
   assert.equal(lastUnknownIndex(known, 0), 0);
 });
 
-test("an unknown entry is passed over if it has been applied, and refused if it has not", () => {
+test("an unknown entry is skipped if it has been applied, and rejected otherwise", () => {
   const unknown: readonly Entry[] = [
-    // A field 1400 with two bytes: an operation of the future.
+    // Field 1400 with two bytes stands for an operation of a future etcd version.
     entry(4, EntryType.Normal, Buffer.from("c257020801", "hex")),
     entry(4, EntryType.Normal, Buffer.from("no protobuf at all")),
     entry(4, EntryType.ConfChange, encodeConfChange({ id: 5n, type: 0, nodeId: 9n, context: Buffer.from("{}") })),
@@ -74,13 +74,13 @@ test("every operation that counts as known can be applied", async () => {
     try {
       applier.apply(each);
     } catch (error) {
-      // That an operation is empty may well be wrong; that it is not known must not be.
+      // Applying an empty operation may fail, but never because the operation is unknown.
       assert.doesNotMatch(String(error), /every operation in the log is known/, `operation ${op}`);
     }
   }
 });
 
-/** As etcd 3.4 encodes it: every field, also those without a value. */
+/** Encodes a v2 request as etcd 3.4 does: with every field, including empty ones. */
 function legacy(id: bigint, method: string, path: string, value: string): Entry {
   const writer = new Writer();
   writer.byte(0x08);
@@ -104,7 +104,7 @@ function requestOf(entry: Entry): RaftRequestView {
 
 const ID = 0xabcd_0000_1234_5678n;
 
-test("a member's attributes and the cluster's version are converted under their own request id", () => {
+test("member attributes and the cluster version are converted, and keep their request ID", () => {
   const value = '{"name":"m1","clientURLs":["http://a:1","http://b:2"]}';
   const attributes = withoutLegacy(legacy(ID, "PUT", "/0/members/8e9e05c52164694d/attributes", value));
   assert.deepEqual([attributes.index, attributes.term], [77, 3]);
@@ -121,20 +121,20 @@ test("a member's attributes and the cluster's version are converted under their 
   assert.equal(ClusterVersionSetRequest.decode(version.data, request.start, request.end).ver, "3.4.0");
 });
 
-test("reads and clock ticks of the old store become operations without effect", () => {
+test("QGET and SYNC requests of the v2 store become no-ops", () => {
   for (const method of ["QGET", "SYNC"]) {
     assert.equal(requestOf(withoutLegacy(legacy(ID, method, "", ""))).op, RaftOp.DowngradeVersionTest);
   }
 });
 
-test("keys of the old store, and requests of today, stay as they are", () => {
+test("v2 key requests and v3 requests stay unchanged", () => {
   for (const entry of [
     legacy(ID, "PUT", "/1/key", "value"),
     legacy(ID, "DELETE", "/1/key", ""),
     legacy(ID, "PUT", "/0/version", "newest"),
     legacy(ID, "PUT", "/0/members/1/attributes", "no JSON"),
     new Entry(EntryType.Normal, term(1), index(1), new Uint8Array(0)),
-    // A put of key "PUT": the field is another.
+    // A v3 put of the key "PUT", which is in a different field than the v2 method.
     new Entry(EntryType.Normal, term(1), index(1), Buffer.from("22050a03505554a20602080a", "hex")),
     new Entry(EntryType.ConfChange, term(1), index(1), Buffer.from("1203505554", "hex")),
   ]) {

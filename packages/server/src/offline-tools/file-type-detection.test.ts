@@ -30,12 +30,12 @@ const HEADS: readonly (readonly [string, string])[] = [
   ["encoded as base64", btoa("\x1f\x8b\x08".padEnd(60, "x"))],
 ];
 
-test("archives, encrypted files and error pages are named by their first bytes", () => {
+test("archives, encrypted files and error pages are identified by their first bytes", () => {
   for (const [name, head] of HEADS)
     assert.match(formatOf(head) ?? "", new RegExp(`^is ${name}, not a plain snapshot: `));
 });
 
-test("a database is never taken for something else, and neither is an unknown file", () => {
+test("neither a database nor an unknown file is misidentified as another format", () => {
   for (const head of [DATABASE, `PK\x03\x04${DATABASE.slice(4)}`, "", "\0".repeat(99), "words ".repeat(99)]) {
     assert.equal(formatOf(head), null);
   }

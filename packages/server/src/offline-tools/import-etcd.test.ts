@@ -1,4 +1,6 @@
-/** Imports of directories like etcd's, which are made here row by row. tests/exchange-data.test.ts has those of real etcds. */
+/**
+ * Tests imports of synthetic etcd directories. tests/exchange-data.test.ts uses the directories of real etcd servers.
+ */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,7 +24,7 @@ import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 const root = mkdtempSync(join(tmpdir(), "import-etcd-"));
 after(() => rmSync(root, { recursive: true }));
 
-/** Ours; the usual ones take time to fill. */
+/** A small WAL segment size, because preallocating the default size is slow. */
 const SEGMENT_BYTES = 64 * 1024;
 const disk = new NodeDisk();
 const IDENTITY = { memberId: 0x8e9e_05c5_2164_694dn, clusterId: 0xcdf8_1819_4e3a_8c32n };
@@ -38,7 +40,7 @@ function put(at: number, inTerm: number): Entry {
   return new Entry(EntryType.Normal, term(inTerm), index(at), data);
 }
 
-/** Puts `[from, until]`. */
+/** Returns put entries for the indexes `[from, until]`. */
 function puts(from: number, until: number, inTerm = 3): Entry[] {
   return Array.from({ length: until - from + 1 }, (_, i) => put(from + i, inTerm));
 }
@@ -53,7 +55,7 @@ interface Made {
   readonly startIndex?: number;
   readonly entries?: readonly Entry[];
   readonly hardState?: HardState;
-  /** The storage version in the database; null: it has none, as 3.4's. */
+  /** The storage version in the database, or null for none, as in etcd 3.4. */
   readonly appliedIndex?: number;
   readonly appliedTerm?: number | null;
   readonly members?: readonly Member[];
@@ -62,7 +64,7 @@ interface Made {
 
 let count = 0;
 
-/** A directory of etcd's: applied up to 5, log from 3 to 8, unless said otherwise. */
+/** Creates an etcd data directory. By default its applied index is 5, and its Raft log spans 3 to 8. */
 function etcdDirectory(staging: Made = {}): string {
   const { startIndex = 2, appliedIndex = 5, appliedTerm = 3, members = [member(IDENTITY.memberId)] } = staging;
   const directory = join(root, `etcd${++count}`);
@@ -97,7 +99,7 @@ function eight(value: number): Uint8Array {
   return bytes;
 }
 
-/** All of etcd's buckets, with these rows. */
+/** Writes a database with all of etcd's buckets and these rows. */
 function database(path: string, rows: readonly Row[]): void {
   const file = disk.open(path, "create");
   const writer = new BboltWriter({ sink: file });
@@ -113,7 +115,7 @@ function database(path: string, rows: readonly Row[]): void {
 
 const platform: Platform = { ...machinePlatform(silentLog), segmentBytes: SEGMENT_BYTES };
 
-/** Imports, and opens the result as a start would. */
+/** Imports the directory, and opens the result as startup would. */
 async function imported(from: string, check: (parts: MemberResources, to: string) => void): Promise<string> {
   const to = join(root, `ours${++count}`);
   await importEtcd({ from, to, segmentBytes: SEGMENT_BYTES, log: silentLog });
@@ -140,7 +142,7 @@ async function refused(from: string, reason: RegExp): Promise<void> {
   );
 }
 
-test("identity, term, vote and every entry from etcd's newest mark on come over", async () => {
+test("the identity, term, vote and all entries after etcd's last snapshot marker are imported", async () => {
   await imported(etcdDirectory(), ({ id, state, logStorage, markerIndex: markedIndex }) => {
     assert.equal(id, IDENTITY.memberId);
     assert.equal(state.membership.clusterId, IDENTITY.clusterId);
@@ -148,14 +150,14 @@ test("identity, term, vote and every entry from etcd's newest mark on come over"
     assert.equal(markedIndex, 2);
     assert.equal(logStorage.firstIndex(), 3);
     assert.equal(logStorage.lastIndex(), 8);
-    // What is applied is committed, whatever the log says.
+    // Applied entries count as committed, whatever the WAL's hard state says.
     assert.deepEqual(logStorage.initialState().hardState, { term: 4, vote: OTHER, commit: 5 });
     const [entry] = logStorage.entries(index(6), index(7), 1_000_000)!;
     assert.deepEqual(Buffer.from(entry!.data), Buffer.from(put(6, 3).data));
   });
 });
 
-test("a log from the very beginning comes over from its second entry on, and whole if nothing of it is applied", async () => {
+test("a Raft log that starts at index 1 is imported from its second entry, or in full if nothing is applied", async () => {
   await imported(etcdDirectory({ startIndex: 0 }), ({ logStorage, markerIndex: markedIndex }) => {
     assert.equal(markedIndex, 1);
     assert.equal(logStorage.firstIndex(), 2);
@@ -170,7 +172,7 @@ test("a log from the very beginning comes over from its second entry on, and who
   );
 });
 
-test("a start without the database that came over is refused, wherever the log began", async () => {
+test("an imported member refuses to start without its database, wherever its Raft log begins", async () => {
   for (const startIndex of [0, 2]) {
     const to = await imported(etcdDirectory({ startIndex }), () => {});
     rmSync(`${to}/member/db`, { recursive: true });
@@ -181,7 +183,7 @@ test("a start without the database that came over is refused, wherever the log b
   }
 });
 
-test("a log that ends with its mark comes over without entries", async () => {
+test("a WAL that ends with its snapshot marker is imported without entries", async () => {
   const hardState = { term: term(4), vote: OTHER, commit: index(5) };
   await imported(etcdDirectory({ startIndex: 5, entries: [], hardState }), ({ logStorage }) => {
     assert.equal(logStorage.lastIndex(), 5);
@@ -189,7 +191,7 @@ test("a log that ends with its mark comes over without entries", async () => {
   });
 });
 
-test("the configuration comes from the members table, whatever the log and the database say elsewhere", async () => {
+test("the configuration comes from the members table, whatever the WAL and other tables contain", async () => {
   const members = [member(IDENTITY.memberId), member(OTHER), member(0x77n, true)];
   await imported(etcdDirectory({ members }), ({ state, logStorage }) => {
     const expected = { ...EMPTY_CONF_STATE, voters: [OTHER, IDENTITY.memberId], learners: [0x77n] };
@@ -198,13 +200,13 @@ test("the configuration comes from the members table, whatever the log and the d
   });
 });
 
-test("a database that does not say its term, as 3.4's, has that of its entry", async () => {
+test("a database without a stored term, as in etcd 3.4, gets the term of its last applied entry", async () => {
   await imported(etcdDirectory({ appliedTerm: null }), ({ state }) => {
     assert.equal(state.backend.flushedTerm, 3);
   });
 });
 
-test("entries that are not known here are left out with all before them, if they have been applied", async () => {
+test("applied unknown entries are dropped, together with all earlier entries", async () => {
   const unknown = new Entry(EntryType.Normal, term(3), index(4), Buffer.from("c257020801", "hex"));
   const entries = [put(3, 3), unknown, ...puts(5, 8)];
   await imported(etcdDirectory({ entries }), ({ logStorage, markerIndex: markedIndex }) => {
@@ -216,7 +218,7 @@ test("entries that are not known here are left out with all before them, if they
 });
 
 // covers: SN-01
-test("a database received from the leader is taken if a crash came before it was in place", async () => {
+test("a database received from the leader is used if etcd crashed before installing it", async () => {
   const directory = etcdDirectory();
   const received = etcdDirectory({ appliedIndex: 2, members: [member(IDENTITY.memberId), member(OTHER)] });
   database(`${directory}/member/snap/old`, [{ table: "meta", key: "consistent_index", value: eight(1) }]);
@@ -229,7 +231,7 @@ test("a database received from the leader is taken if a crash came before it was
   });
 });
 
-test("a database and a log that do not belong together are refused", async () => {
+test("a database and a WAL that do not match are rejected", async () => {
   await refused(etcdDirectory({ appliedIndex: 9 }), /has applied entries up to 9, but the WAL in .* ends at 8/);
   await refused(
     etcdDirectory({ appliedTerm: 2 }),
@@ -244,7 +246,7 @@ test("a database and a log that do not belong together are refused", async () =>
   await refused(directory, /\.snap is corrupt at offset 0: it is of entry 1 of term 3/);
 });
 
-test("a member that was removed, and one that never began, are refused", async () => {
+test("a removed member, and a member that never ran, are rejected", async () => {
   const removed = etcdDirectory({ members: [member(OTHER)], removed: [IDENTITY.memberId] });
   await refused(removed, /member 8e9e05c52164694d was removed from its cluster/);
   const hardState = { term: term(0), vote: 0n, commit: index(0) };
@@ -252,7 +254,7 @@ test("a member that was removed, and one that never began, are refused", async (
   await refused(fresh, /has no entries: this member has never run/);
 });
 
-test("a database of a version that a start would refuse is refused", async () => {
+test("a database with an unsupported storage version is rejected", async () => {
   const directory = etcdDirectory();
   const path = `${directory}/member/snap/db`;
   for (const version of ["3.8.0", "3.4.0", "new"]) {
@@ -265,7 +267,7 @@ test("a database of a version that a start would refuse is refused", async () =>
   }
 });
 
-test("rows that nobody could read at a start are refused before there is a member", async () => {
+test("rows that startup could not read are rejected before the member is created", async () => {
   const directory = etcdDirectory();
   const path = `${directory}/member/snap/db`;
   rmSync(path);
@@ -276,7 +278,7 @@ test("rows that nobody could read at a start are refused before there is a membe
   await refused(directory, /member is not JSON/);
 });
 
-test("an exported log begins where the database ends, with the .snap file that older versions need", async () => {
+test("an exported WAL starts at the applied index, with the .snap file that older etcd versions need", async () => {
   const members = [member(IDENTITY.memberId), member(OTHER)];
   const ours = await imported(etcdDirectory({ members }), () => {});
   const to = join(root, `back${++count}`);
@@ -294,7 +296,7 @@ test("an exported log begins where the database ends, with the .snap file that o
   const { metadata, data } = readSnapFile(disk, `${to}/member/snap/${snapFileName(start)}`);
   assert.deepEqual(metadata, start);
   assert.match(Buffer.from(data).toString(), /"\/0\/members\/8e9e05c52164694d\/attributes"/);
-  // And once more around.
+  // Import the exported directory again, for a full round trip.
   const again = join(root, `ours${++count}`);
   await importEtcd({
     from: to,
@@ -305,7 +307,7 @@ test("an exported log begins where the database ends, with the .snap file that o
   });
 });
 
-test("an export leaves nothing behind where it is refused", async () => {
+test("a rejected export leaves no files behind", async () => {
   const ours = await imported(etcdDirectory(), () => {});
   const to = join(root, `back${++count}`);
   mkdirSync(to);
@@ -313,6 +315,6 @@ test("an export leaves nothing behind where it is refused", async () => {
   await assert.rejects(exportEtcd({ from: ours, to, log: silentLog }), { kind: "Refused" });
   await assert.rejects(exportEtcd({ from: to, to: join(root, "nowhere"), log: silentLog }), { kind: "Refused" });
   assert.equal(existsSync(join(root, "nowhere")), false);
-  // The lock was released.
+  // This succeeds only if the lock was released.
   await exportEtcd({ from: ours, to: join(root, `back${++count}`), log: silentLog });
 });

@@ -1,4 +1,4 @@
-/** A snapshot becomes a data directory as a whole, or nothing is left of the attempt. */
+/** Tests that a restore creates a complete data directory, or leaves nothing behind. */
 import assert from "node:assert/strict";
 import {
   existsSync,
@@ -34,7 +34,7 @@ const SEGMENT_BYTES = 64 * 1024;
 
 let staging: Promise<Buffer> | undefined;
 
-/** The same for every test. */
+/** Returns the snapshot that all tests share. */
 function snapshotBytes(): Promise<Buffer> {
   staging ??= makeSnapshot();
   return staging;
@@ -71,7 +71,10 @@ function kindOf(error: unknown): string {
   return String((error as { kind?: unknown }).kind);
 }
 
-/** The kind of the refusal; null if it was restored. What is in the root afterwards is the snapshot, and perhaps the target. */
+/**
+ * Attempts a restore, and resolves with the error kind, or with null on success. Checks that only the snapshot and
+ * possibly the target remain in the root.
+ */
 async function attempt(bytes: Uint8Array, more: Partial<RestoreOptions> = {}): Promise<string | null> {
   writeFileSync(path, bytes);
   let kind: string | null = null;
@@ -87,7 +90,7 @@ async function attempt(bytes: Uint8Array, more: Partial<RestoreOptions> = {}): P
 }
 
 // covers: SN-07, SN-09
-test("a file cut short anywhere, or altered at any byte, is refused, and nothing is left behind", async () => {
+test("a file that is truncated anywhere, or altered at any byte, is rejected and leaves nothing behind", async () => {
   const whole = await snapshotBytes();
   const { length } = whole;
   const seeds = [0, 1, 31, 32, 33, 511, 512, 543, 544, 4095, 4096, 4097, 4128, length - 33, length - 32, length - 1];
@@ -102,7 +105,7 @@ test("a file cut short anywhere, or altered at any byte, is refused, and nothing
   assert.equal(await attempt(whole), null);
 });
 
-test("without the digest a damaged structure is still refused, and what is restored is whole", async () => {
+test("without the digest, structural corruption is still rejected, and whatever is restored is intact", async () => {
   const whole = await snapshotBytes();
   const database = whole.subarray(0, -32);
   let refusals = 0;
@@ -123,7 +126,7 @@ test("without the digest a damaged structure is still refused, and what is resto
     database.length - 4090,
   ]) {
     const altered = Buffer.from(database);
-    // Both meta pages are changed, because one good page is enough.
+    // Alter both meta pages, because one valid page is enough to open the file.
     altered[at]! ^= 0xff;
     if (at < 4096) altered[4096 + at]! ^= 0xff;
     const kind = await attempt(altered, { skipsHashCheck: true });
@@ -138,7 +141,7 @@ test("without the digest a damaged structure is still refused, and what is resto
 });
 
 // covers: SN-12
-test("an occupied place, and a configuration that makes no sense, are refused before anything is made", async () => {
+test("a non-empty target and an inconsistent configuration are rejected before anything is created", async () => {
   const whole = await snapshotBytes();
   writeFileSync(path, whole);
   mkdirSync(join(target, "member/wal"), { recursive: true });
@@ -179,7 +182,7 @@ test("the remains of a killed attempt are replaced, and an empty directory is us
   }
 });
 
-/** Opens the directory as a start would, and closes it again. */
+/** Opens the directory as startup would, and closes it again. */
 async function opened(check: (parts: MemberResources) => void, walDirectory?: string): Promise<void> {
   const neverAsked = (): never => assert.fail("the log says who we are");
   const config = configOfDirectory(target, walDirectory);
@@ -194,7 +197,7 @@ async function opened(check: (parts: MemberResources) => void, walDirectory?: st
   }
 }
 
-test("a restored member opens at its state, and not at all once the database is missing", async () => {
+test("a restored member opens with the snapshot's state, and refuses to open if its database is missing", async () => {
   writeFileSync(path, await snapshotBytes());
   const initialCluster = "default=http://localhost:2380,other=http://localhost:2381";
   await restoreSnapshot(options({ initialCluster }), silentLog);
@@ -219,7 +222,7 @@ test("a restored member opens at its state, and not at all once the database is 
   rmSync(target, { recursive: true });
 });
 
-test("status reports damage as an error, and a wrong digest alone as a warning", async () => {
+test("status reports corruption as an error, and a wrong digest alone as a warning", async () => {
   const whole = await snapshotBytes();
   writeFileSync(path, whole);
   const { revision, totalKeys, sizeBytes, storageVersion } = await snapshotStatus(path, silentLog);
@@ -235,7 +238,7 @@ test("status reports damage as an error, and a wrong digest alone as a warning",
   await assert.rejects(snapshotStatus(path, silentLog), /snapshot file integrity check failed\. 1 errors found\.\n/);
 });
 
-test("every reader takes a gzipped snapshot for the snapshot, whatever its name, and leaves no copy", async () => {
+test("every reader accepts a gzipped snapshot, whatever its name, and leaves no decompressed copy", async () => {
   const whole = await snapshotBytes();
   const readAll = async (): Promise<unknown[]> => {
     const scratch = join(root, "scratch");
@@ -254,7 +257,7 @@ test("every reader takes a gzipped snapshot for the snapshot, whatever its name,
   };
   writeFileSync(path, whole);
   const expected = await readAll();
-  // Parallel compressors write several members.
+  // Parallel compressors write several concatenated gzip streams.
   assert.equal(await attempt(Buffer.concat([gzipSync(whole.subarray(0, 100)), gzipSync(whole.subarray(100))])), null);
   assert.deepEqual(await readAll(), expected);
   await restoreSnapshot(options(), silentLog);
@@ -262,7 +265,7 @@ test("every reader takes a gzipped snapshot for the snapshot, whatever its name,
   rmSync(target, { recursive: true });
 });
 
-test("a gzip file that is truncated, is corrupt or holds an archive is refused as that, and so are other archives", async () => {
+test("a gzip file that is truncated, corrupt or contains an archive is rejected with that reason, as are other archives", async () => {
   const packed = gzipSync(await snapshotBytes());
   const tar = Buffer.from(`${"s.db".padEnd(257, "\0")}ustar`.padEnd(2048, "\0"));
   const refusals: readonly (readonly [Buffer, RegExp])[] = [

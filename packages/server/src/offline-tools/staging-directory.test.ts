@@ -1,4 +1,4 @@
-/** Several processes that make a member at the same place, and the remains of killed ones. */
+/** Tests concurrent processes that create a member in the same directory, and the leftovers of killed processes. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,23 +24,23 @@ async function staging(walTarget?: string): Promise<StagingDirectory> {
   return unfinished;
 }
 
-/** Leaves what a process leaves that is killed after renaming the log and before renaming the data directory. */
+/** Simulates a process that was killed after renaming the WAL directory and before renaming the data directory. */
 async function killedBetweenRenames(walTarget: string): Promise<void> {
   const killed = await staging(walTarget);
   const isThere = existsSync(target);
-  // The last rename fails, and nothing is cleared away.
+  // Make the last rename fail, and skip the cleanup.
   const inTheWay = isThere ? `${target}/member/x` : `${target}/x`;
   mkdirSync(inTheWay, { recursive: true });
   assert.throws(() => killed.commit(), { code: "ENOTEMPTY" });
   rmSync(isThere ? `${target}/member` : target, { recursive: true });
-  // Its lock goes with the process.
+  // A killed process's lock is released.
   const tempDirectory = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
   for (const each of [tempDirectory, `${walTarget}.unfinished`]) {
     for (const name of readdirSync(each)) if (name.startsWith("lock")) rmSync(join(each, name));
   }
 }
 
-test("a second run is refused while the first is at work, and takes nothing of it away", async () => {
+test("a second run is rejected while the first is in progress, and removes none of its files", async () => {
   for (const walTarget of [undefined, wal, join(target, "member/deep/log"), join(target, "deep/log")]) {
     for (const isThere of [false, true]) {
       if (isThere) mkdirSync(target);
@@ -59,7 +59,7 @@ test("a second run is refused while the first is at work, and takes nothing of i
   }
 });
 
-test("the same log for two data directories at once is refused, and the first keeps it", async () => {
+test("using one WAL directory for two data directories concurrently is rejected, and the first keeps it", async () => {
   const first = await staging(wal);
   const second = stagingDirectory(join(root, "other"), wal, disk);
   await assert.rejects(second, { kind: "DirectoryLock" });
@@ -68,7 +68,7 @@ test("the same log for two data directories at once is refused, and the first ke
   assert.deepEqual(readdirSync(wal), ["segment"]);
 });
 
-test("a log that a killed run had put in place is replaced by the next run", async () => {
+test("a WAL that a killed run had already renamed is replaced by the next run", async () => {
   for (const walTarget of [wal, join(target, "log")]) {
     mkdirSync(target);
     await killedBetweenRenames(walTarget);
@@ -83,7 +83,7 @@ test("a log that a killed run had put in place is replaced by the next run", asy
   assert.deepEqual(readdirSync(root).sort(), ["data", "log"]);
 });
 
-test("a log that is not the killed run's is refused, also at its place, and so is one whose member exists", async () => {
+test("a WAL that the killed run did not create is rejected, even at the same path, as is one whose member exists", async () => {
   await killedBetweenRenames(wal);
   const another = join(root, "another");
   mkdirSync(another);
@@ -98,14 +98,14 @@ test("a log that is not the killed run's is refused, also at its place, and so i
   assert.deepEqual(readdirSync(wal), ["segment"]);
 });
 
-test("after discarding, an empty directory is as it was, and the place is free", async () => {
+test("discarding restores an empty directory to its original state, and frees it for reuse", async () => {
   mkdirSync(target);
   (await staging(wal)).discard();
   assert.deepEqual(readdirSync(root, { recursive: true }), ["data"]);
   (await staging()).commit();
 });
 
-test("an empty log directory is refused where it must not exist", async () => {
+test("an empty WAL directory is rejected if it must not exist", async () => {
   mkdirSync(wal);
   const refuse = (paths: string): Error => new Error(paths);
   const options = { target, walTarget: wal, allowsEmptyWal: false, disk, refuse };
@@ -113,7 +113,7 @@ test("an empty log directory is refused where it must not exist", async () => {
   assert.deepEqual(readdirSync(root), ["log"]);
 });
 
-test("a place where no directory can be made is refused, and not tried for ever", {
+test("a path where no directory can be created is rejected, and not retried forever", {
   skip: !existsSync("/proc/self"),
 }, async () => {
   await assert.rejects(stagingDirectory("/proc/nowhere/data", undefined, disk), { code: "ENOENT" });

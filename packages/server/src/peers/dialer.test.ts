@@ -7,7 +7,7 @@ import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { PeerClient } from "./peer-client.ts";
 
-test("other members are called from the address that is asked for", async (context) => {
+test("outgoing connections use the configured source address", async (context) => {
   if (process.platform !== "linux") return context.skip("only Linux has all of 127.0.0.0/8");
   const callers: (string | undefined)[] = [];
   const server = createServer((request, response) => {
@@ -27,7 +27,7 @@ test("other members are called from the address that is asked for", async (conte
   }
 });
 
-test("connecting and answering may each take the time limit, so a member on a slow link is not taken for down", async (t) => {
+test("the timeout applies separately to connecting and responding, so a member on a slow link does not appear to be down", async (t) => {
   const timers = new ManualPlatform();
   let answerMs = 900;
   const server = createServer((_, response) => {

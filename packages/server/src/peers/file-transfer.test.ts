@@ -1,4 +1,6 @@
-/** Databases are fetched from a donor of the test's own. transport.test.ts sends snapshots by the same transfer. */
+/**
+ * Tests database downloads against a fake donor. transport.test.ts covers snapshots, which use the same transfer code.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -30,7 +32,7 @@ function giving(sizeBytes: number): Give {
   };
 }
 
-/** Each of `gives` is the donor's behaviour at one of its URLs. */
+/** Each element of `gives` defines the donor's behavior at one of its URLs. */
 async function fetching(
   t: TestContext,
   gives: readonly Give[],
@@ -66,7 +68,7 @@ const FAILURES: Readonly<Record<string, readonly [Give, RegExp]>> = {
 };
 
 for (const [what, [give, problem]] of Object.entries(FAILURES)) {
-  test(`a database that ${what} is rejected and leaves no file, and the next URL gives a whole one`, async (t) => {
+  test(`a database that ${what} is rejected and leaves no file, and the next URL supplies an intact one`, async (t) => {
     const failing = await fetching(t, [give]);
     await assert.rejects(failing.fetched, problem);
     assert.equal(existsSync(failing.path), false);
@@ -76,7 +78,7 @@ for (const [what, [give, problem]] of Object.entries(FAILURES)) {
   });
 }
 
-test("a fetch ends when its donor falls silent, or when it is cancelled, and leaves no file", async (t) => {
+test("a download fails when the donor stalls or the caller cancels it, and leaves no file", async (t) => {
   for (const isCancelled of [false, true]) {
     const [timers, cancel] = [new ManualPlatform(), new AbortController()];
     const { path, fetched } = await fetching(t, [(response) => response.write("x")], timers, cancel.signal);

@@ -7,7 +7,10 @@ import { LeaseRenewals } from "./lease-renewals.ts";
 
 const LIMIT_MS = 7000;
 
-/** A leader that answers for `countMax` leases of a request. A lease's TTL is its id, and it knows none that ends in 00. */
+/**
+ * A fake leader that renews at most `countMax` leases per request. A lease's TTL equals its ID, and IDs that end in 00
+ * are not found.
+ */
 function leader(countMax: number): (ids: readonly bigint[]) => KeepAliveOutcome {
   return (ids) => {
     const unknownAt = ids.findIndex((id) => id % 100n === 0n);
@@ -17,7 +20,7 @@ function leader(countMax: number): (ids: readonly bigint[]) => KeepAliveOutcome 
   };
 }
 
-/** Renews a lease for each of 1000 clients, checks what each is told, and counts the round trips. */
+/** Renews one lease for each of 1000 clients, checks each result, and returns the number of round trips. */
 async function tripsWith(answer: (ids: readonly bigint[]) => KeepAliveOutcome): Promise<number> {
   const inFlight: (() => void)[] = [];
   const renewals = new LeaseRenewals(
@@ -44,15 +47,15 @@ async function tripsWith(answer: (ids: readonly bigint[]) => KeepAliveOutcome): 
   return trips;
 }
 
-test("the renewals of many clients share requests, and each client gets its own answer", async () => {
+test("the renewals of many clients are batched, and each client gets its own result", async () => {
   assert.ok((await tripsWith(leader(Number.POSITIVE_INFINITY))) <= 10);
 });
 
-test("a leader that renews one lease for each request, as etcd does, still gets 16 requests at once", async () => {
+test("a leader that renews one lease per request, as etcd does, still gets 16 concurrent requests", async () => {
   assert.ok((await tripsWith(leader(1))) <= 70);
 });
 
-test("renewals that wait for a leader which is gone fail in time, and hold up none at its successor", async () => {
+test("renewals queued for a dead leader time out, and do not delay renewals at the new leader", async () => {
   const world = new ManualPlatform();
   const renewals = new LeaseRenewals(
     async ([url], ids) => (url === "gone" ? new Promise(() => {}) : leader(1)(ids)),
@@ -63,7 +66,7 @@ test("renewals that wait for a leader which is gone fail in time, and hold up no
   for (const url of [...Array(20).fill("gone"), "next"]) renewals.renew([url], [1n], ({ kind }) => kinds.push(kind));
   await setImmediate();
   while (world.fireNext(world.nowMs + LIMIT_MS)) {
-    // The limits of all renewals pass.
+    // Let all renewals time out.
   }
   assert.deepEqual(kinds, ["renewed", ...Array(20).fill("failed")]);
 });

@@ -54,7 +54,7 @@ function decodeAll(decoder: FrameDecoder, bytes: Buffer, cuts: readonly number[]
   const messages: Message[] = [];
   let start = 0;
   for (const end of [...cuts, bytes.length]) {
-    // A chunk of its own, as from the network.
+    // Copy the bytes into a separate chunk, as the network would deliver them.
     decoder.push(Buffer.from(bytes.subarray(start, end)));
     start = end;
     for (let message = decoder.next(); message !== null; message = decoder.next()) messages.push(message);
@@ -62,19 +62,19 @@ function decodeAll(decoder: FrameDecoder, bytes: Buffer, cuts: readonly number[]
   return messages;
 }
 
-/** Comparable: entries whose data is a view and entries that own theirs are the same. */
+/** Formats messages for comparison, regardless of whether an entry's data is a view or a copy. */
 function shown(messages: readonly Message[]): string[] {
   return messages.map((each) => Buffer.from(encodeMessage(each)).toString("hex"));
 }
 
-test("the frames are those captured from etcd", () => {
+test("the encoded frames match those captured from etcd", () => {
   const message = new MessageEncoder();
   assert.equal(message.linkHeartbeat.toString("hex"), "00000000000000020808");
   const appends = new AppendEncoder(new EncodedEntries());
   assert.equal(appends.linkHeartbeat.toString("hex"), "00");
   const first = encodeAll(appends, [append(3, 2, 6131, 6130, [])]);
   assert.equal(first.toString("hex").slice(0, 18), `02${(first.length - 9).toString(16).padStart(16, "0")}`);
-  // logTerm is not the stream's term yet, so that is spelled out, too; then one continues.
+  // logTerm differs from the stream's term, so this message needs a full frame too. The next one is a continuation.
   encodeAll(appends, [append(3, 3, 6131, 6130, [])]);
   assert.equal(
     encodeAll(appends, [append(3, 3, 6131, 6131, [])]).toString("hex"),
@@ -82,7 +82,7 @@ test("the frames are those captured from etcd", () => {
   );
 });
 
-test("an older member's heartbeat, its zeros spelled out, is one", () => {
+test("an older member's link heartbeat, with its zero fields encoded, is recognized", () => {
   const old = Buffer.from("0808100018002000280030004000500058006200", "hex");
   const decoder = new MessageDecoder();
   decoder.push(Buffer.concat([Buffer.from("0000000000000014", "hex"), old]));
@@ -127,7 +127,7 @@ property("a msgapp stream cut anywhere gives back the messages that were put in"
   );
 });
 
-test("both framings survive a cut at every byte", () => {
+test("both framings decode correctly when the input is split at any byte", () => {
   const messages = [
     append(1, 0, 0, 0, [3, 0]),
     append(1, 1, 2, 1, [5]),
@@ -146,9 +146,9 @@ test("both framings survive a cut at every byte", () => {
   }
 });
 
-test("a large entry is the same in the stream when it is not copied, and what surrounds it stays in order", () => {
+test("a large entry that is sent without copying produces the same stream, and the surrounding messages stay in order", () => {
   const large = 2 * 1024 * 1024;
-  // The first large one continues the stream, the second, of a new term, does not.
+  // The first large entry continues the stream. The second has a new term, and does not.
   const messages = [
     append(1, 1, 0, 0, [5]),
     append(1, 1, 1, 1, [large]),
@@ -178,7 +178,7 @@ test("a large entry is the same in the stream when it is not copied, and what su
   }
 });
 
-test("entries that several followers get are encoded once, and others are not mistaken for them", () => {
+test("entries sent to several followers are encoded once, and different entries miss the cache", () => {
   const encoded = new EncodedEntries();
   const [one, two] = [new AppendEncoder(encoded), new AppendEncoder(encoded)];
   const opening = append(1, 1, 0, 0, []);
@@ -215,14 +215,14 @@ for (const [what, make, hex, error] of [
   ["a message that is too long", () => new AppendDecoder(LOCAL, REMOTE), "020000000040000000", FrameTooLarge],
   ["a frame of no known type", () => new AppendDecoder(LOCAL, REMOTE), "03", MalformedFrame],
 ] as const) {
-  test(`${what} is refused by name`, () => {
+  test(`${what} is rejected with a specific error`, () => {
     const decoder = make();
     decoder.push(Buffer.from(hex, "hex"));
     assert.throws(() => decoder.next(), error);
   });
 }
 
-test("a frame that claims a great length costs no memory until its bytes arrive", () => {
+test("a frame that declares a large length uses no memory until its bytes arrive", () => {
   const decoder = new MessageDecoder();
   const before = process.memoryUsage().arrayBuffers;
   decoder.push(Buffer.from("000000001fffffff", "hex"));
@@ -230,7 +230,7 @@ test("a frame that claims a great length costs no memory until its bytes arrive"
   assert.ok(process.memoryUsage().arrayBuffers - before < 1024 * 1024);
 });
 
-test("the bytes after a message can be taken as they arrived", () => {
+test("the bytes after a message can be retrieved unchanged", () => {
   const decoder = new MessageDecoder();
   const message = append(1, 0, 0, 0, [4]);
   decoder.push(Buffer.concat([encodeFrame(message), Buffer.from("rest")]));

@@ -22,7 +22,7 @@ import { LeaderClient } from "./leader-client.ts";
 import { encodeFrame } from "./message-frames.ts";
 import { PeerClient } from "./peer-client.ts";
 
-/** Beyond what a number holds. */
+/** An ID above 2^53, which a JavaScript number cannot represent exactly. */
 const BIG_ID = 14096517801681184026n;
 const MEMBER = { id: BIG_ID, peerUrls: ["http://a:1"], isLearner: false, name: 'q"{}', clientUrls: [] };
 
@@ -41,7 +41,7 @@ const REPORT: SelfReport = {
   followers: [],
 };
 
-/** Answers by the id or revision asked for. */
+/** A fake member whose responses depend on the requested ID or revision. */
 const requests: PeerRequests = {
   replicationSender: { canAccept: false, accept: () => assert.fail("no observer comes") },
   versionBody: () => '{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"3.7.0"}',
@@ -306,7 +306,7 @@ for (const [what, pending, status, body] of [
     '{"message":"cannot process message from removed member"}',
   ],
 ] as const) {
-  test(`${what} is answered with ${status}`, async () => {
+  test(`${what} gets status ${status}`, async () => {
     const answer = await requestPeerPort(port, pending);
     assert.deepEqual([answer.status, answer.body], [status, body]);
     const isJson = body.startsWith("{");
@@ -316,13 +316,13 @@ for (const [what, pending, status, body] of [
   });
 }
 
-test("a member's own paths name the method they want, lease paths do not", async () => {
+test("a 405 response has an Allow header, except on the lease routes", async () => {
   assert.equal((await requestPeerPort(port, { path: "/raft" })).headers.allow, "POST");
   assert.equal((await requestPeerPort(port, { method: "PUT", path: "/version" })).headers.allow, "GET");
   assert.equal((await requestPeerPort(port, { path: "/leases" })).headers.allow, undefined);
 });
 
-test("what can be asked for can be asked for its head, but for streams", async () => {
+test("every GET route also supports HEAD, except for streams", async () => {
   for (const path of ["/version", "/members"]) {
     const { body, headers } = await requestPeerPort(port, { path });
     const head = await requestPeerPort(port, { method: "HEAD", path });
@@ -332,7 +332,7 @@ test("what can be asked for can be asked for its head, but for streams", async (
   assert.equal((await requestPeerPort(port, { method: "HEAD", path: "/raft/stream/msgapp/a" })).status, 405);
 });
 
-test("a message is stepped before it is answered", async () => {
+test("a posted message is passed to Raft before the response is sent", async () => {
   const answer = await requestPeerPort(port, post("/raft", encodeMessage(message(MessageType.Heartbeat))));
   assert.equal(answer.status, 204);
   assert.equal(answer.headers["x-etcd-cluster-id"], CLUSTER_ID.toString(16));
@@ -340,7 +340,7 @@ test("a message is stepped before it is answered", async () => {
   node.stepped.length = 0;
 });
 
-test("ids beyond 2^53 are written exactly, and zeros left out", async () => {
+test("IDs above 2^53 are encoded exactly, and zero fields are omitted", async () => {
   const members = await requestPeerPort(port, { path: "/members" });
   assert.equal(
     members.body,
@@ -354,7 +354,7 @@ test("ids beyond 2^53 are written exactly, and zeros left out", async () => {
   assert.match(probe.body, /^\{"OK":true,"Now":"20\d\d-[^"]*Z"\}\n$/);
 });
 
-test("the time of a lease comes with the keys that were asked for", async () => {
+test("a lease's TTL response includes its keys if they were requested", async () => {
   const ask = LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: -3n, keys: true } });
   const answer = await requestPeerPort(port, post("/leases/internal", ask));
   assert.equal(answer.headers["content-type"], "application/protobuf");
@@ -366,7 +366,7 @@ test("the time of a lease comes with the keys that were asked for", async () => 
 });
 
 // covers: SN-07
-test("a snapshot whose checksum does not fit is refused, and leaves no file", async () => {
+test("a snapshot with a checksum mismatch is rejected, and leaves no file", async () => {
   const envelope = encodeFrame(snapshotMessage(9));
   const answer = await new Promise<string>((resolve) => {
     const socket = connect(port, "127.0.0.1");
@@ -391,7 +391,7 @@ test("a snapshot whose checksum does not fit is refused, and leaves no file", as
   assert.deepEqual(readdirSync(join(node.directory, "snap")), []);
 });
 
-test("a snapshot whose sender dies leaves no file, and the next one of that index arrives", async () => {
+test("a snapshot whose sender dies leaves no file, and a retry with the same index succeeds", async () => {
   const envelope = encodeFrame(snapshotMessage(10));
   const socket = connect(port, "127.0.0.1");
   const headers = Object.entries(FROM_US).map(([name, value]) => `${name}: ${value}\r\n`);
@@ -412,7 +412,7 @@ test("a snapshot whose sender dies leaves no file, and the next one of that inde
   assert.equal(readFileSync(node.snapshotsReceived[0]!.path, "utf8"), "database");
 });
 
-test("a stranger who introduces itself can be answered; nonsense is not kept", async () => {
+test("an unknown sender that provides its URLs can be replied to, and invalid URLs are ignored", async () => {
   const introduce = (from: string, urls: string): Promise<unknown> =>
     requestPeerPort(
       port,
@@ -424,10 +424,10 @@ test("a stranger who introduces itself can be answered; nonsense is not kept", a
   assert.equal(node.logged("added new remote peer").length, 1);
 });
 
-/** For questions that are answered: long enough for a busy machine. */
+/** The timeout for requests that should succeed. It is long enough for a busy machine. */
 const LIMIT_MS = 60_000;
 
-test("our questions understand our answers", async () => {
+test("the peer client decodes the responses of the peer handler", async () => {
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
   const leader = new LeaderClient(client.http);
   const urls = ["http://127.0.0.1:1", node.url];
@@ -466,7 +466,7 @@ test("our questions understand our answers", async () => {
 });
 
 // covers: MB-18 (etcd#16986)
-test("a redirect, silence and an endless answer are no answers, each within its limit", async (t) => {
+test("a redirect, a missing response and an endless response each fail within their limit", async (t) => {
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
   for (const [says, timeoutMs, problem] of [
     [
@@ -492,7 +492,7 @@ test("a redirect, silence and an endless answer are no answers, each within its 
   assert.deepEqual(await client.members([], 100), { kind: "unreachable", message: "no URLs" });
 });
 
-test("a broken invariant while asking is no member out of reach", async () => {
+test("a broken invariant during a request is not reported as an unreachable member", async () => {
   const broken = new BrokenInvariant("a claim");
   const url = {
     trim: () => {

@@ -23,7 +23,7 @@ after(() => {
 
 let nowMs = 0;
 const clock = { monotonicMs: () => nowMs, wallMs: () => Date.now() };
-/** Long enough for changed files to be noticed. */
+/** Advances the clock far enough for changed TLS files to be reloaded. */
 const aSecondPasses = (): void => {
   nowMs += 1000;
 };
@@ -44,7 +44,7 @@ async function start(id: bigint, tls: Credentials): Promise<PeerNode> {
   return node;
 }
 
-/** Whether a question over TLS is answered; null if it is, else why not. */
+/** Sends a request over TLS. Resolves with null on success, or with the error message. */
 async function problemOf(server: PeerNode, tls: Credentials): Promise<string | null> {
   const client = new PeerClient({ tls, electionTimeoutMs: 1000, timers: new MachineTimers() });
   const outcome = await client.version([server.url], 5000);
@@ -57,7 +57,7 @@ async function rejectionAt(server: PeerNode): Promise<string> {
   return String(rejected()[0]!.fields.error);
 }
 
-describe("between members over TLS", { skip: without("openssl") }, () => {
+describe("TLS between members", { skip: without("openssl") }, () => {
   before(() => {
     made.ca("ca");
     made.ca("stranger-ca");
@@ -81,7 +81,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     await b.until("the message", () => b.stepped.length === 1);
   });
 
-  test("a member without a certificate, or with one of another authority, is refused and logged", async () => {
+  test("a member without a certificate, or with one from another CA, is rejected and logged", async () => {
     const a = await start(1n, tlsOf("one"));
     assert.notEqual(await problemOf(a, tlsOf("stranger")), null);
     assert.match(await rejectionAt(a), /^tls: failed to verify certificate: x509: certificate signed by unknown auth/);
@@ -89,7 +89,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     assert.equal(await problemOf(a, tlsOf("two")), null);
   });
 
-  test("a certificate that is not on the list of names is refused on both sides", async () => {
+  test("a certificate whose name is not on the allow list is rejected on both sides", async () => {
     const a = await start(1n, tlsOf("one", "--peer-cert-allowed-cn=one"));
     assert.notEqual(await problemOf(a, tlsOf("two")), null);
     assert.equal(await rejectionAt(a), "client certificate authentication failed");
@@ -98,7 +98,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     assert.match((await problemOf(a, tlsOf("one", "--peer-cert-allowed-hostname=two.example")))!, /tion failed/);
   });
 
-  test("a member that dials from an address its certificate does not name is refused, unless that is switched off", async () => {
+  test("a member that dials from an address not in its certificate is rejected, unless that check is disabled", async () => {
     const strict = await start(1n, tlsOf("one"));
     assert.notEqual(await problemOf(strict, tlsOf("elsewhere")), null);
     assert.equal(await rejectionAt(strict), "x509: certificate is valid for 10.1.2.3, not 127.0.0.1");
@@ -106,13 +106,13 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     assert.equal(await problemOf(lenient, tlsOf("elsewhere")), null);
   });
 
-  test("a certificate of its own for dialling is used", async () => {
+  test("a separate client certificate is used for dialing", async () => {
     const a = await start(1n, tlsOf("one", "--peer-cert-allowed-cn=two"));
     const own = [`--peer-client-cert-file=${made.path("two")}`, `--peer-client-key-file=${made.path("two", "key")}`];
     assert.equal(await problemOf(a, tlsOf("one", ...own)), null);
   });
 
-  test("a revoked certificate is refused within a second of the list saying so, on both sides", async () => {
+  test("a revoked certificate is rejected on both sides within a second of the CRL update", async () => {
     const crl = `--peer-crl-file=${made.path("crl", "pem")}`;
     made.revocationList([]);
     const a = await start(1n, tlsOf("one", crl));
@@ -125,7 +125,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     assert.match((await problemOf(b, tlsOf("one", crl)))!, /revoked/);
   });
 
-  test("an authority that was revoked takes those below it along", async () => {
+  test("revoking a CA also rejects the certificates that it issued", async () => {
     const chain = made.path("chain");
     writeChain(chain, "below", "middle");
     const crl = `--peer-crl-file=${made.path("crl", "pem")}`;
@@ -133,7 +133,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     const below = credentialsOf(silentLog, chain, made.path("below", "key"));
     const a = await start(1n, tlsOf("one", crl));
     assert.notEqual(await problemOf(a, below), null);
-    // Which of the two depends on what Node shows a server.
+    // The error depends on which certificates Node exposes to a server.
     assert.match(await rejectionAt(a), /serial 0?105 revoked|between the certificate and ours/);
     const b = await start(2n, below);
     assert.match((await problemOf(b, tlsOf("one", crl)))!, /serial 0?105 revoked/);
@@ -149,7 +149,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     assert.equal(await problemOf(await start(4n, trustsMiddle(crl)), below), null);
   });
 
-  test("certificates and authorities are read anew when they change, damaged ones are not used", async () => {
+  test("certificates and CAs are reloaded when they change, and corrupt files are not used", async () => {
     const files = { cert: made.path("live"), key: made.path("live", "key") };
     const use = (name: string): void => {
       copyFileSync(made.path(name), files.cert);
@@ -166,7 +166,7 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     rmSync(files.key);
     aSecondPasses();
     assert.equal(await problemOf(a, expects("two")), null);
-    // The member that dials has the same files.
+    // The dialing member uses the same files.
     const b = await start(2n, tlsOf("one", "--peer-cert-allowed-cn=two"));
     assert.equal(await problemOf(b, live), null);
     use("one");
@@ -182,8 +182,8 @@ describe("between members over TLS", { skip: without("openssl") }, () => {
     assert.equal(await problemOf(a, expects("one")), null);
   });
 
-  test("members found by a domain's records have to belong to the domain", async () => {
-    // An authority that everybody trusts, as the machine's are.
+  test("members discovered through SRV records must have certificates for that domain", async () => {
+    // A CA that all members trust, like those in the system's trust store.
     const a = await start(1n, tlsOf("two", "--peer-skip-client-san-verification"));
     const config = tlsConfigFrom(
       "peer",

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ProbeResults } from "./probe-results.ts";
 
-test("a slow answer is neither a long way nor a clock that differs", () => {
+test("one slow probe counts neither as high latency nor as clock skew", () => {
   const results = new ProbeResults();
   results.answered(2, 0);
   results.answered(3, 0);
@@ -21,7 +21,7 @@ test("a slow answer is neither a long way nor a clock that differs", () => {
   assert.equal(results.link("a", true).clockAheadMs, undefined);
 });
 
-test("a link is cut after two failed probes, until a connection is there again", () => {
+test("a link counts as partitioned after two failed probes, until a connection is active again", () => {
   const results = new ProbeResults();
   results.answered(2, 5000);
   results.failed();

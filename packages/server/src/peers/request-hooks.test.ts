@@ -1,4 +1,4 @@
-/** Requests between members as hooks see them, over a real connection. */
+/** Tests the request hooks over a real connection. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, request as requestOver } from "node:http";
@@ -8,7 +8,7 @@ import { type Log, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { type PeerHooks, type PeerRequest, RequestTracker } from "./request-hooks.ts";
 
-/** What was heard, in words. Each request's slot carries its number from its beginning to its end. */
+/** Records the hook calls as text. Each request's `trace` field carries its sequence number from start to finish. */
 class RecordingHooks implements PeerHooks {
   readonly ended: string[] = [];
   readonly sizes: { readonly receivedBytes: number; readonly sentBytes: number }[] = [];
@@ -36,7 +36,7 @@ class RecordingHooks implements PeerHooks {
   }
 }
 
-test("both ends of a request are told once, with path, peer, status, sizes and duration", async (t) => {
+test("the hooks on both sides are called once per request, with path, peer, status, sizes and duration", async (t) => {
   const world = new ManualPlatform();
   const [here, there] = [new RecordingHooks(), new RecordingHooks()];
   const incoming = new RequestTracker(world, silentLog, there);
@@ -76,7 +76,7 @@ test("both ends of a request are told once, with path, peer, status, sizes and d
   assert.ok(pending!.receivedBytes > 23 && pending!.receivedBytes < 500, `${pending!.receivedBytes}`);
 });
 
-test("without hooks requests are followed for the debug log alone", () => {
+test("without hooks, requests are tracked only for the debug log", () => {
   const world = new ManualPlatform();
   assert.equal(new RequestTracker(world, silentLog, null).isTracking, false);
   const debug: Log = { ...silentLog, isEnabled: (level) => level === "debug" };

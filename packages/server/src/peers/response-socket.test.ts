@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { ResponseSocket } from "./response-socket.ts";
 
 let server: Server;
-/** What the other side does with a connection once it has read the request. */
+/** The server's behavior after it has read the request. */
 let serve: (socket: Socket) => void;
 
 before(async () => {
@@ -23,7 +23,10 @@ interface Asked {
   readonly response: Promise<IncomingMessage>;
 }
 
-/** `useOnread`: the connection reads as a plain one does, or as one over TLS. `decide` is called in the response's event. */
+/**
+ * Sends a request. `useOnread` selects the read path of plain sockets instead of that of TLS sockets. `decide` is
+ * called in the "response" event.
+ */
 function ask(useOnread: boolean, decide: (answer: ResponseSocket, response: IncomingMessage) => void): Asked {
   const { port } = server.address() as AddressInfo;
   const answer = new ResponseSocket((onread) => connect({ port, host: "127.0.0.1", ...(useOnread ? { onread } : {}) }));
@@ -40,7 +43,7 @@ function ask(useOnread: boolean, decide: (answer: ResponseSocket, response: Inco
   return { request, answer, response };
 }
 
-/** Asks, takes the body, and resolves with what came until its end. */
+/** Sends a request, consumes the body directly, and resolves with the data and the reason why it ended. */
 async function taken(useOnread: boolean): Promise<{ data: string; reason: string }> {
   let data = "";
   let request: ClientRequest | null = null;
@@ -66,7 +69,7 @@ const HEAD = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 for (const useOnread of [true, false]) {
   const how = useOnread ? "lent bytes" : "data events";
 
-  test(`a body is the taker's, byte for byte, however it comes: ${how}`, async () => {
+  test(`the consumer receives the exact body, however it is split: ${how}`, async () => {
     const bytes = Buffer.from(`${HEAD}5\r\nhello\r\n7\r\n, world\r\n0\r\n\r\n`);
     serve = (socket) => socket.write(bytes);
     assert.deepEqual(await taken(useOnread), { data: "hello, world", reason: "EOF" });
@@ -81,7 +84,7 @@ for (const useOnread of [true, false]) {
     assert.deepEqual(await taken(useOnread), { data: "hello, world", reason: "EOF" });
   });
 
-  test(`a connection that ends inside the body says so, and so does a malformed one: ${how}`, async () => {
+  test(`a truncated body and a malformed body are each reported: ${how}`, async () => {
     serve = (socket) => socket.end(`${HEAD}5\r\nhel`);
     assert.deepEqual(await taken(useOnread), { data: "hel", reason: "unexpected EOF" });
     serve = (socket) => socket.write(`${HEAD}5\r\nhello\r\nworld\r\n`);
@@ -89,7 +92,7 @@ for (const useOnread of [true, false]) {
     assert.deepEqual(await taken(useOnread), { data: "hello", reason });
   });
 
-  test(`a body that is left is http's, whole, also if the connection ends with it: ${how}`, async () => {
+  test(`a body left to node:http arrives complete, even if the connection closes right after it: ${how}`, async () => {
     const text = "refused: ".repeat(1000);
     for (const [head, isEnded] of [
       [`HTTP/1.1 412 Precondition Failed\r\nContent-Length: ${text.length}\r\n\r\n`, false],
@@ -105,7 +108,7 @@ for (const useOnread of [true, false]) {
   });
 }
 
-test("a refused connection ends the request with the system's error", async () => {
+test("a refused connection fails the request with the system error", async () => {
   const answer = new ResponseSocket(() => connect({ port: 1, host: "127.0.0.1" }));
   const request = httpRequest({ createConnection: () => answer });
   const error = await new Promise<NodeJS.ErrnoException>((resolve) => {
@@ -118,7 +121,7 @@ test("a refused connection ends the request with the system's error", async () =
 for (const useOnread of [true, false]) {
   const how = useOnread ? "lent bytes" : "data events";
 
-  test(`an answer that only announces another one costs its connection, at once: ${how}`, async () => {
+  test(`an informational (1xx) response closes the connection immediately: ${how}`, async () => {
     for (const rest of ["", HEAD, "x".repeat(100_000)]) {
       serve = (socket) => socket.write(`HTTP/1.1 103 Early Hints\r\n\r\n${rest}`);
       const { response } = ask(useOnread, () => assert.fail("there is no answer"));
@@ -126,7 +129,7 @@ for (const useOnread of [true, false]) {
     }
   });
 
-  test(`a connection that is reset inside a body breaks the request with the system's code: ${how}`, async () => {
+  test(`a connection reset in mid-body fails the request with the system's error code: ${how}`, async () => {
     serve = (socket) => socket.write(`${HEAD}5\r\nhello\r\n`, () => setTimeout(() => socket.resetAndDestroy(), 20));
     const noteActivity: string[] = [];
     const { request, response } = ask(useOnread, (answer) => {
@@ -143,7 +146,7 @@ for (const useOnread of [true, false]) {
   });
 }
 
-test("destroying the request closes the connection, and the taker is not called any more", async () => {
+test("destroying the request closes the connection, and the consumer is not called again", async () => {
   let closed: () => void;
   const isClosed = new Promise<void>((resolve) => (closed = resolve));
   serve = (socket) => {

@@ -1,4 +1,7 @@
-/** Walks the table of routes. tests/days/observers.test.ts walks it at a real member, with an observer's certificate. */
+/**
+ * Tests every route in the table. tests/days/observers.test.ts does the same against a real member, with an observer's
+ * certificate.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -40,7 +43,7 @@ async function callerOf(t: TestContext, listener: RequestListener) {
   };
 }
 
-test("each route rejects a certificate that is less than its credential, also with a query", async (t) => {
+test("each route rejects a certificate with a weaker role than it requires, even with a query string", async (t) => {
   const held: Record<"observer" | "member" | "voter", Credential[]> = {
     observer: ["peer certificate"],
     member: ["peer certificate", "member certificate"],
@@ -56,7 +59,7 @@ test("each route rejects a certificate that is less than its credential, also wi
   }
 });
 
-test("a caller without a certificate reaches the join service and the summary, and with the join secret the greeting", async (t) => {
+test("a caller without a certificate reaches the join service and the summary, and with the join secret also the discovery handshake", async (t) => {
   for (const knowsSecret of [false, true]) {
     const handlers = handlersFor(ROWS);
     const call = await callerOf(t, anonymousRouter({ handlers, timers, provesJoinSecret: () => knowsSecret }));
@@ -71,7 +74,7 @@ test("a caller without a certificate reaches the join service and the summary, a
   }
 });
 
-test("each route rejects other methods, web pages, and the cluster IDs and versions that its row excludes", async (t) => {
+test("each route rejects other methods, browser requests, and mismatched cluster IDs and versions", async (t) => {
   const call = await callerOf(t, memberPort());
   for (const [name, route] of CERTIFIED) {
     const { match, methods } = route;
@@ -84,7 +87,7 @@ test("each route rejects other methods, web pages, and the cluster IDs and versi
   }
 });
 
-test("a caller that is fenced off reaches no handler", async (t) => {
+test("a fenced caller reaches no handler", async (t) => {
   const call = await callerOf(t, memberPort({ fence: () => text(410, "") }));
   for (const [name, route] of ROWS) assert.equal(await call(route), 410, name);
 });

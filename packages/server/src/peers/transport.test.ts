@@ -34,7 +34,7 @@ async function start(options: Partial<PeerNodeOptions> & { id: bigint }): Promis
   return node;
 }
 
-/** Two that hear each other, and do not give each other up while the machine is busy. */
+/** Starts two connected transports, with timeouts long enough for a busy machine. */
 async function pair(): Promise<[PeerNode, PeerNode]> {
   const patience = { readTimeoutMs: 60_000, writeTimeoutMs: 60_000 };
   const a = await start({ id: 1n, ...patience });
@@ -66,7 +66,7 @@ function entry(index: number, data: Uint8Array): Entry {
 }
 
 // covers: LI-10
-test("messages of one turn arrive in order, appends and others on their own streams", async () => {
+test("messages of one event-loop turn arrive in order, with appends and other messages on separate streams", async () => {
   const [a, b] = await pair();
   const entries = [entry(1, Buffer.from("x")), entry(2, Buffer.alloc(200_000, "y"))];
   a.send(heartbeat(1n, 2n, 7), append(1n, 2n, 0, entries), append(1n, 2n, 2, []), heartbeat(1n, 2n, 8));
@@ -89,7 +89,7 @@ test("messages of one turn arrive in order, appends and others on their own stre
   assert.equal(a.transport.activeSinceMs(3n), null);
 });
 
-test("a member that came back is dialled again, and messages flow both ways", async () => {
+test("a restarted member is redialed, and messages flow both ways", async () => {
   const a = await start({ id: 1n });
   const port = await freePort();
   const first = await start({ id: 2n, port });
@@ -109,14 +109,14 @@ test("a member that came back is dialled again, and messages flow both ways", as
   await a.until("a message here", () => a.stepped.length === 1);
 });
 
-test("a member named again keeps its streams, and loses only those to a URL it has given up", async () => {
+test("adding a known peer again keeps its streams, except those to a URL that was removed", async () => {
   const [a, b] = await pair();
   const activeSinceMs = b.transport.activeSinceMs(1n);
   const lost = (): number =>
     [...b.logged("lost TCP streaming connection with remote peer")].filter(
       (each) => each.fields["remote-peer-id"] === "1",
     ).length;
-  /** What a closed before it sent this has been noticed by b when this has arrived. */
+  /** Once this message has arrived, b has also noticed any stream that a closed before sending it. */
   const noteActivity = async (): Promise<void> => {
     const before = b.stepped.length;
     a.send(heartbeat(1n, 2n));
@@ -133,20 +133,20 @@ test("a member named again keeps its streams, and loses only those to a URL it h
   await b.until("both streams are given up", () => lost() === 2);
 });
 
-test("without streams, messages go by single requests", async () => {
+test("without streams, messages are sent as individual requests", async () => {
   const a = await start({ id: 1n });
   const b = await start({ id: 2n });
-  // b answers no dial: it does not know a.
+  // b rejects the stream dials, because it does not know a.
   a.transport.addRemote(2n, [b.url]);
   for (let i = 0; i < 20; i++) a.send(heartbeat(1n, 2n, i));
   await b.until("twenty messages", () => b.stepped.length === 20);
-  // The request's headers have told b the URLs of a, so it can answer.
+  // b has learned a's URLs from the request headers, so it can reply.
   b.send(heartbeat(2n, 1n));
   await a.until("an answer", () => a.stepped.length === 1);
   assert.deepEqual(a.unreachable, []);
 });
 
-test("a message to nobody, and one that finds the queue full, costs nothing but itself", async () => {
+test("a message to an unknown peer, or to a full queue, is dropped without affecting other messages", async () => {
   const a = await start({ id: 1n });
   a.send(heartbeat(1n, 9n));
   const silent = createServer(() => {});
@@ -161,7 +161,7 @@ test("a message to nobody, and one that finds the queue full, costs nothing but 
 });
 
 // covers: RA-14 (etcd#17078)
-test("who is no member as far as we know may say what a leader or a candidate says, and nothing else", async () => {
+test("a sender outside the member list may send only leader and candidate messages", async () => {
   const [, b] = await pair();
   const decoded = (type: MessageType): string => b.transport.received(new Message(type, 2n, 0xabcn), null);
   for (const type of [MessageType.App, MessageType.Heartbeat, MessageType.Vote, MessageType.PreVote]) {
@@ -175,7 +175,7 @@ test("who is no member as far as we know may say what a leader or a candidate sa
 });
 
 // covers: RA-14, MB-06
-test("a message for another member, of a removed one, or under a false name is dropped with a word", async () => {
+test("a message for another member, from a removed member, or with a forged sender is dropped and logged", async () => {
   const [a, b] = await pair();
   const misled = heartbeat(1n, 2n);
   misled.to = 7n;
@@ -193,7 +193,7 @@ test("a message for another member, of a removed one, or under a false name is d
     ],
   );
   b.removed.add(1n);
-  // It may go on for ever, and is logged once.
+  // A removed member may keep sending forever, so the rejection is logged only once.
   for (let i = 0; i < 3; i++) assert.equal(b.transport.received(heartbeat(1n, 2n), 1n), "removed sender");
   assert.equal(b.logged("rejected Raft message from removed member").length, 1);
   b.removed.clear();
@@ -205,7 +205,7 @@ test("a message for another member, of a removed one, or under a false name is d
   await b.until("the stream has survived it all", () => b.stepped.length === 2);
 });
 
-test("a removed member learns of it when it dials, and only then", async () => {
+test("a removed member learns of its removal when it dials, and only then", async () => {
   const a = await start({ id: 1n });
   const b = await start({ id: 2n });
   b.meet(a);
@@ -225,7 +225,7 @@ for (const [what, options, stream] of [
     "request sent was ignored by remote peer due to server version incompatibility",
   ],
 ] as const) {
-  test(`a member of ${what} is refused, and says so in its log`, async () => {
+  test(`a member of ${what} is rejected, and logs the rejection`, async () => {
     const a = await start({ id: 1n });
     const b = await start({ id: 2n, ...options });
     a.meet(b);
@@ -236,9 +236,9 @@ for (const [what, options, stream] of [
   });
 }
 
-test("a member that sends nonsense on a stream is cut off, and others are not", async () => {
+test("a peer that sends a malformed stream is disconnected, and other peers are not", async () => {
   const [a, b] = await pair();
-  // A member that answers our dial with a malformed frame.
+  // A fake peer that responds to our dial with a malformed frame.
   const fake = createServer((socket) => {
     socket.on("error", () => {});
     socket.write(
@@ -276,13 +276,13 @@ async function nonReadingDialer(node: PeerNode, kind: "message" | "msgapp"): Pro
   return socket;
 }
 
-test("a member that does not read costs bounded memory, and is reported", async () => {
+test("a peer that does not read uses bounded memory, and is reported as unreachable", async () => {
   const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   const socket = await nonReadingDialer(a, "msgapp");
   const data = Buffer.alloc(1024 * 1024, "z");
   const before = process.memoryUsage.rss();
-  // A gigabyte in all, of one shared entry.
+  // One gigabyte in total, made of one shared entry.
   for (let i = 0; i < 1024; i++) {
     a.send(append(1n, 2n, i, [entry(i + 1, data)]));
     if (i % 16 === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -294,12 +294,13 @@ test("a member that does not read costs bounded memory, and is reported", async 
   socket.destroy();
 });
 
-test("a large entry is taken behind what waits, and does not keep out what follows it", async () => {
+test("a large entry is queued behind waiting messages, and does not block the following ones", async () => {
   const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   const socket = await nonReadingDialer(a, "msgapp");
   const large = Buffer.alloc(STREAM_QUEUE_BYTES + 1);
-  // One is on its way, the other first in the queue, a third behind others, and more is too much.
+  // One large entry is being written, the second heads the queue, a third is queued behind other messages, and any more
+  // exceed the limit.
   for (let i = 0; i < 2; i++) a.send(append(1n, 2n, i, [entry(i + 1, large)]));
   a.send(append(1n, 2n, 2, []), append(1n, 2n, 2, [entry(3, Buffer.alloc(9))]));
   const dropped = (): number => a.logged("dropped internal Raft message since sending buffer is full").length;
@@ -352,7 +353,7 @@ function arrivedBytes(directory: string): number {
 }
 
 // covers: SN-06, SN-08 (etcd#22145)
-test("a snapshot arrives whole, in bounded memory, and its end is reported", async () => {
+test("a snapshot arrives complete, in bounded memory, and its completion is reported", async () => {
   const [a, b] = await pair();
   const path = join(a.directory, "out.db");
   const file = Buffer.alloc(64 * 1024 * 1024);
@@ -369,7 +370,8 @@ test("a snapshot arrives whole, in bounded memory, and its end is reported", asy
   const gc = runInNewContext("gc") as () => void;
   const collect = (): void => {
     gc();
-    // A thread frees the buffers that a collection has found, which count until then. The next one waits for it.
+    // A background thread frees collected buffers, and they count as used until then. A second collection waits for
+    // that thread.
     gc();
   };
   collect();
@@ -400,7 +402,7 @@ test("a snapshot arrives whole, in bounded memory, and its end is reported", asy
   assert.deepEqual(a.unreachable, []);
 });
 
-test("a snapshot that is of no use there, or not as long as announced, is reported as failed and leaves no file", async () => {
+test("a snapshot that the receiver rejects, or that has the wrong size, is reported as failed and leaves no file", async () => {
   const [a, b] = await pair();
   const path = join(a.directory, "out.db");
   writeFileSync(path, Buffer.alloc(100_000, "s"));
@@ -424,7 +426,7 @@ test("a snapshot that is of no use there, or not as long as announced, is report
   assert.deepEqual(readdirSync(join(b.directory, "snap")), []);
 });
 
-test("a member that is removed while it gets a snapshot gets no more of it", async () => {
+test("removing a member cancels its snapshot transfer", async () => {
   const [a] = await pair();
   let released = 0;
   const path = join(a.directory, "out.db");
@@ -440,7 +442,7 @@ test("a member that is removed while it gets a snapshot gets no more of it", asy
   assert.equal(released, 1);
 });
 
-test("storage's own files go only to a member that says, before each transfer, that it reads them", async (t) => {
+test("the native storage format is sent only to a member that confirms its support before each transfer", async (t) => {
   const a = await start({ id: 1n });
   const path = join(a.directory, "out.db");
   writeFileSync(path, Buffer.alloc(1000));
@@ -474,11 +476,11 @@ test("storage's own files go only to a member that says, before each transfer, t
   assert.deepEqual(seen, ["files", ROUTES.filesSnapshot.path, "bbolt", "/raft/snapshot", "bbolt", "/raft/snapshot"]);
 });
 
-// The limit of five seconds is half a second here.
+// At this clock speed, the five-second timeout takes half a second.
 const FAST_CLOCK = { speed: 10 } as const;
 
-test("a stream on which nothing comes is given up, one with heartbeats lives", async () => {
-  // Less haste: heartbeats have to come in time.
+test("an idle stream times out, and a stream with heartbeats stays open", async () => {
+  // A lower clock speed, because the heartbeats must arrive on time.
   const a = await start({ id: 1n, speed: 3 });
   const b = await start({ id: 2n, speed: 3 });
   a.meet(b);
@@ -499,7 +501,7 @@ test("a stream on which nothing comes is given up, one with heartbeats lives", a
   mute.close();
 });
 
-test("a member that stops reading is cut off, and its memory with it", async () => {
+test("a peer that stops reading is disconnected, and its queued messages are freed", async () => {
   const a = await start({ id: 1n, ...FAST_CLOCK });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   const socket = await nonReadingDialer(a, "message");
@@ -513,7 +515,7 @@ test("a member that stops reading is cut off, and its memory with it", async () 
   await closed;
 });
 
-test("120 MiB of proposals that waited for a leader arrive, and so does what is sent with them", async () => {
+test("120 MiB of proposals that waited for a leader are delivered, along with the other messages sent with them", async () => {
   const [a, b] = await pair();
   const proposal = new Message(MessageType.Prop, 2n, 1n);
   const data = Buffer.alloc(1024 * 1024);
@@ -523,14 +525,14 @@ test("120 MiB of proposals that waited for a leader arrive, and so does what is 
   assert.equal(b.stepped.flatMap(({ entries }) => entries).length, 120);
 });
 
-/** The transport's milliseconds until something is logged. */
+/** Resolves with the time until `message` is logged, on the transport's accelerated clock. */
 async function msUntil(node: PeerNode, speed: number, message: string): Promise<number> {
   const startedMs = performance.now();
   await node.until(message, () => node.logged(message).length > 0);
   return (performance.now() - startedMs) * speed;
 }
 
-test("how long a stream may be silent is the read timeout, and three heartbeats come in it", async () => {
+test("a stream's idle timeout is the read timeout, and three heartbeats are sent within it", async () => {
   const speed = 50;
   const a = await start({ id: 1n, speed, readTimeoutMs: 15_000 });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
@@ -542,7 +544,7 @@ test("how long a stream may be silent is the read timeout, and three heartbeats 
   await once(mute, "listening");
   a.meet({ id: 3n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
   const idleMs = await msUntil(a, speed, "lost TCP streaming connection with remote peer");
-  // With five seconds it would have been over in seven, half of what is asked for here.
+  // With the default of five seconds, the stream would have closed within seven, which is half of this bound.
   assert.ok(idleMs > 14_000, `${idleMs} ms`);
   a.transport.removePeer(3n);
   mute.close();
@@ -558,12 +560,12 @@ test("how long a stream may be silent is the read timeout, and three heartbeats 
     });
   });
   const betweenMs = (heardMs[3]! - heardMs[0]!) / 3;
-  // With five seconds they would come each 1,667 ms; the first may be read late.
+  // With the default of five seconds, a heartbeat would come every 1,667 ms. The first one may be read late.
   assert.ok(betweenMs > 2500, `a heartbeat each ${betweenMs} ms`);
   socket.destroy();
 });
 
-test("how long a write may get nowhere is the write timeout, whatever the read timeout is", async () => {
+test("a stalled write fails after the write timeout, regardless of the read timeout", async () => {
   const speed = 50;
   const proposal = new Message(MessageType.Prop, 2n, 1n);
   proposal.entries = [entry(0, Buffer.alloc(8 * 1024 * 1024))];
@@ -576,14 +578,14 @@ test("how long a write may get nowhere is the write timeout, whatever the read t
     socket.destroy();
     return tookMs;
   };
-  // What is under way is four times the backlog, and may take as much longer.
+  // The pending data is four times the backlog, so the timeout is four times as long.
   const patientMs = await disconnectAfterMs({ writeTimeoutMs: 10_000 });
   assert.ok(patientMs > 40_000, `${patientMs} ms`);
   const impatientMs = await disconnectAfterMs({ readTimeoutMs: 600_000 });
   assert.ok(impatientMs > 20_000 && impatientMs < 600_000, `${impatientMs} ms`);
 });
 
-test("a snapshot that stalls is cut off and leaves no file, and costs its slot no longer", async () => {
+test("a stalled snapshot is aborted, leaves no file, and frees its slot", async () => {
   const b = await start({ id: 2n, ...FAST_CLOCK });
   const port = Number(new URL(b.url).port);
   for (let i = 1; i <= 2; i++) {
@@ -604,14 +606,14 @@ test("a snapshot that stalls is cut off and leaves no file, and costs its slot n
   assert.deepEqual(readdirSync(join(b.directory, "snap")), []);
 });
 
-test("a member whose probes fail is named in the log", async () => {
+test("a peer whose probes fail is logged", async () => {
   const a = await start({ id: 1n, ...FAST_CLOCK });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   await a.until("a warning", () => a.logged("prober detected unhealthy status").length > 0);
   assert.equal(a.logged("prober detected unhealthy status")[0]!.fields["remote-peer-id"], "2");
 });
 
-test("after the stop the owner is not called any more", async () => {
+test("no callback is called after the transport has stopped", async () => {
   const [a, b] = await pair();
   a.transport.stop();
   const told = a.unreachable.length;
@@ -622,7 +624,7 @@ test("after the stop the owner is not called any more", async () => {
   assert.deepEqual(a.stepped, []);
 });
 
-test("the owner hears once of a member that has connected", async () => {
+test("a peer's connection is reported to the member once", async () => {
   const [a, b] = await pair();
   assert.deepEqual([a.greeted, b.greeted], [[2n], [1n]]);
 });

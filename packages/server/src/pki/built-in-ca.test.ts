@@ -37,7 +37,7 @@ function verdictOf(ca: BuiltInCa, pem: string, purpose: "server" | "client", hos
   return "refusal" in verdict ? verdict.refusal.text : "good";
 }
 
-test("a member's certificate is good for its address, in both directions, and for no other", () => {
+test("a member certificate is valid for server and client use, and only for the member's address", () => {
   const ca = begun();
   const pem = ca.certify(createPublicKey(ca.memberKey()), HOST, at(START_MS));
   for (const wallMs of [START_MS - DAY_MS / 2, START_MS, START_MS + 364 * DAY_MS]) {
@@ -49,7 +49,7 @@ test("a member's certificate is good for its address, in both directions, and fo
   assert.match(verdictOf(ca, pem, "server", HOST, START_MS + 366 * DAY_MS), /expired/);
 });
 
-test("a client's certificate is good for nothing else, and never has a member's name", () => {
+test("a client certificate is valid only for client use, and never has the member name", () => {
   const ca = begun();
   const pem = ca.identify("app", 30 * DAY_MS, at(START_MS));
   assert.equal(certificatesIn(pem)[0]!.subject, "O=quorate\nCN=app");
@@ -59,7 +59,7 @@ test("a client's certificate is good for nothing else, and never has a member's 
   assert.throws(() => ca.identify("quorate-member", DAY_MS, at(START_MS)), /name of all members/);
 });
 
-test("it is renewed when half of its time has passed, or for another address, with the same key", () => {
+test("a member certificate is renewed after half of its lifetime or for a new address, with the same key", () => {
   const ca = begun();
   const key = createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" });
   assert.equal(ca.renew(HOST, at(START_MS + 180 * DAY_MS)), "still valid");
@@ -68,13 +68,13 @@ test("it is renewed when half of its time has passed, or for another address, wi
   assert.equal(createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" }), key);
 });
 
-test("nobody else can read the files", () => {
+test("only the owner can read the CA files", () => {
   const { directory } = begun();
   assert.deepEqual(readdirSync(directory), ["authority.key", "authority.pem", "member.key", "member.pem"]);
   for (const name of readdirSync(directory)) assert.equal(statSync(join(directory, name)).mode & 0o777, 0o600, name);
 });
 
-test("a new voter takes only the authority's own key, and then makes the same proofs as the others", () => {
+test("a new voter accepts only the matching CA key, and then derives the same join token secret as its peers", () => {
   const [first, second] = [begun(), begun()];
   const key = createPublicKey(second.memberKey());
   second.accept(first.certify(key, HOST, at(START_MS)), first.certificatePem, "q1-code");
@@ -115,7 +115,7 @@ for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
   });
 }
 
-test("a client file made with the clock ahead is valid at once, also before the member has reissued an earlier CA certificate", () => {
+test("a client file created with the clock ahead is valid immediately, even before the member has reissued an earlier CA certificate", () => {
   const aheadMs = START_MS + 3 * DAY_MS;
   const builtInCa = begun(aheadMs);
   rewriteAsLegacy(builtInCa);
@@ -126,7 +126,7 @@ test("a client file made with the clock ahead is valid at once, also before the 
   assert.equal(issuedAtMsOf(own!), aheadMs);
 });
 
-test("a CA that is adopted from another voter's copy keeps this member's certificate, though the two have reissued it apart", () => {
+test("adopting the CA from another voter's copy keeps this member's certificate, even if both reissued the CA certificate separately", () => {
   const [first, second] = [begun(), begun()];
   rewriteAsLegacy(first);
   second.adopt(first);

@@ -10,7 +10,7 @@ after(() => rmSync(directory, { recursive: true }));
 
 const skip = process.getuid?.() === 0 ? false : "only root can be another user";
 
-test("another user hears that the data is closed to them, not that there is no authority", { skip }, () => {
+test("another user is told that the data is unreadable, and not that there is no CA", { skip }, () => {
   mkdirSync(join(directory, "authority"));
   writeFileSync(join(directory, "authority/authority.pem"), "");
   assert.equal(directoryWithCa(directory, "/"), directory);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FilePrefetcher } from "./file-prefetcher.ts";
 
-test("every fetch ends, also that of a file which is gone, and never at once", async () => {
+test("every prefetch completes asynchronously, even for a missing file", async () => {
   const prefetcher = new FilePrefetcher();
   let endedCount = 0;
   const paths = [import.meta.filename, `${import.meta.filename}.absent`, import.meta.dirname];

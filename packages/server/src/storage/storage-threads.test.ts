@@ -75,7 +75,7 @@ function threadCount(): number {
   return (process.report.getReport() as { workers: unknown[] }).workers.length;
 }
 
-test("there is a thread from the first commit until a rest", async () => {
+test("the writer thread runs from the first commit until the storage is idle", async () => {
   const storage = open(newDirectory());
   assert.equal(threadCount(), 0);
   await commit(storage, batchOf([["2/0", "a"]]));
@@ -86,7 +86,7 @@ test("there is a thread from the first commit until a rest", async () => {
   await close(storage);
 });
 
-test("files that a tool makes have the rights and the owner of the database", async () => {
+test("files that a tool creates get the permissions and the owner of the database", async () => {
   const directory = newDirectory();
   const storage = open(directory);
   const owner = process.getuid?.() === 0 ? 4321 : statSync(directory).uid;
@@ -131,7 +131,7 @@ test("no deleted file stays open, and none at all after closing", ON_LINUX, asyn
   assert.deepEqual(openFiles(), []);
 });
 
-/** Runs a program of testing/ under a limit of the shell's. */
+/** Runs a program from testing/ under a shell `ulimit`. */
 function runLimited(limit: string, name: string, directory: string): string {
   const program = join(import.meta.dirname, "testing", name);
   const { status, stdout, stderr } = spawnSync(
@@ -143,12 +143,12 @@ function runLimited(limit: string, name: string, directory: string): string {
   return stdout;
 }
 
-test("a storage does all it can do in three gigabytes of address space", ON_LINUX, () => {
+test("all storage functions work within 3 GB of address space", ON_LINUX, () => {
   assert.equal(runLimited("-v 3145728", "low-memory-process.ts", newDirectory()), "1 1");
 });
 
 test(
-  "a disk that takes no more fails the commit; reads go on, and with room again nothing is lost",
+  "a full disk fails the commit; reads continue, and nothing is lost once space is available",
   ON_LINUX,
   async () => {
     // covers: WA-10 WA-08
@@ -163,7 +163,7 @@ test(
   },
 );
 
-test("a process killed at any moment leaves whole entries, at least those that it called durable", async () => {
+test("a process killed at any moment leaves only complete entries, including all that it reported as durable", async () => {
   // covers: AP-01 AP-04 X-10
   const directory = newDirectory();
   for (const count of [1, 5, 20, 40]) {

@@ -32,7 +32,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     made.certificate("client", { serial: 0x21, names: "DNS:client.example", usage: "clientAuth" });
     made.certificate("expired", { serial: 0x22, isExpired: true });
     made.certificate("stranger", { serial: 0x23, names: "DNS:stranger.example", ca: "other-ca" });
-    // Authorities are valid from the moment they are made.
+    // The test CAs are valid only from the moment they are created.
     wallMs = Date.now();
   });
   after(() => {
@@ -45,7 +45,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     readonly fields: LogFields;
   }
 
-  /** A listener that answers what it has accepted with the client's common name. */
+  /** A listener that responds to each accepted connection with the client's common name. */
   class Port {
     readonly port: number;
     readonly rejected: Rejection[];
@@ -99,11 +99,11 @@ describe("TLS connections", { skip: without("openssl") }, () => {
   });
 
   interface Conversation {
-    /** What the server said; null: it ended the connection. */
+    /** The server's response, or null if it closed the connection. */
     readonly said: string | null;
     readonly isResumed: boolean;
     readonly alpn: string | false | null;
-    /** The newest ticket. */
+    /** The latest session ticket. */
     readonly session: Buffer | undefined;
   }
 
@@ -128,7 +128,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     });
   }
 
-  test("which clients are let in, which are not, and why", async () => {
+  test("clients are accepted or rejected with the expected reason", async () => {
     const port = await Port.open(credentialsOf(trusting("ca")));
     assert.equal((await converse(port, presented("client"))).said, "client");
     for (const [options, reason] of [
@@ -163,7 +163,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     assert.equal((await converse(await Port.open(credentialsOf()))).said, "nobody");
   });
 
-  test("hosts that certificates have to be valid for, and names they have to have", async () => {
+  test("the allow lists for host names and common names are enforced", async () => {
     const mine = await Port.open(
       credentialsOf(trusting("ca"), "--client-cert-allowed-hostname=a.example,client.example"),
     );
@@ -175,7 +175,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     assert.deepEqual(fields["dns-names"], ["client.example"]);
   });
 
-  test("versions and cipher suites are those of the flags", async () => {
+  test("TLS versions and cipher suites follow the flags", async () => {
     const only12 = await Port.open(
       credentialsOf("--tls-max-version=TLS1.2", "--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"),
     );
@@ -187,7 +187,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     assert.equal((await converse(only13, { maxVersion: "TLSv1.2" })).said, null);
   });
 
-  test("protocols are negotiated where the client does, and left alone where it does not", async () => {
+  test("a protocol is negotiated if the client uses ALPN, and not otherwise", async () => {
     const port = await Port.open(credentialsOf());
     assert.equal((await converse(port, { ALPNProtocols: ["h2"] })).alpn, "h2");
     assert.equal((await converse(port, { ALPNProtocols: ["http/1.1", "spdy"] })).alpn, "http/1.1");
@@ -195,7 +195,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
   });
 
   // covers: SA-24, H2-24
-  test("who leaves or falls silent in the middle of a handshake is no news, and held no longer than its time", async () => {
+  test("a client that disconnects or stalls during the handshake causes no warning, and is closed at the timeout", async () => {
     const port = await Port.open(credentialsOf(), 60);
     for (const [says, level, error] of [
       ["leaves", "debug", "EOF"],
@@ -216,7 +216,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     describe(`sessions of ${version}`, () => {
       const speaks = { ...{ minVersion: version, maxVersion: version } };
 
-      test("are resumed, by another listener as well", async () => {
+      test("are resumed, even by another listener", async () => {
         const credentials = credentialsOf(trusting("ca"));
         const [one, two] = [await Port.open(credentials), await Port.open(credentials)];
         const first = await converse(one, { ...presented("client"), ...speaks });
@@ -227,7 +227,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         }
       });
 
-      test("are good for nothing once the revocation list or the authority has changed", async () => {
+      test("are invalidated when the revocation list or the CA changes", async () => {
         const [list, ca] = [made.path("list", "pem"), made.path("authority")];
         made.revocationList([]);
         copyFileSync(made.path("crl", "pem"), list);
@@ -255,7 +255,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         assert.match(String((await port.rejection()).fields.error), /signed by unknown authority$/);
       });
 
-      test("end with the certificate they began with", async () => {
+      test("expire with the certificate that they were established with", async () => {
         const port = await Port.open(credentialsOf(trusting("ca")));
         const options = { ...presented("client"), ...speaks };
         const { session } = await converse(port, options);
@@ -266,7 +266,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         assert.match(String((await port.rejection()).fields.error), /has expired/);
       });
 
-      test("of clients with an intermediate authority go on, and those of refused clients do not", async () => {
+      test("are resumed for clients with an intermediate CA, but not for rejected clients", async () => {
         made.certificate("middle", { serial: 0x31, isCa: true });
         made.certificate("below", { serial: 0x32, ca: "middle" });
         const cert = Buffer.concat([readFileSync(made.path("below")), readFileSync(made.path("middle"))]);
@@ -277,7 +277,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         const again = await converse(port, { ...below, session: session! });
         assert.deepEqual([again.said, again.isResumed], ["below", true]);
 
-        // The ticket is sent before anybody looks at the certificate.
+        // The ticket is sent before the certificate is verified.
         const strict = credentialsOf(trusting("other-ca"));
         Object.assign(strict.current().serverOptions!, { ticketKeys: Buffer.alloc(48, 1) });
         const other = await Port.open(strict);
@@ -289,8 +289,8 @@ describe("TLS connections", { skip: without("openssl") }, () => {
         assert.match(String((await other.rejection()).fields.error), /signed by unknown authority/);
       });
 
-      test("begun without a certificate do not stand for one", async () => {
-        // Two ports that share everything but what they ask for, as no two of a member do.
+      test("established without a certificate cannot substitute for one", async () => {
+        // Two ports that differ only in whether they require a certificate, which never happens in a real member.
         const asks = credentialsOf(trusting("ca"));
         const { serverOptions } = asks.current();
         const asksNothing = credentialsOf();
@@ -304,7 +304,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     });
   }
 
-  test("a client can't begin anew once it is let in, perhaps as somebody else", async () => {
+  test("an accepted client cannot renegotiate, which would let it change its identity", async () => {
     const log = silentLog;
     const acceptor = new TlsAcceptor(credentialsOf(trusting("ca")), {
       endpoint: "client",
@@ -332,7 +332,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
   });
 });
 
-test("of handshakes that come at once one begins in each turn, in order", () => {
+test("simultaneous handshakes start one per event-loop turn, in order", () => {
   const world = new ManualPlatform();
   const queue = new HandshakeQueue((run) => world.nextTurn(run));
   const begun: number[] = [];

@@ -19,7 +19,7 @@ const endOf = (year: number): Date => new Date(Date.UTC(year, 0, 1));
 const yearOf = (ms: number): number => new Date(ms).getUTCFullYear();
 const root = buildCertificate({ name: "root", extensions, notAfter: endOf(2049) });
 
-/** Who renews each certificate of a client port with these files, and in which year it ends. */
+/** Returns the renewer and the expiry year of each certificate of a client port with these files. */
 function expiries(
   t: TestContext,
   chain: readonly BuiltCertificate[],
@@ -39,7 +39,7 @@ function expiries(
   );
 }
 
-test("of the authorities the first to end counts, but none that vouches for nothing or was renewed", (t) => {
+test("the CA that expires first is reported, ignoring unrelated CAs and superseded CA certificates", (t) => {
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: endOf(2047) });
   const own = buildCertificate({ name: "own", by: between, notAfter: endOf(2048) });
   const unused = buildCertificate({ name: "unused", extensions, notAfter: endOf(2020) });
@@ -47,12 +47,12 @@ test("of the authorities the first to end counts, but none that vouches for noth
   assert.deepEqual(expiries(t, [own, between], [unused, before, root]), ["operator 2048", "authority 2047"]);
 });
 
-test("a certificate in the directory of the cluster's own authority is renewed by its member", (t) => {
+test("a certificate in the built-in CA's directory is reported as renewed by its member", (t) => {
   const own = buildCertificate({ name: "own", by: root, notAfter: endOf(2048) });
   assert.deepEqual(expiries(t, [own, root], [root], true), ["member 2048"]);
 });
 
-test("a certificate that is not yet valid is reported so, but not the next one of a CA whose current one is valid", (t) => {
+test("a certificate that is not yet valid is reported, except for the next certificate of a CA whose current one is valid", (t) => {
   const notBefore = endOf(2045);
   const next = buildCertificate({
     name: "root",

@@ -5,7 +5,7 @@ import { commonNameOf } from "./certificate-verification.ts";
 
 const TAG_OF_UNIVERSAL_STRING = 0x1c;
 
-/** The beginning of a certificate, with the given relative names for a subject, each a list of attributes. */
+/** Builds the beginning of a certificate whose subject has the given relative names, each a list of attributes. */
 function certificate(
   subject: readonly (readonly (readonly [id: string, tag: number, value: Buffer])[])[],
   version = true,
@@ -23,7 +23,7 @@ const CN = "2.5.4.3";
 const O = "2.5.4.10";
 const utf8 = (text: string): Buffer => Buffer.from(text);
 
-test("the last common name counts, in every encoding Go reads", () => {
+test("the last common name is used, in every encoding that Go supports", () => {
   assert.equal(commonNameOf(certificate([])), "");
   assert.equal(commonNameOf(certificate([[[O, Tag.Utf8String, utf8("org")]]])), "");
   assert.equal(commonNameOf(certificate([[[CN, Tag.Utf8String, utf8("a")]], [[CN, Tag.Utf8String, utf8("b")]]])), "b");
@@ -35,7 +35,7 @@ test("the last common name counts, in every encoding Go reads", () => {
   assert.equal(commonNameOf(certificate([[[CN, TAG_OF_UNIVERSAL_STRING, utf8("root")]]])), "");
 });
 
-test("nothing beside the common name, and nothing within it, makes somebody out of another", () => {
+test("neither other attributes nor special characters in the common name allow impersonation", () => {
   const attributes = [
     [CN, Tag.Utf8String, utf8("user")],
     [O, Tag.Utf8String, utf8("x")],
@@ -47,14 +47,14 @@ test("nothing beside the common name, and nothing within it, makes somebody out 
   }
 });
 
-test("a certificate cut short at any byte is nobody's", () => {
+test("a certificate truncated at any byte has no common name", () => {
   const whole = certificate([[[CN, Tag.Utf8String, utf8("root")]]]);
   for (let length = 0; length < whole.length; length++) {
     assert.equal(commonNameOf(whole.subarray(0, length)), "");
   }
 });
 
-test("elements of every length are read back as they were written", () => {
+test("DER elements of every length are read back as they were written", () => {
   for (const length of [0, 1, 0x7f, 0x80, 0xff, 0x100, 0xffff, 0x10000]) {
     const contents = Buffer.alloc(length, 7);
     const bytes = element(Tag.OctetString, contents);

@@ -5,7 +5,7 @@ import { connect } from "node:tls";
 import { property } from "@quorate/platform/testing";
 import { speaksOnlyHttp2 } from "./client-hello.ts";
 
-/** The first bytes of a client that offers `protocols`. */
+/** Captures the ClientHello of a client that offers `protocols`. */
 function helloOf(protocols: string[] | undefined): Promise<Buffer> {
   return new Promise((resolve) => {
     const wire = new Duplex({ read: () => {}, write: (chunk: Buffer) => resolve(chunk) });
@@ -13,7 +13,7 @@ function helloOf(protocols: string[] | undefined): Promise<Buffer> {
   });
 }
 
-test("a client that offers HTTP/2 alone is told from those that may ask over HTTP/1.1", async () => {
+test("a client that offers only HTTP/2 is distinguished from clients that may use HTTP/1.1", async () => {
   assert.equal(speaksOnlyHttp2(await helloOf(["h2"])), true);
   assert.equal(speaksOnlyHttp2(await helloOf(["grpc-exp", "h2"])), true);
   assert.equal(speaksOnlyHttp2(await helloOf(["h2", "http/1.1"])), false);
@@ -21,7 +21,7 @@ test("a client that offers HTTP/2 alone is told from those that may ask over HTT
   assert.equal(speaksOnlyHttp2(await helloOf(undefined)), false);
 });
 
-test("half a hello tells nothing yet, and a damaged one leaves it to the handshake", async () => {
+test("a partial ClientHello needs more bytes, and a malformed one is left to the handshake", async () => {
   const hello = await helloOf(["h2"]);
   for (let length = 0; length < hello.length; length++) assert.equal(speaksOnlyHttp2(hello.subarray(0, length)), null);
   for (let recordBytes = 0; recordBytes < hello.length - 5; recordBytes++) {
@@ -33,7 +33,7 @@ test("half a hello tells nothing yet, and a damaged one leaves it to the handsha
 });
 
 property("any hello is judged as soon as its record is whole, and what follows changes nothing", (round) => {
-  // Node's own hello has new random numbers each time.
+  // A handmade ClientHello, because Node's own has different random bytes each time.
   const extensions = "0000 0004 00026162  0010 0005 0003 02 6832";
   const hex = `16 0301 0040  01 00003c 0303 ${"11".repeat(32)} 00 0002 1301 01 00 0011 ${extensions}`;
   const good = Buffer.from(hex.replaceAll(" ", ""), "hex");

@@ -30,7 +30,10 @@ after(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** What the server says to a client with these authorities, or why the client refuses it. */
+/**
+ * Connects with these options. Resolves with the server's response, or with the reason why the client rejected the
+ * server.
+ */
 function heard(options: Partial<ClientTlsOptions>, host = "127.0.0.1"): Promise<string> {
   const none = { certFile: null, keyFile: null, caFile: null, checksServer: true, wallMs: Date.now };
   const { port } = server.address() as AddressInfo;
@@ -41,14 +44,14 @@ function heard(options: Partial<ClientTlsOptions>, host = "127.0.0.1"): Promise<
   });
 }
 
-test("a server is believed if the given authority vouches for it, whoever vouches for that", async () => {
+test("a server is trusted if the given CA has signed it, regardless of who signed that CA", async () => {
   assert.equal(await heard({ caFile: file("issuing.pem", issuing.pem) }), "hello");
   assert.match(await heard({ caFile: file("other.pem", other.pem) }), /x509: certificate signed by unknown authority$/);
   assert.match(await heard({ caFile: file("issuing.pem", issuing.pem) }, "localhost"), /not valid for any names/);
   assert.equal(await heard({ checksServer: false }), "hello");
 });
 
-test("without a given authority those of the machine count", async () => {
+test("without a CA file, the system's trust store is used", async () => {
   Object.assign(process.env, { SSL_CERT_FILE: file("system.pem", issuing.pem), SSL_CERT_DIR: directory });
   assert.equal(await heard({}), "hello");
   rmSync(directory, { recursive: true });

@@ -47,7 +47,7 @@ describe("TLS files", { skip: without("openssl") }, () => {
   });
   after(() => rmSync(made.directory, { recursive: true, force: true }));
 
-  test("what has not changed is not read again, and what has is noticed within a second", () => {
+  test("unchanged files are not reread, and changes are detected within a second", () => {
     const credentials = open();
     const first = credentials.current();
     nowMs += 5000;
@@ -63,7 +63,7 @@ describe("TLS files", { skip: without("openssl") }, () => {
     assert.deepEqual(lines, ["loaded changed TLS files: "]);
   });
 
-  test("a changed revocation list voids all tickets, as does every change to who is let in", () => {
+  test("a changed revocation list invalidates all session tickets, as does any change of trust", () => {
     const credentials = open();
     const first = credentials.current();
     made.revocationList(["77"]);
@@ -74,7 +74,7 @@ describe("TLS files", { skip: without("openssl") }, () => {
     assert.notDeepEqual(second.serverOptions!.ticketKeys, first.serverOptions!.ticketKeys);
   });
 
-  test("a damaged file holds back no other", () => {
+  test("a corrupt file does not block reloading the other files", () => {
     const credentials = open();
     const { cert: before } = credentials.current().serverOptions!;
     cutInHalf(cert);
@@ -100,7 +100,7 @@ describe("TLS files", { skip: without("openssl") }, () => {
     ["no authorities", () => writeFileSync(ca, "# none yet\n"), /^cannot use TLS certificate .*authorities\.crt/],
     ["half a revocation list", () => cutInHalf(crl), /^cannot use certificate revocation list .*malformed crl/],
   ] as const) {
-    test(`${what}: what was before stays in use, one warning says why, and a start is refused`, () => {
+    test(`${what}: the previous contents stay in use, one warning gives the reason, and a new start fails`, () => {
       const credentials = open();
       const first = credentials.current();
       damage();

@@ -15,8 +15,8 @@ import { TlsAcceptor } from "./acceptor.ts";
 import { Credentials } from "./credentials.ts";
 import { dialMember } from "./dial.ts";
 
-// What etcd makes of the same certificates, tests/certificates-beside-etcd.test.ts asks etcd itself.
-describe("certificates are good where etcd takes them, and nowhere else", () => {
+// tests/certificates-beside-etcd.test.ts runs the same certificates against a real etcd.
+describe("certificates are accepted exactly where etcd accepts them", () => {
   const directory = mkdtempSync(join(tmpdir(), "go-rules-"));
   const [, , own] = rows[0]!;
   const files = { "cert-file": chainPem(own), "key-file": own[0]!.keyPem, "trusted-ca-file": trustedPem };
@@ -37,7 +37,7 @@ describe("certificates are good where etcd takes them, and nowhere else", () => 
   };
 
   for (const endpoint of ["client", "peer"] as const) {
-    test(`shown by a client of the ${endpoint} port`, async () => {
+    test(`presented by a client of the ${endpoint} port`, async () => {
       const options = { endpoint, protocols: ["http/1.1"], handshakeMs: 5000, clock, timers, log: silentLog };
       const acceptor = new TlsAcceptor(credentials(endpoint), options);
       const server = createServer((socket) => {
@@ -49,13 +49,13 @@ describe("certificates are good where etcd takes them, and nowhere else", () => 
       for (const [what, , presented] of rows)
         if ((await requestWithCertificate(port, presented)) !== null) good.push(what);
       server.close();
-      // Members have to come from where their certificate says.
+      // Peers must connect from an address that their certificate lists.
       const expected = isGoodAs("client").filter((what) => endpoint === "client" || what !== "another address");
       assert.deepEqual(good, expected);
     });
   }
 
-  test("shown by the member that we dial, which hears nothing from us otherwise", async () => {
+  test("presented by a dialed member, which receives no data if it is rejected", async () => {
     const dialling = credentials("peer");
     const hears = async (presented: readonly BuiltCertificate[]): Promise<boolean> => {
       const tls = { cert: chainPem(presented), key: presented[0]!.keyPem, ciphers: "DEFAULT@SECLEVEL=0" };

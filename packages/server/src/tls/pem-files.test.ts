@@ -25,7 +25,7 @@ describe("a certificate and its key", () => {
   const pkcs1 = rsa.key.export({ type: "pkcs1", format: "pem" }) as string;
   const parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
 
-  test("come in every form that etcd takes, in one file or two, in either order", () => {
+  test("are accepted in every form that etcd accepts, in one file or two, in either order", () => {
     for (const [what, { name, pem }, cert, key] of [
       ["PKCS 8", ec, ec.pem, ec.keyPem],
       ["SEC 1, as openssl writes it", ec, ec.pem, parameters + sec1],
@@ -43,7 +43,7 @@ describe("a certificate and its key", () => {
     assert.equal(chain.cert, rsa.pem + ec.pem);
   });
 
-  test("that nobody could use are refused with a reason", () => {
+  test("that are unusable are rejected with a reason", () => {
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
     const encrypted = { cipher: "aes-256-cbc", passphrase: "secret", format: "pem" } as const;
     const weak = buildCertificate({ name: "weak", key: rsaKey(1000) });
@@ -70,7 +70,7 @@ describe("a revocation list", { skip: without("openssl") }, () => {
   const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "crl-")));
   after(() => rmSync(made.directory, { recursive: true, force: true }));
 
-  test("is read as DER and as PEM, and what is none is refused by name", () => {
+  test("is read as DER and as PEM, and a malformed one is rejected with the file's name", () => {
     made.ca("ca");
     made.revocationList(["0102", "00FFEEDDCCBBAA99887766554433221100"]);
     const expected = new Set([0x102n, 0xffeeddccbbaa99887766554433221100n]);

@@ -3,7 +3,7 @@ import { element, objectId, Tag } from "@quorate/certificates/der";
 import { property } from "@quorate/platform/testing";
 import { MalformedRevocationList, revokedSerials } from "./pem-files.ts";
 
-/** A list in DER. Its signature is not read, so it has an empty one. */
+/** Encodes a revocation list in DER. The signature is empty, because the parser ignores it. */
 function listOf(serials: readonly Buffer[]): Buffer {
   const time = element(Tag.UtcTime, Buffer.from("260101000000Z"));
   const algorithm = element(Tag.Sequence, objectId("1.3.101.112"));

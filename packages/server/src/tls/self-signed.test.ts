@@ -22,7 +22,7 @@ const HOSTS = ["127.0.0.1", "localhost", "::1", "2001:db8::ffff:10.0.0.1", "fe80
 const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5);
 const YEAR_MS = 365 * 24 * 3600 * 1000;
 
-test("a certificate of our own has a key that browsers take, etcd's organisation, and is good for the hosts and for servers", () => {
+test("a self-signed certificate has a key that browsers accept and etcd's organization, and is valid for the hosts and for server use", () => {
   const { certificatePem, keyPem } = makeSelfSigned({
     hosts: HOSTS,
     issuedAtMs: NOW_MS,
@@ -43,14 +43,14 @@ test("a certificate of our own has a key that browsers take, etcd's organisation
   assert.equal(certificate.checkIP("127.0.0.2"), undefined);
 });
 
-test("years from 2050 on are written as they must be, up to the last there is", () => {
+test("dates from 2050 up to the maximum are encoded correctly", () => {
   for (const notAfterMs of [Date.UTC(2049, 11, 31), Date.UTC(2050, 0, 1), Date.UTC(2126, 5, 6), NEVER_MS]) {
     const { certificatePem } = makeSelfSigned({ hosts: [], issuedAtMs: NOW_MS, notAfterMs });
     assert.equal(Date.parse(new X509Certificate(certificatePem).validTo), notAfterMs);
   }
 });
 
-test("openssl finds nothing wrong with it", { skip: without("openssl") }, () => {
+test("openssl accepts the certificate", { skip: without("openssl") }, () => {
   for (let i = 0; i < 3; i++) {
     const { certificatePem } = makeSelfSigned({
       hosts: HOSTS,
@@ -97,7 +97,7 @@ function ensure(dataDirectory: string, wallMs: number): { pair: { certFile: stri
 }
 
 // covers: SA-06
-test("certificates are made where they are missing, for nobody else to read, and stay until they expire", () => {
+test("missing certificates are generated with private permissions, and kept until they expire", () => {
   const data = join(directory, "data");
   const { pair, lines } = ensure(data, Date.now());
   assert.equal(pair.certFile, `${data}/fixtures/client/cert.pem`);
@@ -117,14 +117,14 @@ test("certificates are made where they are missing, for nobody else to read, and
   rmSync(pair.keyFile);
   chmodSync(dirname(pair.certFile), 0o777);
   ensure(data, Date.now());
-  // An existing directory keeps its mode; the key is readable by our user alone, wherever it lies.
+  // An existing directory keeps its mode, but the key is always readable only by our user.
   assert.deepEqual(modes(), [0o700, 0o777, 0o600]);
   const config = tlsConfigFrom("client", "--auto-tls", `--data-dir=${data}`);
   const credentials = new Credentials(config, { wallMs: () => 0, monotonicMs: () => 0 }, silentLog);
   assert.notEqual(credentials.current().serverOptions, null);
 });
 
-test("files that somebody put there are used as they are", () => {
+test("existing files are used unchanged", () => {
   const data = join(directory, "given");
   mkdirSync(`${data}/fixtures/client`, { recursive: true });
   for (const name of ["cert.pem", "key.pem"]) writeFileSync(`${data}/fixtures/client/${name}`, "garbage");

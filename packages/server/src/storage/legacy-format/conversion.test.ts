@@ -1,4 +1,4 @@
-/** The files of format 1 are written by LMDB itself here; tests/stored-data has those that releases have written. */
+/** These tests write format 1 files with LMDB itself. tests/stored-data has files that actual releases wrote. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,11 +17,13 @@ import { LmdbFile } from "./lmdb-reader.ts";
 
 interface OldDatabase {
   readonly bytes: Buffer;
-  /** What LMDB reads from it, as {@link contentsOf} has it. */
+  /** The contents as LMDB reads them, in the format of {@link contentsOf}. */
   readonly contents: readonly string[];
 }
 
-/** Several commits with removals, so that the file has free pages with stale contents, and values of several pages. */
+/**
+ * Creates an LMDB database with several commits and deletions, so that it has stale free pages and multi-page values.
+ */
 function makeOld(seed: number, recordCount: number): OldDatabase {
   const random = new SeededRandom(seed);
   const folder = mkdtempSync(join(tmpdir(), "quorate-format-1-"));
@@ -62,7 +64,7 @@ function makeOld(seed: number, recordCount: number): OldDatabase {
 const SMALL = makeOld(1, 60);
 const OTHER = makeOld(2, 30);
 
-/** A disk with durable directories of format 1; null stands for one without `db`. */
+/** Creates a simulated disk with durable format 1 directories. Null stands for a directory without `db`. */
 function diskWith(seed: number, databases: Readonly<Record<string, Buffer | null>>): SimDisk {
   const disk = new SimDisk({ random: new SeededRandom(seed) });
   for (const [directory, bytes] of Object.entries(databases)) {
@@ -86,7 +88,7 @@ function put(disk: SimDisk, path: string, bytes: Buffer): void {
   });
 }
 
-/** Does what a start does. */
+/** Runs the conversion as startup does. */
 function convert(disk: SimDisk, freeBytes = Number.POSITIVE_INFINITY): ConversionProgress[] {
   const reports: ConversionProgress[] = [];
   const directories = disk.readDirectory("/").map((name) => `/${name}`);
@@ -119,7 +121,10 @@ function assertAsBefore(disk: SimDisk, directory: string, bytes: Buffer): void {
   assert.ok(bytes.equals(disk.contents(`${directory}/db`)));
 }
 
-/** Lets `count` calls that change something pass and fails all later ones, as if the process had ended. False: it ended first. */
+/**
+ * Allows `count` mutating calls and fails all later ones, as if the process had crashed. Returns false if the
+ * conversion finished first.
+ */
 function isInterruptedAfter(disk: SimDisk, count: number): boolean {
   let calls = 0;
   disk.onCall = (call, path) => {
@@ -137,7 +142,7 @@ function isInterruptedAfter(disk: SimDisk, count: number): boolean {
   }
 }
 
-test("the new database has what LMDB reads from the old one, whose trees have three levels", () => {
+test("the new database matches what LMDB reads from the old one, whose trees have three levels", () => {
   const old = makeOld(3, 20_000);
   const disk = diskWith(1, { "/db": old.bytes });
   const reports = convert(disk);
@@ -157,7 +162,7 @@ test("a directory that a crash has left without its file becomes an empty databa
   assertConverted(disk, "/db", { bytes: Buffer.alloc(0), contents: [] });
 });
 
-test("after a kill or a power failure at any call, and another in the next attempt, the data is whole", () => {
+test("the data is intact after a kill or power failure at any call, and another during the next attempt", () => {
   const random = new SeededRandom(4);
   for (let count = 0, isInterrupted = true; isInterrupted; count++) {
     for (const end of ["kill", "crash", "crash"] as const) {
@@ -175,7 +180,7 @@ test("after a kill or a power failure at any call, and another in the next attem
   }
 });
 
-test("what the earlier release has written after an attempt is converted, and not that attempt's copy", () => {
+test("writes that the earlier release made after a failed attempt are converted, and the stale copy is discarded", () => {
   for (let count = 0; ; count++) {
     const disk = diskWith(count, { "/db": SMALL.bytes });
     isInterruptedAfter(disk, count);
@@ -187,7 +192,7 @@ test("what the earlier release has written after an attempt is converted, and no
   }
 });
 
-test("without room for all directories none is switched, and the copies are removed", () => {
+test("without enough space for all directories, none is switched and the copies are removed", () => {
   const disk = diskWith(1, { "/db": SMALL.bytes, "/db.1": OTHER.bytes });
   assert.throws(() => convert(disk, 1000), { code: "ENOSPC" });
   disk.onCall = (call, path) =>
@@ -198,7 +203,7 @@ test("without room for all directories none is switched, and the copies are remo
   for (const directory of ["/db", "/db.1"]) assert.deepEqual(disk.readDirectory(directory), ["db", "version"]);
 });
 
-test("new files that do not read back are not switched to, and the old one does not count as damaged", () => {
+test("new files that fail verification are not used, and the old file is not reported as corrupt", () => {
   const disk = diskWith(1, { "/db": SMALL.bytes });
   disk.onCall = (call, path) => {
     if (call === "read" && path.endsWith(".rev")) disk.damage(path, 0, Buffer.from("rotten"));
@@ -208,11 +213,11 @@ test("new files that do not read back are not switched to, and the old one does 
   assertAsBefore(disk, "/db", SMALL.bytes);
 });
 
-test("a file that is cut short, or has lost a page, is refused as damaged unless it does without that part", () => {
+test("a file that is truncated or has lost a page is rejected as corrupt, unless the lost part was unused", () => {
   const pageBytes = SMALL.bytes.readUInt32LE(48);
   let refusals = 0;
   for (let at = 0; at < SMALL.bytes.length; at += pageBytes) {
-    // Only the head is overwritten: the inside of a value has no checksum, and further pages of a value have no head.
+    // Only page headers are overwritten: values have no checksum, and their continuation pages have no header.
     const isHead = SMALL.bytes.readUInt32LE(at) === at / pageBytes;
     const spoiled = isHead ? [0, 0xff].map((byte) => Buffer.from(SMALL.bytes).fill(byte, at, at + 32)) : [];
     for (const bytes of [SMALL.bytes.subarray(0, at), ...spoiled]) {
@@ -245,7 +250,7 @@ property("a damaged file is refused, or its keys ascend and their values lie wit
     }
   };
   for (const chance of round.cases(500)) {
-    // The structure is at the start of a page, and the first nodes at its end.
+    // A page has its header at the start, and its first nodes at the end.
     const at = chance.below(OTHER.bytes.length / pageBytes) * pageBytes + chance.pick([0, pageBytes - 200]);
     const good = OTHER.bytes.subarray(at, at + 200);
     disk.damage("/db/db", at, chance.overwritten(good));
