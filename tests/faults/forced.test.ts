@@ -28,7 +28,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await until("the start is refused", () => member.hasExited);
       assert.match(
         member.log,
-        /would throw away what other members have, and there are some: m\d at http:.*, with revision \d+/,
+        /would discard the data of other members that are still running: m\d at http:.*, with revision \d+/,
       );
       await load.untilAnswered(100);
       await member.start();
@@ -50,7 +50,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await until("they have ended", () => replaced.every(({ hasExited: hasEnded }) => hasEnded));
       await away.start([FLAG]);
       await until("the start is refused", () => away.hasExited);
-      assert.match(away.exitReason, new RegExp(`there are some: \\w+ at ${joined.peerUrl}`));
+      assert.match(away.exitReason, new RegExp(`are still running: \\w+ at ${joined.peerUrl}`));
       await away.start();
       await verify(cluster, load);
     }));
@@ -77,7 +77,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
         others.map(({ hasExited: hasEnded }) => hasEnded),
         [false, false],
       );
-      assert.ok(others.some(({ log }) => log.includes("this one goes on until most of the others say so")));
+      assert.ok(others.some(({ log }) => log.includes("this member keeps running until most other voters agree")));
       await verify(cluster, load);
     }));
 });

@@ -13,7 +13,7 @@ import { Load } from "./load.ts";
 import { sameHash, verify } from "./verify.ts";
 
 const KEYS = 300;
-const MENDED = "the database is mended";
+const MENDED = "repaired the database with a copy";
 const LOST = { code: StatusCode.DataLoss, message: /database is damaged at revisions? \d+/ };
 
 /** Alike enough to fill a dictionary, and different enough to fill many blocks. */
@@ -116,7 +116,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
       await cluster.untilHealthy();
       await cluster.lead(member);
       await assert.rejects(member.calls.get("rot/0"), LOST);
-      assert.match(logOf(member), /"the database is damaged".*"first-revision":2,.*\.rev/);
+      assert.match(logOf(member), /"the database is corrupt".*"first-revision":2,.*\.rev/);
       await untilLogged(member, MENDED);
       assert.match(cluster.members.map(({ log }) => log).join(), /sending the database.*"remote-addr":"[^"]*\d:\d+"/);
       await load.untilAnswered(100);
@@ -171,7 +171,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
       flip(first, "version");
       const probes = `http://${first.host.address}:${(await freePorts()).client}`;
       await first.start([`--listen-metrics-urls=${probes}`]);
-      await untilLogged(first, "the database is damaged");
+      await untilLogged(first, "the database is corrupt");
       const statusOf = (path: string) =>
         fetch(probes + path).then(
           ({ status }) => status,
@@ -196,7 +196,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
         renameSync(inMember(member, name), inMember(member, `mended/damaged-${name}`));
       });
       await assertMended(cluster, member);
-      assert.doesNotMatch(logOf(member), /getting a whole database/);
+      assert.doesNotMatch(logOf(member), /fetching an intact database/);
     }),
   );
 

@@ -275,7 +275,7 @@ test("a flipped bit in the note of the database's owner keeps no member from sta
         (bytes) => bytes.fill(0x31, 0, 16),
         () => fixture.salvage(),
       ),
-    /is the log of member/,
+    /is the WAL of member/,
   );
   fixture.disk.damage(path, 3, Uint8Array.of(fixture.disk.contents(path)[3] === 0x32 ? 0x33 : 0x32));
   assert.deepEqual(

@@ -131,7 +131,7 @@ test("a snapshot of a version that the next start would refuse is refused, and t
   };
   cluster.reconnect(follower);
   for (let i = 0; i < 200 && heard.length === 0; i++) cluster.advance(100);
-  assert.equal(heard[0], "the database has the form of version 3.8.0, this server knows those up to 3.7.0");
+  assert.equal(heard[0], "the database has storage version 3.8.0, this server supports versions up to 3.7.0");
   assert.equal(follower.member.state.store, store);
   assert.equal(follower.failure, null);
 });

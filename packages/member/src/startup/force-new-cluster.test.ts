@@ -102,7 +102,7 @@ test("a member whose log has its own removal is refused, and stays as it was", a
   cluster.settle();
   machine.crash();
   force(machine);
-  await assert.rejects(startAlone(machine), /its log has its own removal.*quorate cluster rescue/);
+  await assert.rejects(startAlone(machine), /its WAL contains its own removal.*quorate cluster rescue/);
   force(machine, false);
   await startAlone(machine);
   assert.equal(memberCount(machine), 3);
@@ -141,7 +141,7 @@ test("while another member runs nobody is thrown out, and the start is refused",
     assert.match(
       error.message,
       new RegExp(
-        `there are some: ${member.name} at ${url}, with revision 812 \\(this one has revision between 1 and 8\\)`,
+        `are still running: ${member.name} at ${url}, with revision 812 \\(this one has revision between 1 and 8\\)`,
       ),
     );
     return true;

@@ -79,7 +79,7 @@ test("a database is refused that is too old, has another history, or lacks the m
   const simulated = machine();
   const { memberId } = simulated.identity;
   const log = new OfflineWal(DIRECTORY, simulated.directories);
-  assert.throws(() => log.check(databaseAt(1, 1, memberId)), /at index 1, the log goes on from 2/);
+  assert.throws(() => log.check(databaseAt(1, 1, memberId)), /at index 1, the WAL starts at 2/);
   assert.throws(() => log.check(databaseAt(4, 2, memberId)), /another history/);
-  assert.throws(() => log.check(databaseAt(4, 1, 5n)), /does not have this member/);
+  assert.throws(() => log.check(databaseAt(4, 1, 5n)), /does not list this member/);
 });

@@ -263,7 +263,7 @@ test("a database with an unsupported storage version is rejected", async () => {
       { table: "meta", key: "consistent_index", value: eight(5) },
       { table: "meta", key: "storageVersion", value: Buffer.from(version) },
     ]);
-    await refused(directory, new RegExp(`snap/db: the database has the form of version ${version}, .* up to 3.7.0`));
+    await refused(directory, new RegExp(`snap/db: the database has storage version ${version}, .* up to 3.7.0`));
   }
 });
 

@@ -224,7 +224,7 @@ export class SupervisedServer implements Host {
     const log = this.#log;
     if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
     else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
-    else this.#platform.log.error("the database is damaged", { error });
+    else this.#platform.log.error("the database is corrupt", { error });
     const { repairDatabase } = await import("../recovery/database-repair.ts");
     const repair = (): Promise<boolean> => repairDatabase(this.#config, this.#platform, { canRun: error === null });
     const isRepaired = await this.#answeringProbes(repair);

@@ -264,6 +264,6 @@ test("a database that a newer server wrote is refused, with nothing done to it",
   assert.equal(simulated.stop(), null);
   await assert.rejects(
     simulated.boot(),
-    /the database has the form of version 3\.8\.0, this server knows those up to 3\.7\.0/,
+    /the database has storage version 3\.8\.0, this server supports versions up to 3\.7\.0/,
   );
 });
