@@ -1,31 +1,33 @@
 /**
- * The turn of a member: once per turn of the event loop it gives raft all new proposals, writes the log once, sends each other
- * member its messages, and applies what is committed. None of this happens once per request.
+ * Drives Raft. Once per event-loop turn it passes all new proposals to Raft, writes the WAL once, sends each peer its
+ * messages, and applies the committed entries. None of this happens once per request.
  *
- *   proposals of the turn ─▶ raft ─▶ ready ─┬─▶ log: one durable write, while more proposals gather ─┐
- *                                           ├─▶ other members                                        │ durable
- *                                           └─▶ committed entries ─▶ owner.apply                     ▼
- *                                                     ▲                                         raft: commit
+ *   proposals of the turn ─▶ Raft ─▶ ready ─┬─▶ WAL: one durable write, while more proposals queue ──┐
+ *                                           ├─▶ peers                                                │ durable
+ *                                           └─▶ committed entries ─▶ callbacks.apply                 ▼
+ *                                                     ▲                                         Raft: commit
  *                                                     └──────────────────────────────────────────────┘
  *
- * Group commit needs no timer: the next write takes all proposals that gathered during the last one (wal-writer.ts).
+ * Group commit needs no timer: the next write includes all proposals that queued up during the previous one
+ * (wal-writer.ts).
  *
  * Invariants:
- *  - an entry is applied only when it is committed, and a single voter commits only what is durable in its own log: clients
- *    never see, nor are told of, a write that a crash could still undo;
- *  - entries that take longer to apply than a turn may last go on in the next turns. Entries committed after them wait;
- *    heartbeats, votes and the log do not;
- *  - each round of linearizable reads has an id that is never used again, and its answer counts only for reads that were
- *    waiting when the round began: a late answer to an earlier round could be older than a write the client knows of;
- *  - this member asks for votes only when its new term and its vote for itself are durable. Otherwise it could forget in a
- *    crash that it was a candidate, be elected twice in one term, and write different entries under the same index and term;
- *  - a failed write of the log is reported once to the owner, which ends the process: what the disk holds is unknown then;
- *  - while storage is too far behind the applied entries, nothing new goes into the log, neither from clients nor from the
- *    leader. Proposals wait, so that memory is bounded and no client is refused because the disk is slow. Votes are
- *    still saved;
- *  - a leader whose volume has little room appends one window of entries, and the next when that is applied.
+ * - an entry is applied only when it is committed, and a sole voter commits only entries that are durable in its own
+ *   WAL, so clients never read, or get an acknowledgement for, a write that a crash could still undo;
+ * - entries that take longer than one turn to apply continue in the following turns. Later committed entries wait;
+ *   heartbeats, votes and WAL writes do not;
+ * - each round of linearizable reads has a unique ID, and its response counts only for reads that were waiting when the
+ *   round began: a late response to an earlier round could be older than a write that the client knows of;
+ * - this member requests votes only when its new term and its vote for itself are durable. Otherwise a crash could make
+ *   it forget its candidacy, be elected twice in one term, and write different entries with the same index and term;
+ * - a failed WAL write is reported once through the callbacks, and the process exits, because the contents of the disk
+ *   are then unknown;
+ * - while storage lags too far behind the applied entries, no new entry is appended, whether from clients or from the
+ *   leader. Proposals wait, so memory is bounded and no client is rejected because of a slow disk. Votes are still
+ *   saved;
+ * - a leader that is low on disk space appends one window of entries, and the next window once that one is applied.
  *
- * Everything here is synchronous but the log's answers. What the entries mean is not known here.
+ * Everything here is synchronous except WAL completions. This module does not interpret the entries.
  */
 
 import { assert, type Clock, type Log, type Timers } from "@quorate/platform";
@@ -64,67 +66,72 @@ import type { RequestIds } from "./request-ids.ts";
 import { AppendBatcher, type AppendBatcherCallbacks, type DurableLog, entryBytesOf } from "./wal-writer.ts";
 
 export interface Proposal {
-  /** The entry's data; immutable from here on. */
+  /** The entry's data. It must not be modified after it is proposed. */
   readonly data: Uint8Array;
-  /** The proposal was given up before raft got it, and will not be proposed. */
+  /** True if the proposal was abandoned before it reached Raft. It will not be proposed. */
   isAbandoned: boolean;
   /**
-   * False once the client that waited for it has hung up. Such a proposal is not made late: the client may have written
-   * something else through another member since. Always true for proposals without a client.
+   * False once the waiting client has disconnected. Such a proposal is not proposed after a delay, because the client
+   * may have written something else through another member in the meantime. Always true for proposals without a client.
    */
   readonly isWanted: boolean;
   /**
-   * If set, only the leader of this term may propose it, and a follower does not forward it. It says something that was true
-   * by that leader's clock, for instance that a lease has expired; the next leader may know of a renewal.
+   * If set, only the leader of this term may propose the entry, and a follower does not forward it. Used for decisions
+   * based on that leader's clock, such as a lease expiry: the next leader may know of a renewal.
    */
   readonly leaderTerm: number | null;
   /**
-   * The term in which raft was given the proposal; 0 before that. Set here. The proposal can enter the log only in this term, so
-   * it is lost when an entry of a later term is applied first.
+   * The term in which the proposal was passed to Raft; 0 before that. Set by Consensus. The proposal can enter the Raft
+   * log only in this term, so it is lost if an entry of a later term is applied first.
    */
   proposedTerm: number;
 }
 
 export interface ConsensusCallbacks {
   /**
-   * Committed entries in order, each once, from `entries[first]` on: as many as one turn has time for. Returns how many of
-   * `entries` are applied by now; is called again with that in the next turn if there are more.
+   * Applies committed entries in order, each once, starting at `entries[first]`, as many as fit into one event-loop
+   * turn. Returns how many of `entries` are applied so far. If some remain, it is called again with that count in the
+   * next turn.
    */
   apply(entries: readonly Entry[], first: number): number;
   leaderChanged(leader: NodeId, role: Role): void;
-  /** Raft refused these proposals, for instance because leadership is being handed over. They will not be proposed. */
+  /** Called with proposals that Raft dropped, for instance during a leadership transfer. They are not retried. */
   proposalsDropped(proposals: readonly Proposal[]): void;
   changeDropped(change: ConfChange): void;
-  /** Gives the network a message for another member; it leaves with the next `flushPeers` at the latest. */
+  /** Queues a message for a peer. It is sent by the next `flushPeers` at the latest. */
   send(message: Message): void;
-  /** Sends what was given to `send`. Called before entries are applied, because that may take a while. */
+  /** Sends the queued messages. Called before entries are applied, because applying may take a while. */
   flushPeers(): void;
   /**
-   * Replaces the applied state by the snapshot's, which the owner has received already, and begins the log anew behind it.
-   * Calls back when both are durable; nothing is saved or applied in between. See snapshots/snapshot-installation.ts.
+   * Replaces the applied state with an already received snapshot, and restarts the WAL at the snapshot's index. Calls
+   * back when both are durable; nothing is saved or applied in between. See snapshots/snapshot-installation.ts.
    */
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
-  /** Storage is too far behind the applied entries. Once it has caught up, the owner calls {@link Consensus.resume}. */
+  /**
+   * True while storage lags too far behind the applied entries. Call {@link Consensus.resume} once it has caught up.
+   */
   readonly isStorageLagging: boolean;
-  /** Bytes of entries that may enter the log at a time; infinite unless a volume has little room. */
+  /** Returns how many bytes of entries may be appended at a time; infinite unless a volume is low on space. */
   windowBytes(): number;
-  /** Bytes that the log's volume can still take. */
+  /** Returns how many more bytes fit on the WAL's volume. */
   walFreeBytes(): number;
-  /** While `isActive`, it sees each entry that this member appends as the leader. */
+  /** Returns the guard that, while `isActive`, inspects each entry that this member appends as leader. */
   guard(): EntryGuard;
-  /** The log could not be written; the process must end. */
+  /** Called when a WAL write has failed. The process must exit. */
   walFailed(error: Error): void;
-  /** This turn's work is done: its answers can be sent. */
+  /** Called at the end of each turn, when its responses can be sent. */
   turnEnded(): void;
-  /** A durable write of the log has ended. */
+  /** Called when a durable WAL write has completed. */
   saved(tookMs: number): void;
 }
 
 export interface EntryGuard {
   readonly isActive: boolean;
-  /** The data of an entry to append before the one that would get this index; null for none. */
+  /** Returns the data of an entry to insert before the entry that would get this index, or null to insert none. */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null;
-  /** Gets each answer to a heartbeat that arrives, and each that leaves, which it may change. */
+  /**
+   * Called with each incoming heartbeat response. The next method is called with each outgoing one, and may modify it.
+   */
   onHeartbeatResponse(response: Message): void;
   annotateHeartbeatResponse(response: Message): void;
 }
@@ -138,16 +145,16 @@ export interface ConsensusOptions {
   readonly timers: Timers;
   readonly log: Log;
   readonly ids: RequestIds;
-  /** etcd's: 5 s + 2 election timeouts. */
+  /** The request timeout, as in etcd: 5 s + 2 election timeouts. */
   readonly requestTimeoutMs: number;
-  /** A leader whose log has made no progress for this long sends no more heartbeats. The election timeout. */
+  /** A leader whose WAL has made no progress for this long stops sending heartbeats. Set to the election timeout. */
   readonly stallMs: number;
   readonly counters: MemberCounters;
 }
 
 /**
- * Bytes of forwarded proposals kept while storage is behind or an entry takes long. Well below the limit that raft has for
- * uncommitted entries, so that it takes all of them afterwards.
+ * The most bytes of forwarded proposals that are buffered while storage lags or a long-running entry is applied. It is
+ * well below Raft's limit for uncommitted entries, so that Raft accepts all of them afterwards.
  */
 const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -160,40 +167,46 @@ export class Consensus {
   readonly #log: Log;
   readonly #counters: MemberCounters;
   readonly #reads: ReadIndexBatcher;
-  /** Rounds that only prove who leads; they wait for nothing to be applied. */
+  /** ReadIndex rounds that only confirm leadership. They do not wait for entries to be applied. */
   readonly #leadershipChecks: ReadIndexBatcher;
   readonly #commitNotifier: CommitNotifier;
   readonly #appends: AppendBatcher;
   readonly #divergence: DivergenceCheck;
-  /** The network was given messages since its last flush. */
+  /** True if messages were queued on the network since its last flush. */
   #hasSent = false;
 
-  /** They wait for the next turn, for a leader or for storage. Whoever makes them limits their number (proposals/pending-proposals.ts). */
+  /**
+   * Proposals waiting for the next turn, for a leader or for storage. Callers limit their number
+   * (proposals/pending-proposals.ts).
+   */
   #proposals: Proposal[] = [];
-  /** Proposals forwarded by other members, which wait for storage to catch up: {@link FORWARDED_BYTES_MAX} at most. */
+  /** Proposals forwarded by peers that wait for storage to catch up, at most {@link FORWARDED_BYTES_MAX}. */
   #forwarded: Message[] = [];
   #forwardedBytes = 0;
-  /** Configuration changes that wait until a leader is known, one for each call of an operator that is still open. */
+  /** Configuration changes waiting for a leader, one for each open call of an operator. */
   #confChanges: { readonly change: ConfChange; readonly isWanted: () => boolean }[] = [];
-  /** Bytes appended in the leader's present window. Once it is full, proposals wait until the entry `#windowEnd` is applied. */
+  /**
+   * Bytes appended in the leader's current window. Once the window is full, proposals wait until the entry `#windowEnd`
+   * is applied.
+   */
   #windowUsedBytes = 0;
   #windowEnd = 0;
-  /** This member's proposals and forwarded ones take turns at being the first in a window. */
+  /** Alternates, so that local and forwarded proposals take turns at being first in a window. */
   #areOwnFirst = false;
   #isTurnScheduled = false;
   #isInTurn = false;
   #isStopped = false;
 
-  /** Messages with committed entries, in order. `#appliedCount` entries of the first message are applied. */
+  /** Queue of messages with committed entries. `#appliedCount` entries of the first message are already applied. */
   #applying: Message[] = [];
   #appliedCount = 0;
   #isApplyScheduled = false;
-  /** The last turn ended with proposals that could not be made, for instance because there was no leader. */
+  /** True if proposals were still queued at the end of the last turn, for instance because there was no leader. */
   #haveWaited = false;
-  /** One entry has taken a whole turn's time and is not applied yet. */
+  /** True while a single entry has used up a whole turn's work budget and is not fully applied yet. */
   #isApplyBlocked = false;
   #appliedIndex: number;
-  /** Term of the last entry applied here; 0 before the first since the start. */
+  /** The term of the last applied entry; 0 if none was applied since the start. */
   #appliedTerm = 0;
   #lastTickMs: number;
   #leader: NodeId = NO_NODE;
@@ -237,7 +250,7 @@ export class Consensus {
         this.#skipSupersededEntries();
         this.#appliedIndex = metadata.index;
         this.#isSoleVoter = isSoleVoter(this.#raft.id, metadata.confState);
-        // Storage is not behind the new state.
+        // Storage does not lag behind the installed state, so held proposals can proceed.
         this.resume();
       },
       stored: (response) => {
@@ -259,7 +272,7 @@ export class Consensus {
     return this.#leader;
   }
 
-  /** The leader of {@link term}. Within a turn both can be ahead of {@link leader}. */
+  /** The leader of {@link term}, according to Raft. Within a turn both can be newer than {@link leader}. */
   get leaderInRaft(): NodeId {
     return this.#raft.lead;
   }
@@ -268,7 +281,7 @@ export class Consensus {
     return this.#raft.committed;
   }
 
-  /** The end of the log, committed or not. */
+  /** The term and index of the last entry in the Raft log, committed or not. */
   get lastEntry(): { readonly term: number; readonly index: number } {
     return this.#raft.lastEntryId;
   }
@@ -278,8 +291,8 @@ export class Consensus {
   }
 
   /**
-   * The hard state to write with a snapshot mark: term and vote are those of the newest write, and the commit index covers
-   * everything applied but nothing that is not in the log yet.
+   * The hard state to write with a snapshot marker. Term and vote are those of the newest WAL write. The commit index
+   * covers all applied entries, but none that is not in the WAL yet.
    */
   get hardStateForMarker(): HardState {
     const { term, vote, commit } = this.#appends.hardState;
@@ -290,24 +303,28 @@ export class Consensus {
     return this.#raft.term;
   }
 
-  /** Rises when this member enters a term and when it gives or promises its vote: an election is going on. */
+  /**
+   * A counter that increases when this member enters a new term or grants a vote or pre-vote, which signals an
+   * election.
+   */
   get electionsSeen(): number {
     return this.#raft.electionsSeen;
   }
 
-  /** This member leads, as far as the rest of it has been told; see {@link leadsInRaft}. */
+  /** True if this member is the leader, as last reported through the callbacks; see {@link leadsInRaft}. */
   get isLeader(): boolean {
     return this.#role === Role.Leader;
   }
 
-  /** Raft's own view, which within a turn can be ahead of {@link isLeader}. */
+  /** True if Raft's role is leader. Within a turn this can be newer than {@link isLeader}. */
   get leadsInRaft(): boolean {
     return this.#raft.role === Role.Leader;
   }
 
   /**
-   * A linearizable read may be answered at once, without a round. That holds for a lone voter that leads and has applied
-   * everything committed, its own term's first entry included: only this member can have confirmed a write to any client.
+   * True if a linearizable read can be served immediately, without ReadIndex. This holds for a sole voter that is
+   * leader and has applied all committed entries, including the first of its own term: no other member can have
+   * acknowledged a write.
    */
   get mayReadNow(): boolean {
     const raft = this.#raft;
@@ -320,25 +337,28 @@ export class Consensus {
     );
   }
 
-  /** How many rounds of linearizable reads have begun, and the last one that was confirmed and applied. */
+  /** The number of ReadIndex rounds started, and the last round that was confirmed and applied. */
   get readRounds(): Readonly<Pick<ReadIndexBatcher, "confirmed" | "count">> {
     return this.#reads;
   }
 
-  /** Puts a committed configuration change in force. Called by `callbacks.apply`. Throws InvalidConfChange. */
+  /** Applies a committed configuration change to Raft. Called by `callbacks.apply`. Throws InvalidConfChange. */
   applyConfChange(change: ConfChange): ConfState {
     const confState = this.#raft.applyConfChange(change);
     this.#isSoleVoter = isSoleVoter(this.#raft.id, confState);
     return confState;
   }
 
-  /** Proposes together with everything else of this turn, or, while no leader is known, as soon as there is one. */
+  /** Queues a proposal for this turn's batch. If no leader is known, it waits for one. */
   propose(proposal: Proposal): void {
     this.#proposals.push(proposal);
     this.#schedule();
   }
 
-  /** Tells the waiter when it may read: at once if that is safe, otherwise when a round that began after this call is confirmed. */
+  /**
+   * Notifies the waiter when a linearizable read may proceed: immediately if that is safe, otherwise when a ReadIndex
+   * round that began after this call is confirmed.
+   */
   read(waiter: ReadWaiter): void {
     if (this.#isStopped) {
       waiter.readFailed("Stopped");
@@ -351,8 +371,8 @@ export class Consensus {
   }
 
   /**
-   * Tells the waiter when a quorum has confirmed, after this call, that it still follows the leader known here. For a leader that
-   * is not sure whether it still leads. Unlike {@link read} this waits for nothing to be applied.
+   * Notifies the waiter when a quorum has confirmed, after this call, that it still follows the current leader. A
+   * leader uses this when it may have been deposed. Unlike {@link read}, it does not wait for entries to be applied.
    */
   confirmLeadership(waiter: ReadWaiter): void {
     if (this.#isStopped) {
@@ -366,8 +386,8 @@ export class Consensus {
   }
 
   /**
-   * Proposes a configuration change like {@link propose}, but only if `isWanted` still holds when a leader is known: an operator
-   * who gave up may have changed the cluster in another way since.
+   * Proposes a configuration change like {@link propose}, but only if `isWanted` still holds when a leader is known: an
+   * operator who canceled the call may have reconfigured the cluster differently since.
    */
   proposeConfChange(change: ConfChange, isWanted: () => boolean): void {
     this.#confChanges = this.#confChanges.filter((each) => each.isWanted());
@@ -375,12 +395,14 @@ export class Consensus {
     this.#schedule();
   }
 
-  /** An entry is taking many turns to apply; everything committed or proposed after it waits. */
+  /** True while an entry takes many turns to apply. All entries committed or proposed after it wait. */
   get isApplyBlocked(): boolean {
     return this.#isApplyBlocked;
   }
 
-  /** Takes a message from another member. What raft refuses, such as an answer from an unknown member, is dropped. */
+  /**
+   * Handles a message from a peer. Messages that Raft rejects, such as a response from an unknown member, are dropped.
+   */
   step(message: Message): void {
     if (this.#isStopped || this.#divergence.rejects(message)) return;
     this.#commitNotifier.received(message);
@@ -405,15 +427,15 @@ export class Consensus {
   }
 
   /**
-   * Proposes an observer's entries as this member's own. With a `term` other than 0 they enter the log in that term or never, as
-   * {@link Proposal.proposedTerm} promises. Nobody is told if they are dropped.
+   * Proposes an observer's entries as this member's own. If `term` is not 0, they enter the Raft log in that term or
+   * never, as {@link Proposal.proposedTerm} guarantees. Dropped entries are not reported.
    */
   relay(entries: readonly Entry[], term: Term): void {
     const raft = this.#raft;
     if (this.#isStopped || (term !== 0 && term !== raft.term)) return;
     const message = new Message(MessageType.Prop, raft.id, raft.id);
     message.entries = entries;
-    // A follower adds the term when it forwards them.
+    // A follower sets the term itself when it forwards the entries.
     if (this.leadsInRaft) message.term = term;
     if (this.#exceedsWindow(message)) this.#holdSplit(message);
     else if (this.leadsInRaft && this.mustWait) this.#hold(message);
@@ -421,20 +443,24 @@ export class Consensus {
     this.#schedule();
   }
 
-  /** Call when somebody waits until this follower has applied the newest entries: a leader tells it of commits at once then. */
+  /**
+   * Call when a client waits for this follower to apply the newest entries. The leader then sends it new commit indexes
+   * without delay.
+   */
   expediteCommit(follower: NodeId): void {
     this.#commitNotifier.awaited(follower);
   }
 
   /**
-   * A heartbeat's commit index is no higher than what this member has confirmed to that leader, so raft takes it unchecked. But a disk
-   * that was put back from an old copy may have other entries there. Throws EntriesForgotten if it has not even the leader's term.
+   * Detects a rolled-back log. A heartbeat's commit index never exceeds what this member has acknowledged to that
+   * leader, so Raft accepts it unchecked. But a disk restored from an old copy may hold different entries up to that
+   * index. Throws EntriesForgotten if this member does not even know the leader's term.
    */
   #checkLogRollback(heartbeat: Message): void {
     const { term, commit } = heartbeat;
     if (commit <= this.#raft.committed || commit > this.#raft.lastIndex) return;
     if (term > this.#raft.term) throw new EntriesForgotten();
-    // Entries of earlier terms are committed by the next append, which is compared with the log.
+    // Leave entries of earlier terms to be committed by the next append, which Raft checks against the log.
     if (this.#storage.term(commit) !== term) heartbeat.commit = this.#raft.committed;
   }
 
@@ -455,7 +481,7 @@ export class Consensus {
 
   #hold(message: Message): void {
     const sizeBytes = messageSizeBytes(message);
-    // A single forwarded message may have any size.
+    // The first message is always buffered, whatever its size.
     if (this.#forwarded.length > 0 && this.#forwardedBytes + sizeBytes > FORWARDED_BYTES_MAX) {
       this.#log.debug("storage is lagging, dropped a proposal from a peer", { from: message.from.toString(16) });
       return;
@@ -464,7 +490,10 @@ export class Consensus {
     this.#forwardedBytes += sizeBytes;
   }
 
-  /** Raft may refuse a held message: there may be no leader by now. The member that forwarded it runs into its timeout. */
+  /**
+   * Passes a buffered proposal to Raft, which may drop it if the leader was lost meanwhile. The request then times out
+   * on the member that forwarded it.
+   */
   #stepHeld(message: Message): void {
     try {
       this.#stepPeer(message);
@@ -491,7 +520,7 @@ export class Consensus {
     }
   }
 
-  /** The entries that the leader is about to append, with those that the gate puts among them. */
+  /** Returns the entries that the leader is about to append, with the guard's entries inserted among them. */
   #withGuardEntries<Item>(
     items: readonly Item[],
     sizeOf: (item: Item) => number,
@@ -508,7 +537,7 @@ export class Consensus {
     return gated;
   }
 
-  /** Call when the leader has appended entries of this size. */
+  /** Counts entries that the leader has appended against the current window. */
   #fillWindow(sizeBytes: number): void {
     const windowBytes = this.#callbacks.windowBytes();
     if (windowBytes === Number.POSITIVE_INFINITY) return;
@@ -524,12 +553,15 @@ export class Consensus {
     this.resume();
   }
 
-  /** True if raft has taken up the snapshot at this index and is about to hand it to the owner. */
+  /** True if Raft has accepted the snapshot at this index and is about to request its installation. */
   isInstalling(snapshotIndex: number): boolean {
     return this.#raft.pendingSnapshotIndex === snapshotIndex;
   }
 
-  /** Call when another member has connected: it hears from its leader at once, whose entries wait for its answer. */
+  /**
+   * Call when a peer has connected. A leader sends heartbeats immediately, because it replicates entries only after the
+   * peer responds.
+   */
   sendHeartbeats(): void {
     if (this.#isStopped) return;
     this.#raft.sendHeartbeats();
@@ -548,13 +580,16 @@ export class Consensus {
     this.#schedule();
   }
 
-  /** Asks the leader to hand over to `to`; proposals are dropped until it has, or until an election timeout has passed. */
+  /**
+   * Requests a leadership transfer to `to`. Proposals are dropped until the transfer completes or an election timeout
+   * has passed.
+   */
   transferLeadership(to: NodeId): void {
     this.#raft.transferLeadership(to);
     this.#schedule();
   }
 
-  /** Monotonic time of the last tick that raft got. Stands still while this leader's log makes no progress. */
+  /** The monotonic time of Raft's last tick. It does not advance while this leader's WAL is stalled. */
   get lastTickMs(): number {
     return this.#lastTickMs;
   }
@@ -563,7 +598,7 @@ export class Consensus {
     return this.#role;
   }
 
-  /** The leader's view of the members; empty elsewhere. */
+  /** The replication progress of each member; empty unless this member is the leader. */
   get progress(): readonly ProgressStatus[] {
     return this.raftStatus.progress;
   }
@@ -572,36 +607,40 @@ export class Consensus {
     return this.#raft.status();
   }
 
-  /** The configuration in force in raft. */
+  /** Raft's current configuration. */
   get confState(): ConfState {
     return this.#raft.status().config;
   }
 
-  /** Applies what the log already says is committed. Once, before the first tick. */
+  /** Applies the entries that the WAL already records as committed. Call once, before the first tick. */
   begin(): void {
     this.#turn();
   }
 
-  /** One heartbeat interval has passed. */
+  /** Call once per heartbeat interval. */
   tick(): void {
-    // A leader that cannot write its log sends no heartbeats, so that the others elect one that can. Raft gets no ticks then
-    // and does not notice a lost quorum, so `lastTickMs` stands still and LeaderCertainty no longer trusts this leader.
+    // A leader with a stalled WAL sends no heartbeats, so that the followers elect a leader with a working disk. Raft
+    // is not ticked then and cannot notice a lost quorum, so `lastTickMs` stops advancing and LeaderLease stops
+    // trusting this leader.
     if (!this.#appends.isStalled() && !this.#divergence.isPaused) {
       this.#lastTickMs = this.#clock.monotonicMs();
       this.#raft.tick();
     }
-    // Reads that wait for a long entry are answered once it is applied; they don't time out.
+    // Reads blocked by a long-running entry do not time out; they are served once it is applied.
     if (!this.#isApplyBlocked) this.#reads.tick(this.#leader !== NO_NODE);
     this.#leadershipChecks.tick(this.#leader !== NO_NODE);
     this.#turn();
   }
 
-  /** Skips this many ticks of the first election timeout, for a member that has just started. */
+  /** Shortens the first election timeout of a newly started member by this many ticks. */
   advanceElection(ticks: number): void {
     for (let i = 0; i < ticks; i++) this.#raft.tick();
   }
 
-  /** Call when the leader's process seems to have ended: this member may then vote at once, without waiting for the election timeout. */
+  /**
+   * Call when the leader's process appears to have exited. This member may then vote without waiting for the election
+   * timeout.
+   */
   forgetLeader(): void {
     if (this.#isStopped) return;
     this.#raft.forgetLeader();
@@ -613,14 +652,14 @@ export class Consensus {
     this.#raft.trustLogOf(id);
   }
 
-  /** Starts an election now: a single voter need not wait to find out that it is alone. */
+  /** Starts an election immediately. A sole voter need not wait for the election timeout. */
   campaign(): void {
     if (this.#isStopped) return;
     this.#raft.campaign();
     this.#turn();
   }
 
-  /** Call when storage has caught up a little: proposals that were held back go on, unless it is still too far behind. */
+  /** Call when storage has made progress. Resumes buffered proposals, unless storage still lags too far. */
   resume(): void {
     if (this.#isStopped || this.mustWait) return;
     let count = 0;
@@ -643,12 +682,12 @@ export class Consensus {
     this.#leadershipChecks.stop();
   }
 
-  /** True while a durable write is under way. */
+  /** True while a durable WAL write is in progress. */
   get isSaving(): boolean {
     return this.#appends.isSaving;
   }
 
-  /** As {@link LogAppends.savingSinceMs}. */
+  /** See {@link AppendBatcher.savingSinceMs}. */
   get savingSinceMs(): number | null {
     return this.#appends.savingSinceMs;
   }
@@ -681,7 +720,10 @@ export class Consensus {
     this.#callbacks.turnEnded();
   }
 
-  /** New proposals must wait: entries committed before them are applied only slowly, and a long backlog has clients refused. */
+  /**
+   * True if new proposals must wait: earlier entries are being applied slowly, and a long apply backlog would get
+   * clients rejected.
+   */
   get mustWait(): boolean {
     return this.#isApplyBlocked || this.#windowEnd > 0 || this.#callbacks.isStorageLagging;
   }
@@ -690,7 +732,9 @@ export class Consensus {
     return this.#windowEnd > 0 && (this.#appliedIndex >= this.#windowEnd || !this.leadsInRaft);
   }
 
-  /** The turn has more to do: an answer given while applying may have led to a new request at once. */
+  /**
+   * True if the turn must loop again: a response sent while applying may have triggered a new request synchronously.
+   */
   #hasMoreWork(): boolean {
     if (this.#isStopped) return false;
     if (this.#isWindowOver) return true;
@@ -717,7 +761,7 @@ export class Consensus {
     }
     if (datas.length === 0 || this.#proposeBatch(datas)) return;
     if (this.#raft.lead === NO_NODE) {
-      // The leader was lost in this very turn. The proposals wait for the next leader.
+      // The leader was lost during this turn. The proposals wait for the next leader.
       for (const proposal of proposals) proposal.proposedTerm = 0;
       this.#proposals = proposals.concat(this.#proposals);
       return;
@@ -726,7 +770,7 @@ export class Consensus {
     this.#callbacks.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
   }
 
-  /** Takes all waiting proposals; on a leader whose volume has little room, those that fill its window. */
+  /** Dequeues all waiting proposals, or, on a leader that is low on disk space, as many as fill its window. */
   #takeProposals(): Proposal[] {
     const proposals = this.#proposals;
     let leftBytes = this.#callbacks.windowBytes() - this.#windowUsedBytes;
@@ -740,7 +784,7 @@ export class Consensus {
     return proposals.splice(0, count);
   }
 
-  /** False if raft refused them. */
+  /** Returns false if Raft dropped the proposals. */
   #proposeBatch(datas: Uint8Array[]): boolean {
     const isLeader = this.leadsInRaft;
     const batch =
@@ -758,7 +802,7 @@ export class Consensus {
     return true;
   }
 
-  /** Asks raft itself, which may have stepped down in this turn before the rest of the member was told. */
+  /** Checks Raft's own state, because Raft may have stepped down in this turn without having reported it yet. */
   #mayPropose({ leaderTerm }: Proposal): boolean {
     return leaderTerm === null || (this.#raft.role === Role.Leader && this.#raft.term === leaderTerm);
   }
@@ -787,21 +831,21 @@ export class Consensus {
         }
       }
       assert(voteRequests.length === 0, "a candidate's new term is written to the WAL");
-      // Messages leave first, because the other members' answers take longest, and then the disk starts to write. Both work
-      // while the entries that are already committed are applied.
+      // Send messages first, because peers take longest to respond, then start the WAL write. Both proceed while the
+      // already committed entries are applied.
       this.#flushPeers();
       this.#appends.pump();
       this.#flushPeers();
       if (applying !== null) this.#apply(applying);
     }
-    // Messages for the log that gathered during a write go on even if raft has nothing new.
+    // Start the appends that queued up during the last WAL write, even if Raft has nothing new.
     this.#appends.pump();
     this.#flushPeers();
     this.#reads.release(this.#appliedIndex);
     this.#leadershipChecks.release(Number.POSITIVE_INFINITY);
   }
 
-  /** Sends to another member with the next flush, or later if the message only tells the commit index (peer-network.ts). */
+  /** Sends a message with the next flush, or later if it only carries the commit index (peer-network.ts). */
   #send(message: Message): void {
     if (this.#commitNotifier.holds(message)) return;
     if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
@@ -826,7 +870,7 @@ export class Consensus {
     if (this.#applying.length === 1) this.#applySlice();
   }
 
-  /** Applies committed entries for as long as a turn may last; the next turn goes on. */
+  /** Applies committed entries until this turn's work budget is spent, and continues in the next turn. */
   #applySlice(): void {
     // Nothing is applied to a state that a snapshot is about to replace.
     while (this.#applying.length > 0 && !this.#isStopped && this.#raft.pendingSnapshotIndex === 0) {
@@ -870,7 +914,9 @@ export class Consensus {
     this.#reads.termBegan();
   }
 
-  /** Entries that waited to be applied are part of the snapshot that has replaced the state. Raft still expects to hear of them. */
+  /**
+   * Discards queued entries that an installed snapshot already covers. Raft still expects their apply acknowledgements.
+   */
   #skipSupersededEntries(): void {
     const passed = this.#applying;
     this.#applying = [];
@@ -879,7 +925,7 @@ export class Consensus {
     for (const { responses } of passed) for (const response of responses) this.#raft.step(response);
   }
 
-  /** Raft refuses answers of the member itself once that has applied its own removal. */
+  /** Passes this member's own response to Raft, which rejects it once the member has applied its own removal. */
   #stepOwn(response: Message): void {
     try {
       this.#raft.step(response);
@@ -900,7 +946,7 @@ export class Consensus {
   }
 }
 
-/** False if raft refused the proposal, which then has no effect. */
+/** Returns false if Raft dropped the proposal, which then has no effect. */
 function isAccepted(propose: () => void): boolean {
   try {
     propose();
@@ -911,7 +957,7 @@ function isAccepted(propose: () => void): boolean {
   }
 }
 
-/** Followers take these messages as a sign that their leader is alive. Dropping one is safe: the next follows soon. */
+/** True for messages that tell a follower its leader is alive. Dropping one is safe, because the next follows soon. */
 function resetsElectionTimer({ type }: Message): boolean {
   return type === MessageType.App || type === MessageType.Heartbeat;
 }

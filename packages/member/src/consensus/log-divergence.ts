@@ -1,11 +1,12 @@
 /**
- * Decides who yields when a leader lacks entries that are committed on this member. The member never takes that leader's entries. It has
- * diverged if a quorum follows the leader. Otherwise the leader may be the one that has: it has come back with a later term, and won an
- * election among members that all reject its entries. Their history goes on then, once that leader has stepped down.
+ * Decides which side has diverged when a leader lacks entries that are committed on this member. The member never
+ * accepts that leader's entries. The member has diverged if a quorum follows the leader. Otherwise the leader may be
+ * the diverged one: it may have returned with a later term and won an election among members that all reject its
+ * entries. In that case their history continues once the leader has stepped down.
  *
- *   a contradiction ─┬─ the leader has committed an entry of its term ─────────────▶ diverged
- *                    └─ paused ─┬─ it still leads after three election timeouts ──▶ diverged
- *                               └─ it does not ─▶ the member goes on, and never votes for that one
+ *   a log conflict ─┬─ the leader has committed an entry of its term ─────────────▶ diverged
+ *                   └─ paused ─┬─ it still leads after three election timeouts ──▶ diverged
+ *                              └─ it does not ─▶ the member resumes, and never votes for that peer
  */
 
 import { type Clock, compareBytes } from "@quorate/platform";
@@ -19,7 +20,7 @@ import {
   type RawNode,
 } from "@quorate/raft";
 
-/** In election timeouts. A leader without a quorum steps down within two. */
+/** Measured in election timeouts. A leader without a quorum steps down within two. */
 const LEADER_PROVEN_AFTER = 3;
 const PAUSE_ENDS_AFTER = 5;
 /** The first byte of a request to etcd's v2 store. */
@@ -29,7 +30,7 @@ export class DivergenceCheck {
   readonly #raft: Pick<RawNode, "committed" | "showsDivergence">;
   readonly #clock: Clock;
   readonly #electionMs: number;
-  /** Members whose logs contradict committed entries. */
+  /** Peers whose logs conflict with this member's committed entries. */
   readonly #conflictingMembers = new Set<NodeId>();
   #pause: { readonly from: NodeId; readonly term: number; readonly sinceMs: number } | null = null;
 
@@ -39,13 +40,16 @@ export class DivergenceCheck {
     this.#electionMs = electionMs;
   }
 
-  /** While true, raft must get no tick and no message. */
+  /** While true, Raft must not be ticked or given messages. */
   get isPaused(): boolean {
     if (this.#pause !== null && this.#hasLasted(PAUSE_ENDS_AFTER)) this.#pause = null;
     return this.#pause !== null;
   }
 
-  /** Call for each message before raft gets it. Returns the proof if this member has diverged. */
+  /**
+   * Call for each message before it is passed to Raft. Returns an error if the message proves that this member has
+   * diverged.
+   */
   check(message: Message): HistoryDiverged | null {
     const { type, from, term } = message;
     if (this.#raft.showsDivergence(message, isSameData)) {
@@ -58,7 +62,7 @@ export class DivergenceCheck {
     return this.#hasLasted(LEADER_PROVEN_AFTER) ? new HistoryDiverged(from, term, this.#raft.committed) : null;
   }
 
-  /** Whether raft must not get this message. */
+  /** True if this message must not be passed to Raft. */
   rejects({ type, from }: Message): boolean {
     if (this.#conflictingMembers.size === 0) return false;
     return (
@@ -76,7 +80,10 @@ function hasCommittedInTerm({ term, commit, logTerm, index, entries }: Message):
   return (logTerm === term && index <= commit) || entries.some((each) => each.term === term && each.index <= commit);
 }
 
-/** Each member encodes the first configuration changes itself, and an import from etcd converts requests to the v2 store. */
+/**
+ * Compares the data of two entries, except where it may differ legitimately: each member encodes the initial
+ * configuration changes itself, and an import from etcd converts v2 store requests.
+ */
 function isSameData(own: Entry, { type, data }: Entry): boolean {
   if (type !== own.type) return false;
   if (type !== EntryType.Normal || data[0] === LEGACY_REQUEST_TAG || own.data[0] === LEGACY_REQUEST_TAG) return true;

@@ -1,109 +1,126 @@
 /**
- * How a member talks to the other members: it calls a PeerNetwork, and the network tells its PeerNetworkOwner what arrives.
- * server/src/peers/transport.ts implements it on sockets, by etcd's peer protocol; the simulator has an implementation of its own.
+ * The transport between members. A member sends through a PeerNetwork and receives through its PeerNetworkCallbacks.
+ * server/src/peers/transport.ts implements it over sockets with etcd's peer protocol; the simulator has its own
+ * implementation.
  *
- *   Member ── send, flush, addPeer … ──▶ PeerNetwork ~~~ other members
+ *   Member ── send, flush, addPeer … ──▶ PeerNetwork ~~~ peers
  *          ◀── step, receiveSnapshot, report … ──
  *
  * Invariants:
- *  - the network never calls its owner from within a call by the owner; what it knows at once it tells in the next turn;
- *  - nothing here waits: a message that a connection cannot take is dropped and reported as unreachable, and raft sends again;
- *  - messages to one member keep their order as long as none is dropped;
- *  - queues are bounded, so that a slow or dead member costs the others nothing.
+ * - the network never invokes a callback from within a call by the member; it defers immediate results to the next
+ *   event-loop turn;
+ * - nothing blocks: a message that a connection cannot accept is dropped, the peer is reported as unreachable, and Raft
+ *   resends;
+ * - messages to one peer keep their order as long as none is dropped;
+ * - queues are bounded, so that a slow or dead peer does not affect the others.
  */
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Clock, Timers } from "@quorate/platform";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { ENTRY_BYTES_MAX } from "@quorate/wal";
 
-/** The most data that a proposed entry may have: its message, which adds a little, must not be longer than any message may be. */
+/**
+ * The maximum data size of a proposed entry. It leaves space for the overhead of the Raft message, which must fit the
+ * message size limit.
+ */
 export const ENTRY_BYTES: number = ENTRY_BYTES_MAX - 64 * 1024;
 
 export interface PeerNetwork {
   /**
-   * Sends a message to another member, with the next {@link flush} at the latest. The network keeps the message, which must not
-   * change any more. For a MsgSnap the network asks its owner for the snapshot's file.
+   * Sends a message to a peer, by the next {@link flush} at the latest. The network retains the message, so the caller
+   * must not modify it. For a MsgSnap the network gets the snapshot file from `openSnapshot`.
    */
   send(message: Message): void;
-  /** Writes the messages given since the last flush to the sockets, one write per connection. */
+  /** Writes the messages queued since the last flush to the sockets, one write per connection. */
   flush(): void;
-  /** Connects to a member. Another call with other URLs replaces the old ones. */
+  /** Connects to a peer. Calling it again with different URLs replaces the old ones. */
   addPeer(id: NodeId, urls: readonly string[]): void;
-  /** Lets this member answer one that is not in its configuration, or not yet: by single requests, without streams. */
+  /**
+   * Lets this member respond to a peer that is not, or not yet, in its configuration, using single HTTP requests
+   * instead of streams.
+   */
   addRemote(id: NodeId, urls: readonly string[]): void;
   removePeer(id: NodeId): void;
-  /** Monotonic time since which the connection with this member has lasted without a break; null if it is not connected. */
+  /**
+   * Returns the monotonic time since which this peer has been continuously connected, or null if it is not connected.
+   */
   activeSinceMs(id: NodeId): number | null;
-  /** Closes all connections. The owner is not called afterwards. */
+  /** Closes all connections. No callback is invoked afterwards. */
   stop(): void;
 }
 
 export interface PeerNetworkCallbacks {
   /**
-   * Takes a message that another member of this cluster sent to this one; never a MsgSnap. May throw raft's MalformedMessage,
-   * LocalMessageFromPeer, UnknownPeer or ProposalDropped, which the network logs. Anything else ends the process.
+   * Handles a message from a peer of this cluster, other than a MsgSnap. May throw Raft's MalformedMessage,
+   * LocalMessageFromPeer, UnknownPeer or ProposalDropped, which the network logs. Any other error crashes the process.
    */
   step(message: Message): void;
   /**
-   * Takes a snapshot that has arrived completely, in a file at `path` that belongs to the owner from here on. The file is not
-   * synced: what the owner makes of it has to be. Calls back with null when raft has got the message, with an error if the
-   * snapshot is of no use. `checkpoint` is the sender's of its key index: if it fits, it is read within one turn, in place of the
-   * records that it knows.
+   * Handles a fully received snapshot and takes ownership of its file at `path`. The file is not fsynced, so the
+   * database built from it must be. Calls back with null once Raft has the message, or with an error if the snapshot is
+   * unusable. `checkpoint` is the sender's key index checkpoint: if it matches, it is loaded within one turn, instead
+   * of the records that it covers.
    */
   receiveSnapshot(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void;
   /**
-   * A member's connections have broken and nothing listens at its address any more, so its process has ended. Called once
-   * until the member is back.
+   * Called when a peer's connections have broken and nothing listens at its address, which means that its process has
+   * exited. Not called again until the peer has returned.
    */
   peerGone(id: NodeId): void;
-  /** A member has opened a connection for messages to it, as it does when it starts. */
+  /** Called when a peer has opened a connection to receive messages, as it does at startup. */
   peerConnected(id: NodeId): void;
-  /** Messages that were sent to this member lately may be lost. */
+  /** Called when messages recently sent to this peer may have been lost. */
   reportUnreachable(id: NodeId): void;
-  /** The transfer of a snapshot to this member has ended. */
+  /** Called when a snapshot transfer to this peer has finished or failed. */
   reportSnapshot(id: NodeId, status: "finished" | "failed"): void;
-  /** Provides the file to send for this MsgSnap: the newest state there is, at or past the message's index. Default form: "bbolt". */
+  /**
+   * Provides the file to send for this MsgSnap: the newest state, at or past the message's index. `form` defaults to
+   * "bbolt".
+   */
   openSnapshot(
     message: Message,
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
     form?: SnapshotForm,
   ): void;
   isRemoved(id: NodeId): boolean;
-  /** Another member says, for the first time, that this one was removed from the cluster. */
+  /** Called the first time that a given peer reports that this member was removed from the cluster. */
   removedFromCluster(by: NodeId): void;
 }
 
 export interface OutgoingSnapshot {
   /** The MsgSnap to send: index, term and configuration are those of the file. */
   readonly message: Message;
-  /** The file, in the form that was asked for. */
+  /** The path of the file, in the requested format. */
   readonly path: string;
   readonly sizeBytes: number;
-  /** Call once when the file is not needed any more, whatever became of the transfer. */
+  /** Call once when the file is no longer needed, whether or not the transfer succeeded. */
   release(): void;
 }
 
-/** Too short to be noticed, and longer than a busy client takes to write again. */
+/**
+ * How long a commit-only message is delayed: too short to notice, but longer than a busy client takes to send its next
+ * write.
+ */
 const HOLD_MS = 2;
-/** For this long after forwarding a request, a follower counts as having a client that waits. */
+/** For this long after forwarding a request, a follower is assumed to have a waiting client. */
 const RECENT_REQUEST_MS = 100;
 
 interface CommitNotifierOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Sends a message that was held long enough. Called by a timer, outside a turn of consensus. */
+  /** Sends a message whose delay has expired. Called by a timer, outside a Consensus turn. */
   readonly send: (message: Message) => void;
 }
 
 /**
- * Holds back messages that only tell a follower the new commit index. The next entries tell it too, and under load they
- * follow at once; an extra message per write would double the cluster's traffic.
+ * Delays messages that only carry a new commit index to a follower. The next append carries the index too, and under
+ * load it follows immediately; an extra message per write would double the cluster's traffic.
  *
- *   MsgApp without entries ──▶ held ──┬─ the next MsgApp with entries for the same member: the held one is dropped
+ *   MsgApp without entries ──▶ held ──┬─ the next MsgApp with entries for the same follower: the held message is dropped
  *                                     └─ after 2 ms: sent
  *
- * A follower that has lately forwarded a request has a client waiting for the entry to be applied there, so it hears of the
- * commit at once. Raft allows messages to be delayed or dropped; the order of messages to one member stays.
+ * A follower that recently forwarded a request has a client waiting for it to apply the entry, so it gets the commit
+ * index without delay. Raft tolerates delayed and dropped messages, and messages to one follower stay in order.
  */
 export class CommitNotifier {
   readonly #options: CommitNotifierOptions;
@@ -115,17 +132,20 @@ export class CommitNotifier {
     this.#options = options;
   }
 
-  /** Call for every message from another member, to notice which ones forward requests. */
+  /** Call for every message from a peer, to track which peers forward requests. */
   received({ type, from }: Message): void {
     if (type === MessageType.Prop || type === MessageType.ReadIndex) this.awaited(from);
   }
 
-  /** Call when a client waits until this member has applied what is committed. */
+  /** Call when a client waits for this follower to apply committed entries. */
   awaited(id: NodeId): void {
     this.#requestedMs.set(id, this.#options.clock.monotonicMs());
   }
 
-  /** True if the message is held. Otherwise the caller sends it, and a message held for the same member is dropped. */
+  /**
+   * Returns true if the message is delayed. Otherwise the caller sends it, and any delayed message for the same
+   * follower is dropped.
+   */
   holds(message: Message): boolean {
     if (message.type !== MessageType.App) return false;
     if (message.entries.length > 0 || this.#isAwaited(message.to)) {
@@ -140,7 +160,7 @@ export class CommitNotifier {
     return true;
   }
 
-  /** Call when the leader has changed: held messages of the old term are dropped. */
+  /** Call when the leader has changed. Drops the delayed messages of the old term. */
   clear(): void {
     this.#held.clear();
   }

@@ -1,7 +1,7 @@
 /**
- * The tail of the log, which is kept in memory beside the segments on disk for raft to read. It differs from raft's own
- * MemoryLogStorage in two things: raft starts with the configuration that the database has, and the snapshot offered to a
- * follower is whatever the database holds durably.
+ * The in-memory tail of the Raft log, which Raft reads instead of the WAL. It differs from MemoryLogStorage in two
+ * ways: Raft starts with the configuration stored in the database, and the snapshot offered to a follower is the
+ * database's durable state.
  */
 
 import { assert, NO_BYTES } from "@quorate/platform";
@@ -18,10 +18,13 @@ import type { Replay } from "@quorate/wal";
 
 export class RaftLogStorage extends MemoryLogStorage {
   readonly #confState: ConfState;
-  /** Up to where the database is durable. The leader sends a snapshot at or past this index (snapshots/outgoing-snapshots.ts). */
+  /**
+   * The position up to which the database is durable. The leader sends a snapshot at or past this index
+   * (snapshots/outgoing-snapshots.ts).
+   */
   #newest: Snapshot = EMPTY_SNAPSHOT;
 
-  /** `stored` says up to where the database is durable; index 0 if it is empty. */
+  /** `stored` is the position up to which the database is durable; its index is 0 for an empty database. */
   constructor(stored: SnapshotMetadata) {
     super();
     this.#confState = stored.confState;
@@ -41,7 +44,7 @@ export class RaftLogStorage extends MemoryLogStorage {
     this.#newest = { data: NO_BYTES, metadata };
   }
 
-  /** Fills the log with what was read from disk. */
+  /** Loads the entries and hard state that were replayed from the WAL. */
   restore(replay: Replay, appliedIndex: number): void {
     const mark = replay.snapshotMark;
     if (mark !== null) {
@@ -50,7 +53,8 @@ export class RaftLogStorage extends MemoryLogStorage {
     }
     this.append(replay.entries);
     const saved = replay.hardState ?? EMPTY_HARD_STATE;
-    // The log saves a new commit index only with the next entries, so the applied index may be ahead of the saved one.
+    // The WAL saves a new commit index only with the next entries, so the applied index may be ahead of the saved
+    // commit index.
     assert(appliedIndex <= replay.lastIndex, "every applied entry is in the WAL");
     this.setHardState({ ...saved, commit: index(Math.max(saved.commit, appliedIndex)) });
   }

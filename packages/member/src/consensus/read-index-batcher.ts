@@ -1,15 +1,15 @@
 /**
- * Batches linearizable reads: all reads that wait when a round begins share one ReadIndex request, by which raft confirms that
- * this cluster still has the same leader and how far its log is committed. Consensus drives this once per turn and once per tick.
+ * Batches linearizable reads into rounds. All reads that are waiting when a round begins share one ReadIndex request,
+ * by which Raft confirms the leader and its commit index. Consensus calls this once per turn and once per tick.
  *
  *   wait ──▶ waiting ──begin──▶ round ──confirm(index)──▶ confirmed ──applied ≥ index──▶ readReady
- *                                 │ 500 ms without answer, or a new leader's first entry: ask again under a new id
- *                                 └ the leader changed, or the time is up: readFailed
+ *                                 │ 500 ms without a response, or a new leader's first entry: retry with a new ID
+ *                                 └ leader change or timeout: readFailed
  *
  * Invariants:
- *  - a round's answer counts only for reads that were waiting when the round began;
- *  - every try has an id that is never used again, so that a late answer is not taken for one to a newer round;
- *  - a change of leader fails the round before any answer is looked at.
+ * - a round's response counts only for reads that were waiting when the round began;
+ * - every attempt has a unique ID, so that a late response is not mistaken for the response to a newer round;
+ * - a leader change fails the round before any response is processed.
  */
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { MemberCounters } from "../counters/member-counters.ts";
@@ -22,15 +22,15 @@ interface ReadIndexBatcherOptions {
   readonly ids: RequestIds;
   readonly requestTimeoutMs: number;
   readonly counters: Pick<MemberCounters, "readRoundsFailed" | "readRoundsSlow">;
-  /** Asks raft to confirm the commit index under this context. */
+  /** Sends a ReadIndex request with this context to Raft. */
   readonly requestReadIndex: (context: Uint8Array) => void;
-  /** Sends answers that were given outside a turn. */
+  /** Flushes responses that were written outside a Consensus turn. */
   readonly flush: () => void;
 }
 
 const RETRY_MS = 500;
 
-/** Which round it is, counted from 1, and when it began by the monotonic clock and by the wall clock. */
+/** A round's sequence number, starting at 1, and its start time by the monotonic clock and the wall clock. */
 export interface RoundStart {
   readonly number: number;
   readonly startedMs: number;
@@ -39,25 +39,28 @@ export interface RoundStart {
 
 interface Round extends RoundStart {
   readonly waiters: readonly ReadWaiter[];
-  /** The ids of its tries, in hex; only answers to these count. */
+  /** The request IDs of the round's attempts, in hex. Responses with other IDs are ignored. */
   readonly contexts: string[];
   lastTryMs: number;
-  /** The reads may be answered once this index is applied; null until raft has confirmed it. */
+  /** The read index: the reads may be served once it is applied. Null until Raft has confirmed it. */
   index: number | null;
 }
 
 export class ReadIndexBatcher {
-  /** How many rounds have begun. */
+  /** The number of rounds started. */
   count = 0;
-  /** The last round whose index was applied: the state has every write that was confirmed before it began. */
+  /**
+   * The last round whose read index was applied. The state includes every write that was acknowledged before that round
+   * began.
+   */
   confirmed: RoundStart = { number: 0, startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
   readonly #options: ReadIndexBatcherOptions;
-  /** One for each call under way. The connections limit these. */
+  /** Reads waiting for the next round, one per call in progress. The connections' limits bound their number. */
   #waiting: ReadWaiter[] = [];
-  /** Monotonic times at which the reads in `#waiting` came. */
+  /** The monotonic arrival times of the reads in `#waiting`. */
   #waitingSinceMs: number[] = [];
   #round: Round | null = null;
-  /** Tells the reads whose round has ended. */
+  /** Notifies the reads of completed and failed rounds. */
   readonly #notifier: ReadNotifier;
 
   constructor(options: ReadIndexBatcherOptions) {
@@ -65,7 +68,7 @@ export class ReadIndexBatcher {
     this.#notifier = new ReadNotifier(options.timers, options.flush);
   }
 
-  /** A round could begin: reads wait, and no round is under way. */
+  /** True if reads are waiting and no round is in progress. */
   get mayBegin(): boolean {
     return this.#round === null && this.#waiting.length > 0;
   }
@@ -94,7 +97,10 @@ export class ReadIndexBatcher {
     this.#sendRequest(this.#round);
   }
 
-  /** Takes raft's answer to a try. Returns false if it belongs to no round under way, that is, if it came too late. */
+  /**
+   * Handles Raft's ReadIndex response. Returns false if it does not belong to the current round, which means that it
+   * arrived too late.
+   */
   confirm(index: number, context: Uint8Array): boolean {
     const round = this.#round;
     if (round === null || !round.contexts.includes(Buffer.from(context).toString("hex"))) return false;
@@ -110,12 +116,15 @@ export class ReadIndexBatcher {
     this.#notifier.notify(round.waiters, null);
   }
 
-  /** Call when a leader's first entry is applied. A leader does not answer before that, so the round is asked for again. */
+  /**
+   * Call when a leader's first entry is applied. A leader does not respond to ReadIndex before that, so the request is
+   * retried.
+   */
   termBegan(): void {
     if (this.#round !== null && this.#round.index === null) this.#sendRequest(this.#round);
   }
 
-  /** Call once a tick. Without a leader an unanswered round is not asked for again. */
+  /** Call once per tick, for timeouts and retries. Without a leader, an unanswered round is not retried. */
   tick(hasLeader: boolean): void {
     const { clock, log, requestTimeoutMs } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -130,7 +139,7 @@ export class ReadIndexBatcher {
     }
   }
 
-  /** Fails the reads of the round under way. Reads that wait for the next round go on waiting. */
+  /** Fails the reads of the current round. Reads queued for the next round keep waiting. */
   failRound(reason: ReadFailure): void {
     const round = this.#round;
     if (round === null) return;
@@ -140,7 +149,7 @@ export class ReadIndexBatcher {
     this.#notifier.notify(round.waiters, reason);
   }
 
-  /** Fails all reads at once. */
+  /** Fails all reads immediately. */
   stop(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -170,7 +179,7 @@ export class ReadIndexBatcher {
   }
 }
 
-/** A linearizable read that waits until it may look at the applied state. */
+/** A linearizable read that waits for permission to read the applied state. */
 export interface ReadWaiter {
   readReady(): void;
   readFailed(reason: ReadFailure): void;
@@ -178,28 +187,31 @@ export interface ReadWaiter {
 
 export type ReadFailure = "LeaderChanged" | "Timeout" | "Stopped";
 
-/** This many answers take some 20 ms. A hundred clients with a hundred reads each are still told together, which costs least. */
+/**
+ * This many responses take about 20 ms. A hundred clients with a hundred reads each are still notified in one turn,
+ * which is cheapest.
+ */
 const NOTIFIED_PER_TURN = 10_000;
 
 interface Batch {
   readonly waiters: readonly ReadWaiter[];
-  /** Why the reads failed; null if they may look at the state. */
+  /** Why the reads failed; null if they may proceed. */
   readonly failure: ReadFailure | null;
 }
 
 /**
- * Tells linearizable reads that they may look at the state now, or why not. Very many reads can gather for one round while the
- * other members are slow, and then all end together. They are told over several turns, in the order they came, so that none of
- * these turns is long. A read that is told later sees newer state, which is as good.
+ * Notifies linearizable reads that they may proceed or have failed. While peers are slow, very many reads can
+ * accumulate in one round and then complete together. They are notified over several event-loop turns, in arrival
+ * order, so that no turn is long. A read that is notified later sees newer state, which is still linearizable.
  */
 export class ReadNotifier {
   readonly #timers: Timers;
-  /** Sends answers that were given outside a turn of consensus. */
+  /** Flushes responses that were written outside a Consensus turn. */
   readonly #flush: () => void;
   #batches: Batch[] = [];
-  /** How many waiters of the first batch have been told. */
+  /** The number of waiters in the first batch that have been notified. */
   #notifiedCount = 0;
-  /** Waiters are being told now, or will be in the next turn. */
+  /** True while waiters are being notified, or will be in the next turn. */
   #isNotifying = false;
 
   constructor(timers: Timers, flush: () => void) {
@@ -207,14 +219,17 @@ export class ReadNotifier {
     this.#flush = flush;
   }
 
-  /** Tells `waiters` that they may look, or why not: at once, unless they are very many or others still wait to be told. */
+  /**
+   * Notifies `waiters` of success or `failure`: immediately, unless there are very many or earlier waiters are still
+   * queued.
+   */
   notify(waiters: readonly ReadWaiter[], failure: ReadFailure | null): void {
     if (waiters.length === 0) return;
     this.#batches.push({ waiters, failure });
     if (!this.#isNotifying) this.#notifySome();
   }
 
-  /** Tells all remaining waiters at once. Those that were about to be told that they may look fail with "Stopped". */
+  /** Fails all remaining waiters immediately. Those that were about to succeed fail with "Stopped". */
   stop(): void {
     const batches = this.#batches;
     const notifiedCount = this.#notifiedCount;
@@ -225,7 +240,7 @@ export class ReadNotifier {
     }
   }
 
-  /** A waiter that is told may cause more waiters to be told: they queue up behind those that are here. */
+  /** Notifies one turn's share of waiters. A waiter may enqueue more waiters, which go to the end of the queue. */
   #notifySome(): void {
     this.#isNotifying = true;
     for (let left = NOTIFIED_PER_TURN; left > 0 && this.#batches.length > 0; left--) {

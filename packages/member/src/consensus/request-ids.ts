@@ -1,11 +1,11 @@
 /**
- * Ids that tell proposals, reads and granted leases of this process apart: etcd's 64-bit layout,
- * (low 16 bits of the member id) << 48 | counter, whose counter starts at unix milliseconds << 8, so that a restarted
- * member does not meet ids it used before. As every write makes one, an id stays two numbers here.
+ * Generates unique IDs for the proposals, reads and leases of this process. The layout is etcd's: (low 16 bits of the
+ * member ID) << 48 | counter. The counter starts at Unix milliseconds << 8, so that a restarted member does not reuse
+ * IDs. Every write needs an ID, so it is kept as two numbers instead of a bigint.
  *
- * Invariant: the counter never wraps while the process lives, because those who wait for an id rely on later ids being
- * larger. Therefore only 39 bits of the time go into its start (etcd takes 40): half of the 48 bits are free above any
- * start, a million ids a second for four years.
+ * Invariant: the counter never wraps during the life of the process, because pending proposals rely on ascending IDs.
+ * Therefore only 39 bits of the time go into its initial value (etcd uses 40). That leaves at least half of the 48-bit
+ * range: a million IDs per second for four years.
  */
 import { assert, type Random } from "@quorate/platform";
 
@@ -14,7 +14,7 @@ const START_MS_LIMIT = 2 ** 39;
 const IDS_PER_MS = 256;
 
 export class RequestIds {
-  /** Bits 48 to 63 of every id of this member. */
+  /** Bits 48 to 63 of every ID of this member. */
   readonly high: number;
   #low: number;
 
@@ -24,21 +24,22 @@ export class RequestIds {
   }
 
   /**
-   * Among hundreds of observers two will have the same low 16 bits, and those started from copies of one disk have the same id. Each
-   * would take the other's entries for its own if their counters met. So chance moves an observer's counter to anywhere in the range.
+   * Creates an observer's generator, with a random initial counter. Among hundreds of observers two will share the low
+   * 16 bits of their IDs, and observers started from copies of one disk share the whole ID. If their counters
+   * overlapped, each would mistake the other's entries for its own.
    */
   static ofObserver(observerId: bigint, wallMs: number, random: Random): RequestIds {
     return new RequestIds(observerId, wallMs + random.below(2 ** 32) * (START_MS_LIMIT / 2 ** 32));
   }
 
-  /** The low 48 bits of a fresh id: larger than every one before. */
+  /** Returns the low 48 bits of a new ID, larger than all previous ones. */
   next(): number {
     this.#low++;
     assert(this.#low < COUNTER_LIMIT, "request ids of one process never run out");
     return this.#low;
   }
 
-  /** A fresh id as one number, with the sign bit cleared: a lease id that the server chose. */
+  /** Returns a new ID as a bigint with the sign bit cleared, for a server-assigned lease ID. */
   nextLeaseId(): bigint {
     return ((BigInt(this.high) << 48n) | BigInt(this.next())) & (2n ** 63n - 1n);
   }

@@ -1,8 +1,8 @@
 /**
- * Writes the log: collects in batches what raft wants written, and lets one write after the other reach the disk.
+ * Writes the WAL: batches the appends that Raft requests, and serializes all writes to the disk.
  *
- *   raft ─▶ LogAppends: the next batch gathers ── one save at a time ──▶ LogWriter ─▶ Wal
- *                                               WriteBehind ── marks ──▶
+ *   Raft ─▶ AppendBatcher: queues the next batch ── one save at a time ──▶ WalWriter ─▶ Wal
+ *                                        WriteBehind ── snapshot markers ──▶
  */
 
 import { assert, BrokenInvariant, type Clock, type Log } from "@quorate/platform";
@@ -17,34 +17,42 @@ import {
 } from "@quorate/raft";
 import type { SnapshotMark, Wal } from "@quorate/wal";
 
-/** The log on disk, as it is needed here. */
+/** The part of the WAL that AppendBatcher needs. */
 export interface DurableLog {
   save(entries: readonly Entry[], hardState: HardState | null, done: (error: Error | null) => void): void;
-  /** Rises while a save makes progress: a large entry takes many writes, together longer than an election timeout. */
+  /**
+   * A counter that increases while a save makes progress. A large entry needs many writes, which together can exceed an
+   * election timeout.
+   */
   readonly writesDone: number;
 }
 
 export interface AppendBatcherCallbacks {
   isLeader(): boolean;
   appliedIndex(): number;
-  /** Storage is too far behind the applied entries to take more of them into the log. */
+  /** True if storage lags too far behind the applied entries for more entries to be appended. */
   isStorageLagging(): boolean;
-  /** Bytes of entries that one write should have at most; infinite unless a volume has little room. */
+  /** Returns the most bytes of entries for one write; infinite unless a volume is low on space. */
   windowBytes(): number;
-  /** Bytes that the log's volume can still take. */
+  /** Returns how many more bytes fit on the WAL's volume. */
   walFreeBytes(): number;
-  /** Replaces the applied state by the snapshot's and begins the log anew behind it. Calls back when both are durable. */
+  /**
+   * Replaces the applied state with the snapshot and restarts the WAL at its index. Calls back when both are durable.
+   */
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
-  /** The snapshot is installed, and the log in memory begins behind it as well. */
+  /** Called when the snapshot is installed and the in-memory Raft log also starts at its index. */
   installed(snapshot: Snapshot): void;
-  /** Delivers a response that raft has attached to a write, to raft itself or to another member; the write is durable. */
+  /**
+   * Called once a write is durable, with each response that Raft attached to it. The response is for Raft itself or for
+   * a peer.
+   */
   stored(response: Message): void;
-  /** A write has ended, and its responses were delivered. */
+  /** Called when a write has completed and its responses were delivered. */
   saved(tookMs: number): void;
   failed(error: Error): void;
 }
 
-/** On the disk an entry takes more than its data: headers, stamps and padding. */
+/** An entry needs more disk space than its data, because of headers, revision metadata and padding. */
 const DISK_BYTES_PER_BYTE = 1.5;
 
 interface AppendBatcherOptions {
@@ -52,40 +60,43 @@ interface AppendBatcherOptions {
   readonly wal: DurableLog;
   readonly clock: Clock;
   readonly log: Log;
-  /** A leader whose log has made no progress for this long sends no more heartbeats. The election timeout. */
+  /** A leader whose WAL has made no progress for this long stops sending heartbeats. Set to the election timeout. */
   readonly stallMs: number;
 }
 
 /**
- * Collects what raft wants written into the log and writes it in batches: while one write is under way the next one gathers.
+ * Batches Raft's append requests (group commit): while one WAL write is in progress, the next batch accumulates.
  *
- *   raft ─▶ add ─▶ waiting ── pump ──▶ being saved ── durable ──▶ log in memory ──▶ owner.stored: raft and the leader hear of it
- *                    │                   or, in the log's place, a snapshot
- *                    └── while storage is behind: held, except new terms, votes and pre-votes
+ *   Raft ─▶ add ─▶ waiting ── pump ──▶ being saved ── durable ──▶ in-memory log ──▶ callbacks.stored: acks to Raft and the leader
+ *                    │                   or a snapshot that replaces the log
+ *                    └── while storage lags: held, except new terms, votes and pre-votes
  *
  * Invariants:
- *  - raft, and through it other members, learn that something is stored only after the disk has confirmed it, in the order in
- *    which raft asked. A member that acknowledged entries early and then lost them could let the leader commit on too few copies;
- *  - one write is under way at a time, and a snapshot is installed between writes;
- *  - a failed write is reported once, and nothing is written after it.
+ * - Raft, and through it the peers, learn that something is stored only after the disk has confirmed it, in the order
+ *   of Raft's requests. A member that acknowledged entries early and then lost them could let the leader commit with
+ *   too few replicas;
+ * - one write is in progress at a time, and a snapshot is installed between writes;
+ * - a failed write is reported once, and nothing is written after it.
  *
- * Consensus owns this and calls `pump` once a turn. Everything is synchronous but the log's answers.
+ * Consensus owns this object and calls `pump` once per turn. Everything is synchronous except WAL completions.
  */
 export class AppendBatcher {
   readonly #options: AppendBatcherOptions;
   readonly #callbacks: AppendBatcherCallbacks;
-  /** Gathers during one write. Raft limits the bytes of entries that are not committed, and how much is under way to a follower. */
+  /**
+   * Append requests queued during the current write. Raft bounds them by its limits on uncommitted and in-flight bytes.
+   */
   #waiting: Message[] = [];
-  /** The messages of the write under way; null if there is none. */
+  /** The messages of the write in progress; null if there is none. */
   #saving: readonly Message[] | null = null;
-  /** When the last write began. */
+  /** The monotonic time at which the last write began. */
   #savingSinceMs = 0;
-  /** The log's `writesDone` when it last rose, and the time of that. */
+  /** The last observed value of the WAL's `writesDone`, and the time at which it changed. */
   #writesSeen = 0;
   #lastProgressMs = 0;
   #hardState: HardState;
   #wasStalled = false;
-  /** The last answer by which raft learned up to where its own log is durable; see {@link #isDuplicate}. */
+  /** The last response that told Raft up to which index its log is durable; see {@link #isDuplicate}. */
   #lastStableResponse: Message | null = null;
   readonly #onSaved: (error: Error | null) => void = (error) => this.#saved(error);
 
@@ -95,24 +106,27 @@ export class AppendBatcher {
     this.#hardState = options.storage.initialState().hardState;
   }
 
-  /** Term, vote and commit index of the newest write, which may still be under way. */
+  /** Term, vote and commit index of the newest write, which may still be in progress. */
   get hardState(): HardState {
     return this.#hardState;
   }
 
-  /** True while a durable write is under way. */
+  /** True while a durable write is in progress. */
   get isSaving(): boolean {
     return this.#saving !== null;
   }
 
-  /** The monotonic time at which the write under way began; null if there is none, or if a snapshot is being installed. */
+  /**
+   * The monotonic time at which the current write began; null if there is none, or if a snapshot is being installed.
+   */
   get savingSinceMs(): number | null {
     return this.#saving?.[0]?.snapshot === null ? this.#savingSinceMs : null;
   }
 
   /**
-   * This member leads, and its log has made no progress for an election timeout. Every heartbeat or entry it still sent would
-   * keep the followers from electing a leader whose disk works. So the owner drops these as if the network had lost them.
+   * True if this member is the leader and its WAL has made no progress for an election timeout. Its heartbeats and
+   * appends would keep the followers from electing a leader with a working disk, so Consensus drops them as if the
+   * network had lost them.
    */
   isStalled(): boolean {
     const { wal, clock, log, stallMs } = this.#options;
@@ -133,7 +147,7 @@ export class AppendBatcher {
     this.#waiting.push(message);
   }
 
-  /** Begins a write with everything raft asked for since the last one, unless a write is under way. */
+  /** Starts a write with all of Raft's queued requests, unless a write is already in progress. */
   pump(): void {
     while (this.#saving === null && this.#waiting.length > 0) {
       this.#splitNext();
@@ -147,7 +161,7 @@ export class AppendBatcher {
       const snapshot = messages[0]!.snapshot;
       this.#hardState = hardState;
       if (snapshot === null && !changesVote && messages.every((each) => each.entries.length === 0)) {
-        // Only the commit index has moved, which need not be durable. The next write takes it along.
+        // Only the commit index has changed, which need not be durable. The next write includes it.
         this.#deliverResponses(messages);
         continue;
       }
@@ -158,7 +172,10 @@ export class AppendBatcher {
     }
   }
 
-  /** Raft asks for all entries of a turn in one message. If the next has more than a window, the first of them become one of their own. */
+  /**
+   * Raft puts all entries of a turn into one message. If the next message exceeds the window, this splits its first
+   * entries off into a message of their own.
+   */
   #splitNext(): void {
     let leftBytes = this.#batchBytes();
     if (leftBytes === Number.POSITIVE_INFINITY) return;
@@ -177,7 +194,8 @@ export class AppendBatcher {
     first.term = original.term;
     first.vote = original.vote;
     first.commit = index(Math.min(original.commit, last.index));
-    // The leader hears of these entries when all are durable. Raft hears at once, or they would not be applied and released.
+    // The leader gets its acknowledgement when all entries are durable. Raft gets one for each part, or the entries
+    // would not be applied and released.
     const ofAll = original.responses.find(({ type }) => type === MessageType.StorageAppendResp);
     if (ofAll !== undefined) {
       const stable = new Message(ofAll.type, ofAll.to, ofAll.from);
@@ -190,14 +208,15 @@ export class AppendBatcher {
     this.#waiting.splice(at, 0, first);
   }
 
-  /** Bytes of entries that the next write should have at most. */
+  /** Returns the most bytes of entries for the next write. */
   #batchBytes(): number {
     return Math.min(this.#callbacks.windowBytes(), this.#callbacks.walFreeBytes() / DISK_BYTES_PER_BYTE);
   }
 
   /**
-   * A follower holds the leader's entries back while storage is behind or its volume is full. Unsaved entries are not
-   * acknowledged, so the leader soon stops sending more. A leader holds its own entries back before they are proposed. A new term or vote is never held.
+   * True if a follower must delay saving the leader's entries, because storage lags or its volume is full. Unsaved
+   * entries are not acknowledged, so the leader soon stops sending. A leader delays its own entries before it proposes
+   * them. A new term or vote is never delayed.
    */
   #mustHold(): boolean {
     if (this.#callbacks.isLeader() || !(this.#callbacks.isStorageLagging() || this.#lacksSpace())) return false;
@@ -207,8 +226,9 @@ export class AppendBatcher {
   }
 
   /**
-   * Messages that stay behind may have committed entries which are applied by now, and a mark in the log may say so. The commit index
-   * in the log never goes back, so it is at least the applied index.
+   * Returns the hard state to save with these messages. Messages still in the queue may have committed entries that are
+   * already applied, and a snapshot marker may record that. The WAL's commit index must never decrease, so it is at
+   * least the applied index.
    */
   #hardStateOf(messages: readonly Message[]): HardState {
     const hardState = lastHardState(messages) ?? this.#hardState;
@@ -223,7 +243,10 @@ export class AppendBatcher {
     return next !== undefined && DISK_BYTES_PER_BYTE * entryBytesOf(next) > freeBytes;
   }
 
-  /** Pre-votes promise nothing that must be durable, and without them no leader could be elected while storage is behind. */
+  /**
+   * Sends pre-vote responses without waiting for the WAL. They need no durable state, and without them no leader could
+   * be elected while storage lags.
+   */
   #deliverPreVotes(): void {
     const preVotes: Message[] = [];
     for (const message of this.#waiting) {
@@ -238,7 +261,7 @@ export class AppendBatcher {
     return term !== this.#hardState.term || vote !== this.#hardState.vote;
   }
 
-  /** Takes the waiting messages up to the next snapshot, or that snapshot alone; of more than a window, the first ones. */
+  /** Dequeues the messages up to the next snapshot, or that snapshot alone, but no more than fill one window. */
   #take(): readonly Message[] {
     const waiting = this.#waiting;
     let leftBytes = this.#batchBytes();
@@ -258,7 +281,7 @@ export class AppendBatcher {
     const { entries } = this.#saving![0]!;
     storage.applySnapshot(snapshot);
     this.#callbacks.installed(snapshot);
-    // Entries in the snapshot's own message continue the log behind it.
+    // Entries that came in the same message as the snapshot continue the log after it.
     if (entries.length === 0) this.#saved(null);
     else wal.save(entries, this.#hardState, this.#onSaved);
   }
@@ -287,9 +310,9 @@ export class AppendBatcher {
   }
 
   /**
-   * True for a response that repeats the last one. While entries are being written, raft attaches the same request to be told
-   * of their durability to whatever else it has for the log. It would log the repetition as unexpected, at every write of a
-   * cluster whose followers are faster than the leader's disk.
+   * True for a response that repeats the previous one. While entries are being written, Raft attaches the same
+   * durability acknowledgement to every further append request. Raft would log each duplicate as unexpected, on every
+   * write in a cluster whose followers are faster than the leader's disk.
    */
   #isDuplicate({ entries, snapshot }: Message, response: Message): boolean {
     const last = this.#lastStableResponse;
@@ -310,7 +333,7 @@ function isPreVote({ type }: Message): boolean {
   return type === MessageType.PreVoteResp;
 }
 
-/** The newest hard state in these messages; null if none has one. */
+/** Returns the newest hard state in these messages, or null if none has one. */
 function lastHardState(messages: readonly Message[]): HardState | null {
   for (let i = messages.length - 1; i >= 0; i--) {
     const { term, vote, commit } = messages[i]!;
@@ -319,7 +342,7 @@ function lastHardState(messages: readonly Message[]): HardState | null {
   return null;
 }
 
-/** Joins the entries of several messages. A later message may replace the tail of an earlier one, which is then left out. */
+/** Concatenates the entries of several messages. Entries that a later message overwrites are left out. */
 function joinedEntries(messages: readonly Message[]): readonly Entry[] {
   if (messages.length === 1) return messages[0]!.entries;
   const joined: Entry[] = [];
@@ -333,7 +356,7 @@ function joinedEntries(messages: readonly Message[]): readonly Entry[] {
 
 type Done = (error: Error | null) => void;
 
-/** The functions of the log that are used here. */
+/** The methods of Wal that WalWriter uses. */
 export type WalFile = Pick<
   Wal,
   "save" | "saveSnapshotMark" | "replaceWithSnapshot" | "release" | "writesDone" | "writtenBytes"
@@ -352,14 +375,14 @@ interface PendingMarker {
 }
 
 /**
- * Orders the writes to the log, which takes one at a time: saves of entries, of which consensus has at most one under way, and
- * snapshot marks, which may become due at any moment.
+ * Serializes writes to the WAL, which accepts one at a time. There are two kinds: saves of entries, of which Consensus
+ * has at most one in progress, and snapshot markers, which may become due at any moment.
  *
- *   save, mark ──▶ log idle? ── yes ─▶ write        a mark waits for the save under way, a save for the mark
- *   replace        begins the log anew behind a snapshot from the leader; a waiting mark is written first
+ *   save, writeMarker ──▶ WAL idle? ── yes ─▶ write        a marker waits for the current save, and a save for the marker
+ *   replace               restarts the WAL at a snapshot from the leader; a pending marker is written first
  *
- * A mark says that storage holds everything up to an index durably. The log's segments before that index are released only
- * once the mark itself is durable: a crash in between must find either the segments or the mark.
+ * A snapshot marker records that storage durably holds everything up to an index. The WAL segments before that index
+ * are released only once the marker itself is durable: after a crash, either the segments or the marker must exist.
  */
 export class WalWriter implements DurableLog {
   readonly #wal: WalFile;
@@ -367,15 +390,15 @@ export class WalWriter implements DurableLog {
   #isBusy = false;
   #save: PendingSave | null = null;
   #marker: PendingMarker | null = null;
-  /** A few at most: a mark, a snapshot to install, and a stop. */
+  /** At most a few callbacks: for a marker, a snapshot installation and a shutdown. */
   readonly #idleWaiters: (() => void)[] = [];
   #markerIndex: number;
   readonly #onSaved: Done = (error) => this.#saved(error);
   #saveDone: Done | null = null;
 
   /**
-   * `markerIndex` is the index of the newest mark in the log, 0 if there is none. `failed` is called when a mark could not be
-   * written or the log has become unusable; nothing is written afterwards.
+   * `markerIndex` is the index of the newest snapshot marker in the WAL, or 0 if there is none. `failed` is called when
+   * a marker could not be written or the WAL has become unusable; nothing is written afterwards.
    */
   constructor(wal: WalFile, markerIndex: number, failed: (error: Error) => void) {
     this.#wal = wal;
@@ -383,7 +406,7 @@ export class WalWriter implements DurableLog {
     this.#failed = failed;
   }
 
-  /** Index of the newest mark, durable or on its way. */
+  /** The index of the newest snapshot marker, durable or pending. */
   get markerIndex(): number {
     return this.#markerIndex;
   }
@@ -400,7 +423,7 @@ export class WalWriter implements DurableLog {
     assert(this.#save === null && this.#saveDone === null, "one save at a time");
     const waiting = this.#marker;
     if (waiting !== null && hardState !== null) {
-      // The mark may be written after this save, and must not take the term, the vote or the commit index back.
+      // The marker may be written after this save, and must not roll back the term, the vote or the commit index.
       const commit = index(Math.max(waiting.hardState.commit, hardState.commit));
       this.#marker = { ...waiting, hardState: { ...hardState, commit } };
     }
@@ -409,8 +432,8 @@ export class WalWriter implements DurableLog {
   }
 
   /**
-   * Writes a mark and releases the segments before it, then calls `done`. `hardState` must say that the mark's index is
-   * committed. A newer mark replaces one that still waits.
+   * Writes a snapshot marker, releases the segments before it, then calls `done`. The commit index of `hardState` must
+   * cover the marker's index. A newer marker replaces a pending one.
    */
   writeMarker(marker: SnapshotMark, hardState: HardState, done: () => void): void {
     if (marker.index <= this.#markerIndex) {
@@ -422,7 +445,7 @@ export class WalWriter implements DurableLog {
     if (!this.#isBusy) this.#next();
   }
 
-  /** Begins the log anew behind a snapshot. Calls `done` when that is durable and the old segments are released. */
+  /** Restarts the WAL at a snapshot's index. Calls `done` when that is durable and the old segments are released. */
   replace(marker: SnapshotMark, hardState: HardState, done: () => void): void {
     assert(this.#save === null && this.#saveDone === null, "no save is in progress when the WAL is replaced");
     this.whenIdle(() => {
@@ -434,7 +457,7 @@ export class WalWriter implements DurableLog {
     });
   }
 
-  /** Calls back when no write is under way and none waits. */
+  /** Calls back when no write is in progress or pending. */
   whenIdle(done: () => void): void {
     if (!this.#isBusy) done();
     else this.#idleWaiters.push(done);
@@ -446,7 +469,7 @@ export class WalWriter implements DurableLog {
     this.#attempt(() => this.#wal.save(entries, hardState, this.#onSaved));
   }
 
-  /** If the log throws, it is unusable. `#isBusy` stays true then, so that no write follows. */
+  /** Runs a WAL operation. If it throws, the WAL is unusable, and `#isBusy` stays true so that no write follows. */
   #attempt(write: () => void): void {
     try {
       write();
@@ -464,7 +487,8 @@ export class WalWriter implements DurableLog {
       done(error);
       return;
     }
-    // A waiting mark goes before the next save, which `done` begins: under load there is always a next save.
+    // Start a pending marker before `done` starts the next save. Under load there is always a next save, so the marker
+    // would starve.
     this.#isBusy = false;
     if (this.#marker !== null) this.#next();
     done(null);
@@ -484,8 +508,8 @@ export class WalWriter implements DurableLog {
   }
 
   /**
-   * Begins the next write. A waiting save goes before a waiting mark, because the mark's hard state may already count on the
-   * save's entries.
+   * Starts the next write. A pending save precedes a pending marker, because the marker's hard state may already refer
+   * to the save's entries.
    */
   #next(): void {
     if (this.#save !== null) {
@@ -500,7 +524,7 @@ export class WalWriter implements DurableLog {
         this.#wal.saveSnapshotMark(marker, hardState, (error) => this.#markerWritten(marker, done, error)),
       );
     } else {
-      // A waiter may begin a write, for which the remaining ones then wait too.
+      // A waiter may start a write, and the remaining waiters then wait for that write too.
       while (!this.#isBusy && this.#idleWaiters.length > 0) this.#idleWaiters.shift()!();
     }
   }
