@@ -1,13 +1,13 @@
 /**
- * The alarms raised in the cluster, a replicated set of (member, type). They are kept in the table `alarm` in etcd's form: the
- * key is the encoded AlarmMember {memberID=1, alarm=2}. Raising an alarm again changes nothing but its origin.
+ * The cluster's active alarms, a replicated set of (member, type). They are stored in the table `alarm` in etcd's
+ * format: the key is the encoded AlarmMember {memberID=1, alarm=2}. Raising an alarm again changes only its origin.
  *
- * A NOSPACE alarm that a member has raised ends by itself, and one that an operator has raised does not. So each request states its
- * origin in a field that etcd's AlarmRequest does not have, and the row's value keeps the origin across restarts and snapshots. etcd
- * and earlier releases skip that field, ignore the value, and write neither. The origin of their alarms is unknown, until the member
- * whose alarm it is infers it (proposals/space-quota.ts).
+ * A NOSPACE alarm raised by a member is cleared automatically, but one raised by an operator is not. So each request
+ * states its origin in a field that etcd's AlarmRequest lacks, and the row's value persists the origin across restarts
+ * and snapshots. etcd and earlier releases skip that field, ignore the value, and write neither. The origin of their
+ * alarms is unknown until the affected member infers it (proposals/space-quota.ts).
  *
- * While any member has a NOSPACE alarm, puts and grants of leases are refused; CORRUPT refuses every write.
+ * While any member has a NOSPACE alarm, puts and lease grants are rejected. A CORRUPT alarm rejects every write.
  */
 import { AlarmAction, AlarmType } from "@quorate/api";
 import { AlarmRequest, type Init } from "@quorate/api/messages";
@@ -20,7 +20,7 @@ export interface AlarmMember {
   readonly alarm: number;
 }
 
-/** Who has raised a NOSPACE alarm. "unknown": its entry or its row was written by etcd or an earlier release. */
+/** Who raised a NOSPACE alarm. "unknown" means that etcd or an earlier release wrote its entry or row. */
 export type AlarmOrigin = "member" | "operator" | "unknown";
 
 export interface AlarmTable {
@@ -29,17 +29,17 @@ export interface AlarmTable {
 
 const MEMBER_ID = 0x08;
 const ALARM = 0x10;
-/** The tag of the field 1000, a varint, and its values. */
+/** The protobuf tag of the origin (field 1000, a varint), followed by its values. */
 const ORIGIN = 1000 << 3;
 const BY_MEMBER = 1;
 const BY_OPERATOR = 2;
 
-/** The request by which a member, and not an operator, raises the NOSPACE alarm of this member. */
+/** Encodes the request with which a member, as opposed to an operator, raises the NOSPACE alarm for `memberId`. */
 export function noSpaceRequest(memberId: bigint): Uint8Array {
   return withOrigin({ action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NOSPACE }, BY_MEMBER);
 }
 
-/** Encodes a client's request for the log. Only one that raises NOSPACE states its origin. */
+/** Encodes a client's alarm request for the Raft log. Only a request that raises NOSPACE includes its origin. */
 export function operatorRequest(request: Init<AlarmRequest>): Uint8Array {
   const raisesNoSpace = request.action === AlarmAction.ACTIVATE && request.alarm === AlarmType.NOSPACE;
   return raisesNoSpace ? withOrigin(request, BY_OPERATOR) : AlarmRequest.encode(request);
@@ -54,7 +54,7 @@ function withOrigin(request: Init<AlarmRequest>, origin: number): Uint8Array {
   return writer.copy();
 }
 
-/** The origin of the well-formed AlarmRequest in `bytes[start, end)`. */
+/** Returns the origin of the well-formed AlarmRequest in `bytes[start, end)`. */
 export function originOfRequest(bytes: Uint8Array, start: number, end: number): AlarmOrigin {
   const reader = new Reader();
   reader.reset(bytes, start, end);
@@ -89,7 +89,7 @@ export class Alarms {
     });
   }
 
-  /** All alarms of a type; AlarmType.NONE stands for every type. */
+  /** Returns all alarms of a type. AlarmType.NONE matches every type. */
   list(type: number): AlarmMember[] {
     return this.#raised.filter((each) => type === AlarmType.NONE || each.alarm === type);
   }
@@ -99,14 +99,14 @@ export class Alarms {
     return false;
   }
 
-  /** Who has raised the NOSPACE alarm of this member; null if it has none. */
+  /** Returns the origin of this member's NOSPACE alarm, or null if it has none. */
   originOf(memberId: bigint): AlarmOrigin | null {
     return this.#origins.get(memberId) ?? null;
   }
 
   /**
-   * Raises an alarm and returns it, also if it was raised already. An alarm that an operator has raised stays the operator's, and an
-   * unknown origin does not replace a known one.
+   * Raises an alarm and returns it, even if it was already active. The origin "operator" is never overwritten, and
+   * "unknown" does not overwrite a known origin.
    */
   activate(alarm: AlarmMember, origin: AlarmOrigin = "unknown"): AlarmMember {
     if (!this.#raised.some((each) => same(each, alarm))) {
@@ -122,7 +122,7 @@ export class Alarms {
     return alarm;
   }
 
-  /** Ends an alarm and returns it; null if exactly this alarm was not raised. */
+  /** Clears an alarm and returns it, or returns null if this exact alarm was not active. */
   deactivate(alarm: AlarmMember): AlarmMember | null {
     const at = this.#raised.findIndex((each) => same(each, alarm));
     if (at < 0) return null;
@@ -137,7 +137,7 @@ function same(a: AlarmMember, b: AlarmMember): boolean {
   return a.memberId === b.memberId && a.alarm === b.alarm;
 }
 
-/** Never empty, as a table's key must be: no alarm has the type NONE, whose encoding would be. */
+/** Encodes an alarm as a table key. Keys must not be empty, which holds because no alarm has the type NONE. */
 function encode(alarm: AlarmMember): Uint8Array {
   const writer = new Writer(16);
   if (alarm.memberId !== 0n) {

@@ -1,7 +1,7 @@
 /**
- * Everything that entries are applied to, over one database: keys, leases, members, users and permissions, alarms and the
- * configuration in force. A start and the installation of a snapshot build it by the same code, so that neither can forget
- * something that is derived from the database. The database also says which version's format it has ({@link StorageVersion}).
+ * The replicated state on top of one database: keys, leases, members, users and permissions, alarms, and the current
+ * Raft configuration. Startup and snapshot installation build it with the same code, so neither can miss something that
+ * is derived from the database. The database also records its format version ({@link StorageVersion}).
  */
 
 import { AuthStore, type AuthTable } from "@quorate/auth";
@@ -35,21 +35,21 @@ export class AppliedState {
   readonly alarms: Alarms;
   readonly auth: AuthStore;
   readonly lessor: Lessor;
-  /** Reads the keys, one step at a time, while other work goes on. */
+  /** Loads the keys incrementally, so that other work can run between the steps. */
   readonly opening: StoreOpening;
-  /** The configuration in force at the applied index; empty before the first change was applied. The applier sets it. */
+  /** The Raft configuration at the applied index; empty before the first change is applied. Set by the applier. */
   confState: ConfState;
 
-  /** Reads everything in `storage` at once. With a fitting checkpoint of the key index only newer keys are read. */
+  /** Loads everything from `storage` synchronously. With a matching key index checkpoint, only newer keys are read. */
   static open(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader): AppliedState {
     const state = new AppliedState(storage, options, checkpoint);
     while (state.opening.step(Number.MAX_SAFE_INTEGER)) {
-      // Until everything is read.
+      // Each step loads more keys.
     }
     return state;
   }
 
-  /** Can be used once {@link opening} has come to its end. */
+  /** The state is usable once {@link opening} has completed. */
   constructor(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader) {
     const { clusterId, heartbeatMs, electionTicks, clock, log } = options;
     const backend = new Backend({ storage, ...options.recordMemory });
@@ -98,14 +98,14 @@ const OLDEST = parseVersion("3.5.0")!;
 const NEWEST = parseVersion(VERSIONS.cluster)!;
 
 /**
- * The etcd version whose format the database has. It is stored in the table "meta" under etcd's key, and so travels in snapshots.
- * It follows the version that the cluster runs at: up when all members are newer, down during a downgrade, so that the older
- * version's tools can read our snapshots. From 3.5 to 3.7 nothing else in the tables changes, and only our own servers read our
- * log, so a change of version never has to wait.
+ * The etcd version whose format the database has. It is stored in the table "meta" under etcd's key, so snapshots
+ * include it. It follows the cluster version: up when all members are upgraded, and down during a downgrade, so that
+ * the older version's tools can read our snapshots. From 3.5 to 3.7 nothing else in the tables changes, and only
+ * Quorate reads our WAL, so a version change never has to wait.
  *
- *   none (nothing applied yet) ──▶ 3.5.0 (nothing stored) ──▶ the version that the cluster runs at
+ *   none (nothing applied yet) ──▶ 3.5.0 (nothing stored) ──▶ the cluster version
  *
- * The value is this member's own and not replicated, so {@link follow} may only be called between entries.
+ * The value is local and not replicated, so {@link follow} may only be called between entries.
  */
 class StorageVersion {
   readonly #backend: Backend;
@@ -117,22 +117,25 @@ class StorageVersion {
     this.#stored = stored === undefined || stored.length === 0 ? null : Buffer.from(stored).toString();
   }
 
-  /** "major.minor.0"; null before anything was applied. */
+  /** The version as "major.minor.0"; null before any entry was applied. */
   get text(): string | null {
     return this.#stored ?? (this.#backend.appliedTerm > 0 ? UNSTATED : null);
   }
 
-  /** False if this server can't work with the database. */
+  /** False if this server does not support the database's format. */
   get isSupported(): boolean {
     return this.#stored === null || isBetween(parseVersion(this.#stored));
   }
 
-  /** Tells an operator why the database is not supported. */
+  /** An error message that explains why the database is not supported. */
   get unsupportedReason(): string {
     return `the database has storage version ${this.text}, this server supports versions up to ${VERSIONS.cluster}`;
   }
 
-  /** Changes to the cluster's version if both formats are known. Returns true if there is something to flush. */
+  /**
+   * Sets the storage version to the cluster version if both are supported. Returns true if it changed and needs a
+   * flush.
+   */
   follow(clusterVersion: string, log: Log): boolean {
     const { text } = this;
     const wanted = parseVersion(clusterVersion);
@@ -151,9 +154,9 @@ function isBetween(version: Version | null): boolean {
 }
 
 /**
- * Raft's configuration in etcd's JSON form, as the table `meta` and the marks in the log have it.
+ * Serializes a Raft configuration in etcd's JSON format, as stored in the table `meta` and in snapshot markers.
  *
- * Writes ids as bare decimals and leaves out empty lists, but never auto_leave.
+ * IDs are unquoted decimals. Empty lists are omitted, but auto_leave never is.
  */
 export function confStateJson(state: ConfState): string {
   const list = (name: string, ids: readonly bigint[]): string =>
@@ -164,9 +167,9 @@ export function confStateJson(state: ConfState): string {
   );
 }
 
-/** Throws SyntaxError for a text that {@link confStateJson} can't have written. */
+/** Parses the output of {@link confStateJson}. Throws SyntaxError for malformed text. */
 export function parseConfState(text: string): ConfState {
-  // Every number in it is an id, and an id may be above 2^53: quote them all, then read them exactly.
+  // Every number is an ID and may exceed 2^53, so quote them all and parse them as bigints.
   const parsed = JSON.parse(text.replace(/\d+/g, '"$&"')) as Partial<Record<string, string[]>> & {
     auto_leave?: boolean;
   };

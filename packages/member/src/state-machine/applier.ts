@@ -1,18 +1,18 @@
 /**
- * Applies committed entries to the replicated state, in order, each once. The result depends on the state and the entry alone,
- * because every member must come to the same state: not on the clock, the configuration, the size of the disk, or whether
- * a client still waits here. Callers hear of the outcome afterwards.
+ * Applies committed entries to the replicated state, in order and exactly once. All members must reach the same state,
+ * so the result depends only on the state and the entry: not on the clock, the configuration, the disk size, or whether
+ * a client is still waiting. Callers get the result afterwards.
  *
- *   entry ─▶ decode ─▶ alarms ─▶ may the caller? ─▶ operation ─▶ stamp ─▶ backend.applied(index, term) ─▶ outcome to the waiting caller
+ *   entry ─▶ decode ─▶ alarms ─▶ authorize ─▶ operation ─▶ revision metadata ─▶ backend.applied(index, term) ─▶ result to the caller
  *
- * An entry that touches very many keys is applied in parts: `apply` returns false, and `resume` continues in later turns. Until it is
- * complete the next entry waits, and no reader sees any of it.
+ * An entry that touches very many keys is applied in time slices: `apply` returns false, and `resume` continues in
+ * later turns. Until it is complete, the next entry waits and no reader sees any of its changes.
  *
  * Invariants:
- *  - every entry, whatever became of it, ends with `backend.applied`. It saves the applied index in the same transaction as the
- *    entry's effects; otherwise a crash could apply an entry twice, or skip it;
- *  - an operation either changes nothing and reports an error of the API, or takes effect completely. Any other exception is a bug
- *    and ends the process: half a transaction must not be served.
+ * - every entry, successful or not, finishes with `backend.applied`, which saves the applied index in the same
+ *   transaction as the entry's effects. Otherwise a crash could cause an entry to be applied twice or skipped;
+ * - an operation either changes nothing and reports an API error, or takes effect completely. Any other exception is a
+ *   bug and crashes the process, because half a transaction must not be served.
  */
 import {
   AlarmAction,
@@ -57,35 +57,38 @@ import { checkDelete, checkLease, checkPut, checkTxn } from "./key-permissions.t
 import { RevisionMetadataRecorder } from "./revision-metadata-recorder.ts";
 
 export interface ApplierCallbacks extends AuthApplierCallbacks {
-  /** An entry was applied; its request id says which proposal it came from. `outcome` is borrowed until return. */
+  /** Called after an entry is applied. The request ID identifies its proposal. `outcome` is borrowed until return. */
   entryApplied(idHigh: number, idLow: number, outcome: ApplyResult): void;
-  /** Puts a configuration change in force in raft. A change of node 0 changes nothing there. */
+  /** Applies a configuration change to Raft. A change with node ID 0 is a no-op. */
   applyConfChange(change: ConfChange): ConfState;
-  /** A change of the membership was applied. */
+  /** Called after a membership change is applied. */
   membershipChanged(change: MembershipChange): void;
-  /** The cluster runs at this version from here on. */
+  /** Called when an entry has set the cluster version. */
   clusterVersionSet(version: string): void;
-  /** The first entry of a leader's term was applied. */
+  /** Called when the first entry of a leader's term is applied. */
   termBegan(term: number): void;
 }
 
 type AppliedCounters = Pick<MemberCounters, "applied" | "leasesGranted" | "leasesRevoked" | "leaseTtlSeconds">;
 
-/** From this cluster version on a lease's record keeps its remaining time. */
+/** The first cluster version at which a lease's record persists its remaining TTL. */
 const CHECKPOINTS_PERSIST_FROM = parseVersion("3.6.0")!;
 
 /** A lease with at most this many keys is revoked within one turn. */
 const REVOKED_PER_TURN_MAX = 256;
-/** Cost of a revoked lease's key, for the pace: finding, deleting and detaching it takes twice as long as deleting a key of a range. */
+/**
+ * The work budget cost of each key of a revoked lease. Finding, deleting and detaching it takes twice as long as
+ * deleting a key in a range.
+ */
 const REVOKED_KEY_COST = 2;
 
 export class Applier {
   readonly #state: AppliedState;
-  /** Must be configured alike on every member. */
+  /** Must be the same on every member. */
   readonly #maxLearners: number;
   readonly #callbacks: ApplierCallbacks;
   readonly #budget: WorkBudget;
-  /** The rest of the entry that is applied in part; null if there is none. */
+  /** The remaining work of a partially applied entry; null if there is none. */
   #work: SlicedWork<void> | null = null;
   #entry: Entry | null = null;
   readonly #request = new RaftRequestView();
@@ -100,8 +103,8 @@ export class Applier {
   #term: number;
 
   /**
-   * `term` is that of the last entry applied before, 0 if it is not known. `budget` bounds the work of one call: the owner sets it
-   * above zero before each {@link apply} and {@link resume}.
+   * `term` is the term of the last applied entry, or 0 if unknown. `budget` limits the work of one call; the caller
+   * sets it above zero before each {@link apply} and {@link resume}.
    */
   constructor(
     state: AppliedState,
@@ -121,17 +124,20 @@ export class Applier {
     this.#metadataRecorder = new RevisionMetadataRecorder(state.backend.revisionMetadata);
   }
 
-  /** Term of the last entry applied, 0 before the first one since the start. Response headers show it. */
+  /** The term of the last applied entry, for response headers; 0 if none was applied since the start. */
   get term(): number {
     return this.#term;
   }
 
-  /** An entry is applied in part. Until {@link resume} has completed it, nothing else may change the state or write it to storage. */
+  /**
+   * True while an entry is partially applied. Until {@link resume} completes it, nothing else may change or flush the
+   * state.
+   */
   get isInProgress(): boolean {
     return this.#work !== null;
   }
 
-  /** Applies an entry. Returns false if the pace allows only a part of it. */
+  /** Applies an entry. Returns false if the work budget ran out before it was complete. */
   apply(entry: Entry): boolean {
     assert(this.#work === null, "entries are applied one after the other");
     if (entry.type === EntryType.ConfChange) {
@@ -164,7 +170,7 @@ export class Applier {
     return true;
   }
 
-  /** Continues the entry that is applied in part. Returns false if there is still more to do. */
+  /** Continues the partially applied entry. Returns false if work remains. */
   resume(): boolean {
     try {
       if (this.#work!.next().done !== true) return false;
@@ -181,18 +187,19 @@ export class Applier {
   #finish({ index, term }: Entry): void {
     const { store, backend, auth } = this.#state;
     const { names, permissions, error } = this.#outcome;
-    // A compaction of something that is compacted already counts as a success.
+    // Compacting an already compacted revision counts as a success.
     this.#counters.applied.count(this.#request.op, error === null || error === "Compacted");
     this.#term = term;
     this.#outcome.revision = store.revision;
     if (store.revision > this.#revision) this.#metadataRecorder.stamp(store.revision, this.#request);
-    // Lists of users and roles go through the log too, and any entry may have caused permissions to be merged.
+    // Charge the work budget for listing users and roles, which also goes through Raft, and for merging permissions,
+    // which any entry may trigger.
     this.#budget.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
     backend.applied(index, term);
     this.#callbacks.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
   }
 
-  /** The error by which an alarm refuses this operation; null if none does. */
+  /** Returns the error with which an active alarm rejects this operation, or null. */
   #alarmError(): ErrorKind | null {
     const { alarms } = this.#state;
     const { op } = this.#request;
@@ -200,7 +207,7 @@ export class Applier {
     return alarms.isRaised(AlarmType.NOSPACE) && needsSpace(this.#request) ? "NoSpace" : null;
   }
 
-  /** Carries the operation out, or returns the work if it may be too much for one turn. */
+  /** Executes the operation, or returns it as sliced work if it may take longer than one turn. */
   #operate(index: number): SlicedWork<void> | null {
     const { buffer, start, end, op } = this.#request;
     switch (op) {
@@ -250,16 +257,16 @@ export class Applier {
         return this.#auth.deleteRole(this.#request, this.#outcome, this.#budget);
       case RaftOp.Range:
       case RaftOp.DowngradeVersionTest:
-        // Reads in the log are answered by the member that proposed them, and the test operation changes nothing.
+        // A read in the Raft log is served by the member that proposed it, and the downgrade test changes nothing.
         return null;
       default:
         if (this.#auth.apply(this.#request, index, this.#outcome)) return null;
-        // Skipping an operation that other members know would make this member's state differ from theirs.
+        // Skipping an operation that other members know would make this member's state diverge.
         assert(false, "every operation in the log is known");
     }
   }
 
-  /** Auth is on, so the caller's permissions decide. */
+  /** True if authentication is enabled, so that the caller's permissions must be checked. */
   get #isAuthEnabled(): boolean {
     return this.#state.auth.isEnabled;
   }
@@ -273,7 +280,7 @@ export class Applier {
     return rejection !== null;
   }
 
-  /** Hot: the plain put allocates nothing here. */
+  /** Hot path: a plain put allocates nothing here. */
   #applyPut(buffer: Uint8Array, start: number, end: number): SlicedWork<void> | null {
     const { store, lessor } = this.#state;
     const put = this.#put;
@@ -396,7 +403,10 @@ export class Applier {
     }
   }
 
-  /** Every member refuses an impossible change alike. Raft then gets a change of nothing, because it waits for one. */
+  /**
+   * Applies a configuration change. All members reject an invalid change in the same way, and then pass Raft a no-op
+   * change, because Raft expects one.
+   */
   #applyConfChange(entry: Entry): void {
     const { membership, backend, store } = this.#state;
     this.#term = entry.term;
@@ -417,13 +427,13 @@ export class Applier {
   }
 }
 
-/** Whether the alarm NOSPACE refuses this operation. */
+/** True if the NOSPACE alarm rejects this operation. */
 export function needsSpace({ op, buffer, start, end }: RaftRequestView): boolean {
   if (op === RaftOp.Put || op === RaftOp.LeaseGrant) return true;
   return op === RaftOp.Txn && txnCost(decodeTxnRequest(buffer, start, end).txn) > 0;
 }
 
-/** Whether a checkpoint that is applied at this cluster version outlasts a start. */
+/** True if a lease checkpoint applied at this cluster version survives a restart. */
 export function persistsCheckpoints(clusterVersion: string | null): boolean {
   const version = parseVersion(clusterVersion ?? "");
   return version !== null && compareVersions(version, CHECKPOINTS_PERSIST_FROM) >= 0;
@@ -431,7 +441,9 @@ export function persistsCheckpoints(clusterVersion: string | null): boolean {
 
 const LOW_48_BITS = 0xffff_ffff_ffffn;
 
-/** Why the entry was refused. Any error but a refusal is a bug: it is thrown on and ends the process. */
+/**
+ * Returns the API error of a rejected request. Any other exception is a bug: it is rethrown and crashes the process.
+ */
 function errorKindOf(error: unknown): ErrorKind {
   if (error instanceof RequestRefusal) return error.kind;
   throw error;

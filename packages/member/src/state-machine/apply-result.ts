@@ -1,6 +1,6 @@
 /**
- * The result of applying an entry, for the handler that answers the caller. One object is reused for all entries, so a handler
- * encodes its answer before it returns. Fields that an operation does not use keep their empty values.
+ * The result of applying an entry, for the handler that responds to the caller. One object is reused for all entries,
+ * so a handler must encode its response before it returns. Fields that an operation does not use stay empty.
  */
 import type { ErrorKind } from "@quorate/api";
 import type { Listing, Login, Permission } from "@quorate/auth";
@@ -17,7 +17,10 @@ export class ApplyResult {
   leaseId = 0n;
   leaseTtlSeconds = 0;
   alarms: readonly AlarmMember[] = NO_ALARMS;
-  /** Users or roles, for operations that list them. Unlike the other fields these and `permissions` may be kept: long lists are sent over several turns. */
+  /**
+   * User or role names, for operations that list them. Unlike the other fields, these and `permissions` may be
+   * retained, because long lists are sent over several turns.
+   */
   names: Listing<string> = NO_NAMES;
   permissions: Listing<Permission> = NO_PERMISSIONS;
   login: Login | null = null;

@@ -1,12 +1,12 @@
 /**
- * Applies what has to do with users: it finds the caller that an entry names, knows which operations need an administrator, and
- * carries out those of the Auth service. Like all of applying, this depends on state and entry alone. Entries hold no plain
- * passwords.
+ * Applies the entries of the Auth service: reads the caller from the entry's header, checks which operations need an
+ * administrator, and executes them. As with all entries, the result depends only on the state and the entry. Entries
+ * contain no plaintext passwords.
  *
- *   entry's header ─▶ caller ─▶ administrator needed? ─▶ operation ─▶ outcome
- *                                                          ├─▶ loggedIn            every member hears of the new token
- *                                                          ├─▶ credentialsDropped  tokens end
- *                                                          └─▶ rightsChanged       streams that stay open are judged again
+ *   entry's header ─▶ caller ─▶ administrator needed? ─▶ operation ─▶ result
+ *                                                          ├─▶ loggedIn            every member registers the new token
+ *                                                          ├─▶ credentialsDropped  tokens are invalidated
+ *                                                          └─▶ permissionsChanged  open streams are re-authorized
  */
 import { type ErrorKind, RaftOp, type RaftRequestView } from "@quorate/api";
 import {
@@ -34,11 +34,11 @@ import { NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import type { ApplyResult } from "./apply-result.ts";
 
 export interface AuthApplierCallbacks {
-  /** A user has logged in. Every member hears of it, in the order of the log. */
+  /** Called on every member, in Raft log order, when a user has logged in. */
   loggedIn(login: Login): void;
-  /** The user's tokens are no longer valid; null stands for all users. */
+  /** Called when a user's tokens become invalid. Null means all users. */
   credentialsDropped(user: string | null): void;
-  /** Users, roles or permissions have changed, or authentication was turned on or off. */
+  /** Called when users, roles or permissions have changed, or authentication was enabled or disabled. */
   permissionsChanged(): void;
 }
 
@@ -52,13 +52,19 @@ export class AuthApplier {
     this.#callbacks = callbacks;
   }
 
-  /** The user that the entry names, and the auth revision at which it was identified. Borrowed until the next entry. Hot. */
+  /**
+   * Returns the entry's user and the auth revision at which it was authenticated. Borrowed until the next entry. Hot
+   * path.
+   */
   callerOf(request: RaftRequestView): Identity {
     this.#caller.read(request);
     return this.#caller;
   }
 
-  /** Deletes a role and takes it from all its users. Apart from {@link apply}, because there may be very many users. */
+  /**
+   * Deletes a role and revokes it from all users. Separate from {@link apply} and sliced, because there may be very
+   * many users.
+   */
   *deleteRole(request: RaftRequestView, outcome: ApplyResult, budget: WorkBudget): SlicedWork<void> {
     outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error !== null) return;
@@ -74,7 +80,7 @@ export class AuthApplier {
     const { isEnabled, revision } = this.#auth;
     if (needsAdministrator(op)) outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
-    // Enabling authentication leaves the revision as it is.
+    // Enabling authentication does not change the auth revision.
     if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#callbacks.permissionsChanged();
     return true;
   }
@@ -146,7 +152,10 @@ export class AuthApplier {
     }
   }
 
-  /** The password was checked before the log-in was proposed. The member that proposed it checks whether it has changed since. */
+  /**
+   * Applies a login. The password was verified before the proposal; the proposing member checks whether it has changed
+   * since.
+   */
   #logIn(user: string, nonce: string, index: number, outcome: ApplyResult): ErrorKind | null {
     const error = this.#auth.checkLogin(user);
     if (error !== null) return error;
@@ -180,10 +189,13 @@ export class AuthApplier {
   }
 }
 
-/** The caller that an entry names. One object serves all entries, and its name is decoded only when it changes. */
+/**
+ * The caller named in an entry's header. One object is reused for all entries, and the user name is decoded only when
+ * it changes.
+ */
 class EntryCaller implements Identity {
   user = "";
-  /** Auth revision of the caller; 0 if the entry names none. */
+  /** The caller's auth revision; 0 if the entry has none. */
   revision = 0;
   #nameBytes: Uint8Array = NO_BYTES;
 
@@ -259,9 +271,9 @@ function needsAdministrator(op: AuthOp): boolean {
 }
 
 /**
- * Decodes a bcrypt hash from the base64 in which it travels, by Go's rules; null if it is none. Only an etcd before 3.5 wrote
- * entries with plain passwords. They get an empty hash, with which nobody can log in: hashing here would give every member
- * another one.
+ * Decodes a base64 bcrypt hash by Go's rules; returns null if it is not valid base64. Only etcd before 3.5 wrote
+ * entries with plaintext passwords. Those get an empty hash, which allows no login, because hashing here would produce
+ * a different hash on each member.
  */
 function decodeHash(hashedPassword: string): Uint8Array | null {
   const text = hashedPassword.replace(/[\r\n]/g, "");

@@ -1,34 +1,34 @@
 /**
- * Carries accepted compactions out in slices, with pauses between them, so that no turn of the loop is long.
+ * Runs scheduled compactions in time slices with pauses between them, so that no event-loop turn is long.
  *
- * A compaction must remove old records faster than clients write new ones, or the database grows without end. etcd's slices of
- * 1,000 records with pauses of 10 ms would keep pace with at most some 50,000 writes a second, and with fewer on a busy loop.
- * So the pauses shrink and the slices grow with the load: three records are visited for each one written, where one and a half
- * and a share of the keys would be enough.
+ * Compaction must remove old records faster than clients write new ones, or the database grows without bound. etcd's
+ * batches of 1,000 records with 10 ms pauses would keep up with about 50,000 writes per second at most, and fewer on a
+ * busy event loop. So under load the pauses shrink and the slices grow: three records are visited for each one written,
+ * where one and a half plus a share of the keys would suffice.
  */
 import { StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Log, Timers } from "@quorate/platform";
 import type { CompactionTimes } from "../counters/member-counters.ts";
 
 export interface CompactionOptions {
-  /** Records visited in one slice while little is written. */
+  /** The number of records visited per slice under light write load. */
   readonly batchLimit: number;
-  /** Pause between two such slices, while no other compaction waits. */
+  /** The pause between two such slices, if no other compaction is queued. */
   readonly sleepMs: number;
   readonly timers: Timers;
   readonly log: Log;
   readonly times: CompactionTimes;
-  /** False while storage still has to take what earlier slices removed, or an entry is applied in part. */
+  /** Returns false while storage has yet to flush what earlier slices removed, or an entry is partially applied. */
   readonly mayContinue: () => boolean;
-  /** A slice is done, and what it removed is to be flushed. */
+  /** Called after each slice, whose removals must be flushed. */
   readonly stepped: () => void;
-  /** The compaction needs records that cannot be read. The next one that is accepted tries again. */
+  /** Called when the compaction needs records that are unreadable. The next scheduled compaction retries. */
   readonly stuck: (error: StorageCorruptError) => void;
-  /** All compactions that were accepted are carried out. */
+  /** Called when all scheduled compactions have completed. */
   readonly finished: () => void;
 }
 
-/** Interval at which `mayContinue` is asked again. */
+/** The interval at which `mayContinue` is polled. */
 const RETRY_MS = 20;
 
 const RECORDS_PER_WRITE = 3;
@@ -40,7 +40,7 @@ export class CompactionDriver {
   readonly #options: CompactionOptions;
   #isRunning = false;
   #isStopped = false;
-  /** The store's count of written records when the last slice began. */
+  /** The store's count of written records at the start of the last slice. */
   #lastWritten = 0;
 
   constructor(store: Store, options: CompactionOptions) {
@@ -48,7 +48,7 @@ export class CompactionDriver {
     this.#options = options;
   }
 
-  /** Call when there may be something to do: a compaction was accepted, or a reader let go of a revision. */
+  /** Call when there may be work: a compaction was scheduled, or a reader unpinned a revision. */
   run(): void {
     if (this.#isRunning || this.#isStopped || this.#store.pendingCompactions === 0 || this.#store.isCompactionStuck)
       return;
@@ -89,7 +89,7 @@ export class CompactionDriver {
       return;
     }
     this.#isRunning = false;
-    // A reader holds the compaction back; when it lets go, `run` is called again.
+    // A reader's pinned revision blocks the compaction. `run` is called again when it is unpinned.
     if (this.#store.pendingCompactions > 0) return;
     this.#options.log.info("finished scheduled compaction", { "compact-revision": this.#store.compactRevision });
     this.#options.finished();

@@ -1,8 +1,8 @@
-/** Reads a database that was found corrupt once more, in slices, to see whether a compaction has dropped all that was corrupt. */
+/** Rereads a corrupt database in time slices, to check whether a compaction has removed all corrupt records. */
 import { type RecordVisitor, type Storage, StorageCorruptError } from "@quorate/mvcc";
 import type { Timers } from "@quorate/platform";
 
-/** Bytes of records that one turn reads: about a millisecond's work. */
+/** The bytes of records read per event-loop turn, about a millisecond of work. */
 const SLICE_BYTES = 512 * 1024;
 const RECORD_BYTES = 256;
 
@@ -15,7 +15,9 @@ export class CorruptionRecheck implements RecordVisitor {
   #leftBytes = 0;
   #isCancelled = false;
 
-  /** Begins in the next turn. `passed` is called if everything could be read. Otherwise the storage reports what could not. */
+  /**
+   * Starts in the next turn. `passed` is called if everything is readable; otherwise storage reports the corruption.
+   */
   constructor(storage: Storage, timers: Timers, passed: () => void) {
     this.#storage = storage;
     this.#timers = timers;
@@ -27,7 +29,7 @@ export class CorruptionRecheck implements RecordVisitor {
     this.#isCancelled = true;
   }
 
-  /** Called by the scan. */
+  /** Called by the scan for each record. */
   visit(main: number, sub: number, _isTombstone: boolean, _bytes: Uint8Array, start: number, end: number): boolean {
     this.#nextMain = main;
     this.#nextSub = sub + 1;

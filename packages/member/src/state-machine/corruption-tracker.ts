@@ -1,18 +1,19 @@
 /**
- * What a member knows of rot in its database. Storage finds it by checksums, and throws at whoever reads there. What follows depends on
- * the reader:
+ * Tracks known corruption in a member's database. Storage detects it by checksums and throws to the reader. The
+ * consequence depends on the reader:
  *
- *   a client's read, hash or snapshot   the call ends with DATA_LOSS (responses/respond.ts)
- *   a watcher                           all watch streams end, see {@link Damage.guard}
+ *   a client's read, hash or snapshot   the call fails with DATA_LOSS (responses/respond.ts)
+ *   a watcher                           all watch streams are closed, see {@link CorruptionTracker.guard}
  *   a compaction                        it drops the corrupt records if it keeps none of them, and is stuck otherwise (compactor.ts)
- *   an entry that is being applied      the member halts with {@link MemberHalted}, and writes nothing more into the database
+ *   an entry that is being applied      the member halts with {@link MemberHalted}, and stops writing to the database
  *
- * In each case the owner is told, and gets a whole database from another member if it can (startup/database-repair.ts).
+ * In each case the server is notified, and fetches an intact database from a peer if it can
+ * (startup/database-repair.ts).
  */
 import { StorageCorruptError, type Store, type WatchSource } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
 
-/** The member cannot go on with this database. Its log is whole. */
+/** The member cannot continue with this corrupt database. Its WAL is intact. */
 export class MemberHalted extends Error {
   readonly kind = "MemberHalted";
 
@@ -21,13 +22,16 @@ export class MemberHalted extends Error {
   }
 }
 
-/** A watch stream. */
+/** A watch stream that must be closed when the history is corrupt. */
 export interface HistoryReader {
-  /** The history up to `revision` cannot be read in full. The reader must pass on nothing more, and must not call the hub yet. */
+  /**
+   * Called when the history up to `revision` is partly unreadable. The reader must deliver no more events, and must not
+   * call the watch hub yet.
+   */
   historyLost(error: StorageCorruptError, revision: number): void;
 }
 
-/** So many different places are logged: a dying disk has thousands. */
+/** The most distinct corrupt locations that are logged. A failing disk has thousands. */
 const LOGGED_MAX = 100;
 
 export class CorruptionTracker {
@@ -37,23 +41,23 @@ export class CorruptionTracker {
   readonly #logged = new Set<string>();
   #text: string | null = null;
 
-  /** `onFirstCorruption` is called for the first damage, in the middle of whatever has found it. */
+  /** `onFirstCorruption` is called synchronously, from within the operation that found the corruption. */
   constructor(log: Log, onFirstCorruption: (error: StorageCorruptError) => void) {
     this.#log = log;
     this.#onFirstCorruption = onFirstCorruption;
   }
 
-  /** Says for people where the first damage is; null while none is known. */
+  /** A human-readable description of the first corruption found; null if none is known. */
   get text(): string | null {
     return this.#text;
   }
 
-  /** An earlier run has found damage in this database, and `text` was its {@link text}. */
+  /** Restores the {@link text} of a corruption that an earlier run found in this database. */
   recall(text: string): void {
     this.#text ??= text;
   }
 
-  /** Another database has taken this one's place, or this one is intact again. Returns whether damage was known. */
+  /** Call when the database was replaced or is intact again. Returns true if corruption was known. */
   forget(): boolean {
     const wasKnown = this.#text !== null;
     this.#text = null;
@@ -61,7 +65,7 @@ export class CorruptionTracker {
     return wasKnown;
   }
 
-  /** May be called again and again for the same place. */
+  /** Records a corruption. May be called repeatedly for the same location. */
   found(error: StorageCorruptError): void {
     if (this.#logged.has(error.message) || this.#logged.size === LOGGED_MAX) return;
     this.#logged.add(error.message);
@@ -74,8 +78,9 @@ export class CorruptionTracker {
   }
 
   /**
-   * The store as the watch hub reads it. The hub reads once for many watchers and cannot go on after an exception, so it is shown
-   * nothing in place of what is damaged. All {@link readers} are ended first, so that none of them gets events with a gap.
+   * Wraps the store for the watch hub. The hub reads once for many watchers and cannot recover from an exception, so
+   * corrupt records are presented as missing. All {@link readers} are closed first, so that none receives events with a
+   * gap.
    */
   guard(store: Store): WatchSource {
     const lose = (error: unknown, revision: (corruption: StorageCorruptError) => number): void => {
@@ -91,7 +96,7 @@ export class CorruptionTracker {
       },
       pin: (revision) => store.pin(revision),
       unpin: (revision) => store.unpin(revision),
-      // What was committed just now is in memory.
+      // Newly committed records are in memory and cannot be corrupt.
       read: (node, span) => store.read(node, span),
       takeStepsBack: () => store.takeStepsBack(),
       changesFrom: (revision, visitor, sub) => {
@@ -113,7 +118,10 @@ export class CorruptionTracker {
   }
 }
 
-/** Names the revisions, and no file: it is for clients too. Health's `damageIn` reads it. */
+/**
+ * Describes a corruption by revisions and without file paths, because clients see it too. The health package parses
+ * this text.
+ */
 export function corruptionMessage({ revisions }: StorageCorruptError): string {
   const text = "this member's database is damaged";
   if (revisions === null) return text;

@@ -1,7 +1,7 @@
 /**
- * Keeps a checkpoint of the key index in a file beside the database, so that a start reads one file instead of every record. The
- * file is a cache: it is verified by checksums and against the database, and without it, or with a damaged one, a start is only
- * slower. So nothing here is synced, and a failure is no more than a line in the log.
+ * Keeps a checkpoint of the key index in a file next to the database, so that startup reads one file instead of every
+ * record. The file is a cache: it is verified by checksums and against the database, and if it is missing or corrupt,
+ * startup is only slower. So nothing here is fsynced, and failures are only logged.
  *
  *   index.tmp ── written in slices ──▶ complete ── database flushed past it ──▶ index
  */
@@ -13,28 +13,33 @@ export interface IndexCheckpointOptions {
   readonly path: string;
   readonly timers: Timers;
   readonly log: Log;
-  /** New revisions of keys, of which a transaction may make many, after which a running member writes the file again. Default 500000. */
+  /**
+   * A running member rewrites the file after this many new key revisions; a transaction may create many. Default
+   * 500000.
+   */
   readonly dueRevisions?: number;
-  /** So few are enough while little is written, if they are a tenth of the keys too. Default 50000. */
+  /**
+   * The lower threshold for a nearly idle member, which must also be at least a tenth of the key count. Default 50000.
+   */
   readonly quietRevisions?: number;
-  /** Keys and revisions written in one turn. Default 20000, about 2 ms. */
+  /** The number of keys and revisions written per event-loop turn. Default 20000, about 2 ms. */
   readonly slice?: number;
 }
 
-/** A start after a crash reads at most about this many revisions besides the file. */
+/** Startup after a crash reads at most about this many revisions in addition to the file. */
 const DUE_REVISIONS = 500_000;
 const QUIET_REVISIONS = 50_000;
-/** A member is quiet if it has changed fewer keys than this between two looks. */
+/** A member is quiet if it has changed fewer keys than this between two checks. */
 const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
-/** A file that is not due is written in slices that are so many times smaller. */
+/** A checkpoint written early, while the member is quiet, uses slices that are smaller by this factor. */
 const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;
 
 export interface IndexCheckpointCallbacks {
   /** Calls back when everything applied so far is durable in storage. */
   whenFlushed(done: () => void): void;
-  /** The file that was being written holds no compaction back any more. */
+  /** Called when the checkpoint being written no longer blocks compaction. */
   released(): void;
 }
 
@@ -49,7 +54,7 @@ export class IndexCheckpoint {
     return this.#options.path;
   }
 
-  /** Reads the file; undefined if there is none. */
+  /** Returns a reader of the file, or undefined if there is no file. */
   reader(): CheckpointReader | undefined {
     const { disk, path, log } = this.#options;
     if (!disk.exists(path)) return undefined;
@@ -62,7 +67,10 @@ export class IndexCheckpoint {
     }
   }
 
-  /** Keeps the file up to date with a store. The store is open, whether it used the file or not. */
+  /**
+   * Returns a writer that keeps the file up to date with `store`. The store must be open, whether or not it was loaded
+   * from the file.
+   */
   writerOf(store: Store, callbacks: IndexCheckpointCallbacks): IndexCheckpointWriter {
     return new IndexCheckpointWriter(this.#options, store, callbacks);
   }
@@ -72,14 +80,14 @@ export class IndexCheckpointWriter {
   readonly #options: IndexCheckpointOptions;
   readonly #store: Store;
   readonly #callbacks: IndexCheckpointCallbacks;
-  /** Revision of the newest file, which may still be written. */
+  /** The revision of the newest checkpoint, which may still be being written. */
   #savedRevision: number;
-  /** How many keys the store had put and deleted by then. */
+  /** The store's count of puts and deletes at the newest checkpoint. */
   #savedChanges: number;
-  /** How many it had changed at the last call of {@link saveIfQuiet}, and when that last tried to write. */
+  /** The same count at the last call of {@link saveIfQuiet}, and at its last write attempt. */
   #checkedChanges: number;
   #triedChanges = -1;
-  /** The file that is being written in slices. */
+  /** The checkpoint that is being written in time slices. */
   #writing: CheckpointWrite | null = null;
 
   constructor(options: IndexCheckpointOptions, store: Store, callbacks: IndexCheckpointCallbacks) {
@@ -96,18 +104,24 @@ export class IndexCheckpointWriter {
     return puts + deletes;
   }
 
-  /** Changes from before the store was opened are known only by their revisions. */
+  /**
+   * The number of changes since the last checkpoint. Those from before the store was opened can only be counted by
+   * revision.
+   */
   get #unsaved(): number {
     return Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
   }
 
-  /** Begins to write the file, one slice a turn, if enough has changed since the last time. */
+  /** Starts writing a checkpoint, one slice per turn, if enough has changed since the last one. */
   saveIfDue(): void {
     const { dueRevisions = DUE_REVISIONS, slice = SLICE } = this.#options;
     if (this.#unsaved >= dueRevisions) this.#save(slice);
   }
 
-  /** Begins to write the file, one slice a turn. One that is being written is given up, because it may be of an older revision. */
+  /**
+   * Starts writing a checkpoint, one slice per turn. A write in progress is abandoned, because it may be at an older
+   * revision.
+   */
   save(): void {
     const wasWriting = this.#writing !== null;
     this.abandon();
@@ -116,8 +130,8 @@ export class IndexCheckpointWriter {
   }
 
   /**
-   * Call about twice a second. A member with time to spare keeps the file newer, which shortens its start after a crash, and that of an
-   * observer which fetches it (bench/observers.ts, join).
+   * Call about twice a second. A nearly idle member writes checkpoints more often, which speeds up its own crash
+   * recovery and the startup of an observer that fetches the checkpoint (bench/observers.ts, join).
    */
   saveIfQuiet(): void {
     const { quietRevisions = QUIET_REVISIONS, slice = SLICE } = this.#options;
@@ -126,7 +140,7 @@ export class IndexCheckpointWriter {
     this.#checkedChanges = changes;
     if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.keyCount / 10))
       return;
-    // A file that cannot be begun is not tried at every look.
+    // If a write could not be started, do not retry at every check.
     if (this.#triedChanges >= 0 && changes - this.#triedChanges < quietRevisions) return;
     this.#triedChanges = changes;
     this.#save(Math.ceil(slice / QUIET_SLICES));
@@ -138,7 +152,7 @@ export class IndexCheckpointWriter {
     if (writing === null) return;
     this.#writing = writing;
     const slice = (): void => {
-      if (this.#writing !== writing) return; // It was given up.
+      if (this.#writing !== writing) return; // The write was abandoned.
       if (writing.step(budget)) {
         this.#options.timers.nextTurn(slice);
         return;
@@ -153,7 +167,7 @@ export class IndexCheckpointWriter {
     slice();
   }
 
-  /** Writes the whole file at once, when the member stops. Everything applied must be flushed before. */
+  /** Writes the whole checkpoint synchronously, at shutdown. Everything applied must already be flushed. */
   saveNow(): void {
     const hadBegun = this.#writing !== null;
     this.abandon();
@@ -161,12 +175,12 @@ export class IndexCheckpointWriter {
     const writing = this.#begin();
     if (writing === null) return;
     while (writing.step(Number.MAX_SAFE_INTEGER)) {
-      // Until everything is written.
+      // Each step writes another slice.
     }
     writing.publish();
   }
 
-  /** Gives up the file that is being written, if there is one. */
+  /** Abandons the write in progress, if any. */
   abandon(): void {
     this.#writing?.abandon();
     this.#writing = null;
@@ -188,7 +202,7 @@ export class IndexCheckpointWriter {
   }
 }
 
-/** One file being written. */
+/** One write of a checkpoint: into a temporary file, which is then renamed. */
 class CheckpointWrite {
   readonly #disk: Disk;
   readonly #path: string;
@@ -247,7 +261,7 @@ class CheckpointWrite {
     }
   }
 
-  /** Gives the file up at any point before it is put in place. */
+  /** Abandons the write. May be called at any point before `publish`. */
   abandon(): void {
     this.#task!.cancel();
     this.#discard();
@@ -287,7 +301,7 @@ class CheckpointWrite {
   }
 }
 
-/** Reads a checkpoint that has come from another member. */
+/** Returns a reader of an in-memory checkpoint that was received from another member. */
 export function readerOver(checkpoint: Uint8Array): CheckpointReader {
   let at = 0;
   return (length) => {
@@ -297,8 +311,8 @@ export function readerOver(checkpoint: Uint8Array): CheckpointReader {
 }
 
 /**
- * Serves small reads from a large buffer and closes the file at its end. An unreadable part of the disk counts as the end of the
- * file: a checkpoint that was cut short is not used.
+ * Returns a buffered reader that closes the file at its end. A read error counts as the end of the file, and a
+ * truncated checkpoint is not used.
  */
 function readerOf(file: DiskFile, log: Log): CheckpointReader {
   let sizeBytes = file.sizeBytes();
@@ -308,7 +322,7 @@ function readerOf(file: DiskFile, log: Log): CheckpointReader {
   return (length) => {
     if (buffer.length - at < length) {
       const rest = buffer.length - at;
-      // The length may be a damaged one, so the file's own size limits the buffer.
+      // The requested length may come from corrupt data, so the file size caps the buffer.
       const wanted = Math.min(Math.max(BUFFER_BYTES, length) - rest, sizeBytes - position);
       const next = Buffer.allocUnsafe(rest + wanted);
       buffer.copy(next, 0, at);

@@ -1,8 +1,8 @@
 /**
- * Decides which keys a request touches and whether its caller may touch them. The applier asks here for writes. Services ask for
- * reads, which are answered without an entry in the log: ranges, read-only transactions and watches. So both decide alike. Each
- * function returns the error that refuses the request, or null. While auth is off everything is allowed, which costs one
- * comparison.
+ * Authorizes requests by the keys that they touch. The applier calls these functions for writes, and the services for
+ * reads that bypass the Raft log (ranges, read-only transactions and watches), so both follow the same rules. Each
+ * function returns the error that rejects the request, or null. With auth disabled everything is allowed, at the cost
+ * of one comparison.
  */
 import type { DeleteRangeView, ErrorKind, PutView, RangeView } from "@quorate/api";
 import { Access, type AuthStore, type Identity } from "@quorate/auth";
@@ -17,11 +17,11 @@ interface PermissionState {
   readonly lessor: Lessor;
 }
 
-/** The parts of a put that say what it touches. */
+/** The fields of a put that determine which keys it touches. */
 type PutKey = Pick<PutView, "buffer" | "keyStart" | "keyEnd" | "lease" | "prevKv">;
 type DeletedKeys = Pick<DeleteRangeView, "buffer" | "keyStart" | "keyEnd" | "rangeEndStart" | "rangeEndEnd" | "prevKv">;
 
-/** A put that attaches its key to a lease also needs the permission to write all keys that the lease has, as in etcd. */
+/** Authorizes a put. As in etcd, attaching a key to a lease also needs write permission for all keys of that lease. */
 export function checkPut(
   state: PermissionState,
   caller: Identity | null,
@@ -44,7 +44,10 @@ export function checkDelete(
   return auth.authorize(caller, Access.Read, buffer, keyStart, keyEnd, rangeEndStart, rangeEndEnd);
 }
 
-/** Checks the compares and both branches, nested transactions included, so that a refusal does not reveal which branch was taken. */
+/**
+ * Authorizes the compares and both branches, including nested transactions, so that a rejection does not reveal which
+ * branch was taken.
+ */
 export function checkTxn(state: PermissionState, caller: Identity | null, txn: TxnInput): ErrorKind | null {
   const { auth } = state;
   let error: ErrorKind | null = null;
@@ -68,8 +71,8 @@ export function checkTxn(state: PermissionState, caller: Identity | null, txn: T
 }
 
 /**
- * Checks every key of a lease like {@link checkKeys}. Hot with auth on: puts with a lease and keep-alives ask, and a lease may
- * have a million keys.
+ * Authorizes every key of a lease, like {@link checkKeys}. Hot path with auth enabled: it runs for keep-alives and puts
+ * with a lease, and a lease may have a million keys.
  */
 export function checkLease(
   { auth, lessor }: PermissionState,
@@ -82,7 +85,7 @@ export function checkLease(
   return keys === null ? null : auth.authorizeKeys(caller, access, keys);
 }
 
-/** Checks the keys of a lease. An administrator passes at whatever auth revision, as in etcd. */
+/** Authorizes the keys of a lease. As in etcd, an administrator passes at any auth revision. */
 export function checkKeys(
   auth: AuthStore,
   caller: Identity | null,
@@ -97,7 +100,7 @@ export function checkKeys(
   return null;
 }
 
-/** Checks a range whose key and end lie in buffers of their own. */
+/** Authorizes a range whose key and range end are in separate buffers. */
 export function checkRange(
   auth: AuthStore,
   caller: Identity | null,
@@ -111,7 +114,7 @@ export function checkRange(
   return auth.authorize(caller, access, both, 0, key.length, key.length, both.length);
 }
 
-/** For a range. Hot. */
+/** Authorizes a Range request. Hot path. */
 export function checkRead(auth: AuthStore, call: ServerCall, view: RangeView): ErrorKind | null {
   if (!auth.isEnabled) return null;
   if (hasInvalidToken(call)) return "InvalidAuthToken";
@@ -122,8 +125,8 @@ export function checkRead(auth: AuthStore, call: ServerCall, view: RangeView): E
 }
 
 /**
- * For a watcher, by the key and range end that the client sent. Call before they are brought into another form: etcd once rewrote
- * the end "\0" first, and let a user with permission for one key watch everything after it.
+ * Authorizes a watch by the key and range end exactly as the client sent them. Call before they are normalized: etcd
+ * once rewrote the range end "\0" first, which let a user with permission for one key watch all keys after it.
  */
 export function checkWatch(auth: AuthStore, call: ServerCall, key: Uint8Array, rangeEnd: Uint8Array): ErrorKind | null {
   if (!auth.isEnabled) return null;
@@ -131,7 +134,7 @@ export function checkWatch(auth: AuthStore, call: ServerCall, key: Uint8Array, r
   return checkRange(auth, callerOf(call), Access.Read, key, rangeEnd);
 }
 
-/** For a transaction that only reads. */
+/** Authorizes a read-only transaction. */
 export function checkReadTxn(state: PermissionState, call: ServerCall, txn: TxnInput): ErrorKind | null {
   const { auth } = state;
   if (!auth.isEnabled) return null;
@@ -141,8 +144,9 @@ export function checkReadTxn(state: PermissionState, call: ServerCall, txn: TxnI
 }
 
 /**
- * Refuses a token that was issued at another auth revision than this member has applied. Permissions may have changed in between,
- * and a member that lags must not answer by the old ones. As in etcd, ranges and transactions are checked in this way.
+ * Rejects a token that was issued at a different auth revision than this member has applied. Permissions may have
+ * changed in between, and a lagging member must not use the old ones. As in etcd, this applies to ranges and
+ * transactions.
  */
 function staleRevisionOf(auth: AuthStore, caller: Identity | null): ErrorKind | null {
   if (caller === null || caller.revision === null || caller.revision === auth.revision) return null;

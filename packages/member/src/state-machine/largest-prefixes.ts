@@ -1,6 +1,7 @@
 /**
- * Knows which prefix fills a database that is nearly full, so that the member's report can name it without a walk over all keys. A
- * database with room costs nothing here. One that is nearly full is weighed again whenever it has changed by a twentieth of a limit.
+ * Tracks which key prefix takes up most of a nearly full database, so that the member's health report can name it
+ * without scanning all keys. It costs nothing until the database is nearly full, and then rescans whenever usage has
+ * changed by 5 % of a limit.
  */
 import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
 import { type PrefixUsage, PrefixUsageScan } from "@quorate/mvcc";
@@ -13,14 +14,14 @@ export interface LargestPrefixesDeps extends SpaceScanDeps {
 }
 
 const CHANGED_SHARE = 0.05;
-/** A prefix has to fit into a sentence. */
+/** Longer prefixes are truncated, so that they fit into a message. */
 const TEXT_BYTES_MAX = 120;
 
 export class LargestPrefixes {
-  /** Nothing while there is room, or if the weight lies under no prefix in particular. */
+  /** The largest prefixes. Empty unless the database is nearly full and some prefix stands out. */
   found: NonNullable<SpaceReport["forRoot"]> = {};
   readonly #deps: LargestPrefixesDeps;
-  /** How full the database was when the last walk began. */
+  /** How full the database was at the start of the last scan. */
   #scannedAt: Fullness | null = null;
   #isScanning = false;
 
@@ -55,7 +56,7 @@ export class LargestPrefixes {
   }
 }
 
-/** The longest prefix that has most of the bytes; without one, the heaviest that has a tenth. */
+/** Returns the longest prefix with more than half of the bytes, or else the largest prefix with more than a tenth. */
 function heaviestOf(
   parts: readonly PrefixUsage[],
   measure: "liveBytes" | "historyBytes",

@@ -1,9 +1,12 @@
-/** Makes the stamp of a revision from the header of the entry that made it. Like everything applied, it depends on the entry alone. */
+/**
+ * Records a revision's metadata (time, user, client address and request type) from the header of the entry that created
+ * it. Like all applied state, it depends only on the entry.
+ */
 import { RaftOp, type RaftRequestView } from "@quorate/api";
 import type { RevisionMetadataTable, RevisionRequestKind } from "@quorate/mvcc";
 import { compareBytes, NO_BYTES } from "@quorate/platform";
 
-/** Longer names of users are cut. */
+/** Longer user names are truncated. */
 const TEXT_BYTES_MAX = 128;
 
 export class RevisionMetadataRecorder {
@@ -15,10 +18,10 @@ export class RevisionMetadataRecorder {
     this.#stamps = stamps;
   }
 
-  /** Hot: once for each write. */
+  /** Hot path: called once per write. */
   stamp(revision: number, request: RaftRequestView): void {
     const { buffer, op, timeMs, addressStart, addressEnd } = request;
-    // The leader revokes an expired lease in root's name, without a client.
+    // A revocation without a client address is a lease expiry, which the leader proposes as root.
     if (op === RaftOp.LeaseRevoke && timeMs > 0 && addressStart === addressEnd) {
       this.#stamps.add(revision, timeMs, "", "", "lease-expiry");
       return;
@@ -34,7 +37,10 @@ function requestOf(op: RaftOp): RevisionRequestKind {
   return op === RaftOp.DeleteRange ? "delete" : "lease-revoke";
 }
 
-/** Decodes a text only if it differs from the one before: writes come in runs from one client. */
+/**
+ * Decodes a string only if it differs from the previous one, because consecutive writes often come from the same
+ * client.
+ */
 class CachedText {
   #bytes: Uint8Array = NO_BYTES;
   #text = "";

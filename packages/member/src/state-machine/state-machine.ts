@@ -1,20 +1,21 @@
 /**
- * The replicated state of a member together with everything that works on it: it applies committed entries, writes the state to
- * storage behind them, carries compactions out and feeds watchers. A snapshot from the leader replaces all of it at once.
+ * A member's replicated state and the components that operate on it. It applies committed entries, flushes the state to
+ * storage in the background, runs compactions and feeds watchers. A snapshot from the leader replaces all of it
+ * atomically.
  *
- *   entries ─▶ Applier ─▶ AppliedState ─▶ WriteBehind ─▶ storage, and marks in the log
- *                           ▲      └────▶ CompactionDriver, IndexFile, WatchHub
+ *   entries ─▶ Applier ─▶ AppliedState ─▶ WriteBehind ─▶ storage, and snapshot markers in the WAL
+ *                           ▲      └────▶ CompactionDriver, IndexCheckpoint, WatchHub
  *                           │
- *   snapshot ─▶ abandon ─▶ (the log begins anew) ─▶ replace
+ *   snapshot ─▶ abandon ─▶ (the WAL restarts) ─▶ replace
  *
- * One turn applies a limited amount, so an entry that changes millions of keys takes many turns. In between readers see the
- * revision before it, and storage, compactions and watchers wait.
+ * Each event-loop turn has a limited work budget, so an entry that changes millions of keys takes many turns. Meanwhile
+ * readers see the previous revision, and flushes, compactions and watchers wait.
  *
  * Invariants:
- *  - all replicated state hangs on one AppliedState. Code that lives longer than a turn asks here again instead of keeping a part
- *    of it;
- *  - after `abandon` nothing of the old state is written. Callers that wait for a flush go on waiting until `replace`;
- *  - the hub stays when the state is replaced, and with it all watchers.
+ * - all replicated state is reachable from one AppliedState. Code that outlives a turn fetches it from here again
+ *   instead of keeping references into it;
+ * - after `abandon`, the old state is never written. Callers waiting for a flush keep waiting until `replace`;
+ * - the watch hub and all its watchers survive the replacement of the state.
  */
 
 import { AlarmType } from "@quorate/api";
@@ -55,38 +56,45 @@ export type StateMachineOptions = Pick<
 > &
   WriteBehindOptions;
 
-/** Told what the entries say (ApplierOwner), and asked for what storage and log need. */
+/** Extends the applier's callbacks with those that storage and the WAL need. */
 export interface StateMachineCallbacks extends ApplierCallbacks {
-  /** The hard state to write with a mark in the log. */
+  /** Returns the hard state to write with a snapshot marker. */
   hardStateForMarker(): HardState;
-  /** Followers still need the entries after this index, so they stay in memory; Infinity if none does. */
+  /**
+   * Returns the index after which followers still need entries, which therefore stay in memory; Infinity if none does.
+   */
   neededIndex(): number;
-  /** This member leads, and has not heard from some other lately: more entries stay in memory then. */
+  /**
+   * True if this member is the leader and some follower has not responded recently. More entries then stay in memory.
+   */
   isFollowerInactive(): boolean;
-  /** A flush has ended, and those who waited for it were called. */
+  /** Called after a flush has completed and its waiters were called. */
   flushed(): void;
-  /** Bytes of entries that may enter the WAL at a time; finite if a volume has little room. */
+  /** Returns how many bytes of entries may enter the WAL at a time; finite if a volume is low on space. */
   windowBytes(): number;
-  /** False while the volume has no space to spare for the checkpoint of the key index. */
+  /** False while the volume has no spare space for the key index checkpoint. */
   hasSpaceForCaches(): boolean;
-  /** The volume had no space for a flush. Returns true if some was freed. */
+  /** Called when a flush failed because the volume is full. Returns true if space was freed. */
   flushRejected(error: StorageFullError): boolean;
-  /** Storage or log could not be written; the process must end. */
+  /** Called when a write to storage or the WAL has failed. The process must exit. */
   failed(error: Error): void;
   /** See {@link CorruptionTracker}. */
   corruptionFound(error: StorageCorruptError): void;
-  /** A snapshot has taken the place of a database that was known to be damaged, or a compaction has dropped all corrupt records. */
+  /** Called when a snapshot has replaced a corrupt database, or a compaction has dropped all corrupt records. */
   corruptionCleared(): void;
 }
 
-/** Called with null when the compactions are carried out and durable, with an error if their store was replaced or is damaged. */
+/**
+ * Called with null when the compactions are complete and durable, or with an error if the store was replaced or is
+ * corrupt.
+ */
 export type CompactedDone = (error: "LeaderChanged" | StorageCorruptError | null) => void;
 
 const APPLY_BUDGET = 4096;
 
 /**
- * After this long without a write, storage ends its thread. That comes well before the member rests, because V8 keeps a thread's
- * memory for some seconds.
+ * After this long without a write, storage stops its worker thread. This is well before {@link IDLE_AFTER_MS}, because
+ * V8 keeps a thread's memory for a few seconds.
  */
 const STORAGE_IDLE_AFTER_MS = 4000;
 /** After this long without a write, the process may release the memory that only writes need. */
@@ -104,20 +112,20 @@ export class StateMachine {
   #applier: Applier;
   #writeBehind: WriteBehind;
   #compaction: CompactionDriver;
-  /** What the last compaction that got stuck has met; null if none did. */
+  /** The error on which the last compaction got stuck; null if none did. */
   #compactionError: StorageCorruptError | null = null;
-  /** Null unless a corrupt database is being read once more. */
+  /** Null unless a corrupt database is being rechecked. */
   #corruptionRecheck: CorruptionRecheck | null = null;
-  /** Time of the flush after which the member last rested. */
+  /** The time of the flush after which the member was last reported as idle. */
   #idleSinceMs = -1;
   #isStopped = false;
-  /** A snapshot is being installed, and the old state is not written any more. */
+  /** True while a snapshot is being installed and the old state must not be written. */
   #isAbandoned = false;
   readonly #budget = new WorkBudget(0);
-  /** Time that earlier turns have spent on the entry that is applied in part. */
+  /** The time that earlier turns have spent on the partially applied entry. */
   #inProgressMs = 0;
 
-  /** `state` is the state at the start. It is let go when a snapshot replaces it. */
+  /** `state` is the initial state. No reference to it is kept once a snapshot replaces it. */
   constructor(
     state: AppliedState,
     deps: StateMachineDeps,
@@ -130,9 +138,9 @@ export class StateMachine {
     this.corruption = new CorruptionTracker(options.log, (error) => callbacks.corruptionFound(error));
     deps.databases.onCorruption((storage, error) => {
       if (storage !== this.backend.storage) return;
-      // A check may have passed this place already.
+      // A recheck in progress may already be past the corrupt location.
       this.#corruptionRecheck?.cancel();
-      // With a checkpoint of the key index the next start need not read the corrupt records.
+      // With a key index checkpoint, the next startup does not need to read the corrupt records.
       if (this.corruption.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
       this.corruption.found(error);
     });
@@ -144,7 +152,7 @@ export class StateMachine {
     this.#follow(state);
   }
 
-  /** The present state. Ask again in every turn: a snapshot may replace it. */
+  /** The current state. Do not keep it across event-loop turns, because a snapshot may replace it. */
   get state(): AppliedState {
     return this.#state;
   }
@@ -178,34 +186,35 @@ export class StateMachine {
     return this.#state.storageVersion.text;
   }
 
-  /** The configuration in force at the applied index. */
+  /** The Raft configuration at the applied index. */
   get confState(): ConfState {
     return this.#state.confState;
   }
 
-  /** Term of the last entry applied since the start. Response headers show it. */
+  /** The term of the last entry applied since the start, for response headers. */
   get appliedTerm(): number {
     return this.#applier.term;
   }
 
-  /** Storage is too far behind: the log should take nothing more until the owner's `flushed` is called. */
+  /** True if storage lags too far. No entries should be appended until the `flushed` callback is called. */
   get isStorageLagging(): boolean {
     return this.#writeBehind.isLagging;
   }
 
-  /** The volume had no space for the last flush, so the applied state waits in memory. */
+  /** True if the last flush failed because the volume is full. The applied state then stays in memory. */
   get isStorageFull(): boolean {
     return this.#writeBehind.isFull;
   }
 
-  /** The monotonic time at which the flush under way began; null if there is none. */
+  /** The monotonic time at which the current flush began; null if there is none. */
   get flushingSinceMs(): number | null {
     return this.backend.isFlushing ? this.#writeBehind.lastFlushMs : null;
   }
 
   /**
-   * Applies committed entries from `entries[first]` on, as many as one turn has time for, and returns how many of `entries` are
-   * applied by now. The next call goes on from there, within an entry if necessary. Every entry must come once, in order.
+   * Applies committed entries starting at `entries[first]` until this turn's work budget is spent, and returns how many
+   * of `entries` are applied so far. The next call continues from there, in the middle of an entry if necessary. Every
+   * entry must be passed once, in order.
    */
   apply(entries: readonly Entry[], first: number): number {
     const { clock, applyBudget = APPLY_BUDGET } = this.#options;
@@ -240,7 +249,10 @@ export class StateMachine {
     log.warn("apply request took too long", { "took-ms": tookMs, entries });
   }
 
-  /** Lets the database's format follow the version that the cluster runs at. Call between entries: when the version changes, and now and then. */
+  /**
+   * Updates the storage version to the cluster version. Call between entries, when the version changes and
+   * periodically.
+   */
   followClusterVersion(): void {
     const { storageVersion, membership } = this.#state;
     const { clusterVersion, downgradeTarget } = membership;
@@ -253,7 +265,7 @@ export class StateMachine {
     this.#writeBehind.applied(0);
   }
 
-  /** Stores the origin of a NOSPACE alarm whose row states none. Does nothing while an entry is applied in part. */
+  /** Stores the origin of a NOSPACE alarm whose row has none. Does nothing while an entry is partially applied. */
   labelAlarm(memberId: bigint, origin: AlarmOrigin): void {
     if (this.#isAbandoned || this.#isStopped || this.#applier.isInProgress) return;
     const { alarms, backend } = this.#state;
@@ -267,7 +279,7 @@ export class StateMachine {
     this.#writeBehind.whenFlushed(done);
   }
 
-  /** Calls back when every compaction accepted so far is carried out and flushed, or its store has been replaced. */
+  /** Calls back when all compactions scheduled so far are complete and flushed, or when the store has been replaced. */
   whenCompacted(done: CompactedDone): void {
     if (this.store.isCompactionStuck) return done(this.#compactionError);
     this.#compactionWaits.add(done);
@@ -278,7 +290,7 @@ export class StateMachine {
     });
   }
 
-  /** If the database is known to be corrupt, reads all of it, and forgets the corruption if it is gone. */
+  /** If the database is known to be corrupt, rereads all of it and clears the corruption if it is gone. */
   recheckCorruption(): void {
     if (this.corruption.text === null || this.#isStopped || this.#isAbandoned) return;
     this.#corruptionRecheck?.cancel();
@@ -288,33 +300,36 @@ export class StateMachine {
     });
   }
 
-  /** Ends a reader's hold on a revision. A compaction that waited for it goes on. */
+  /** Releases a reader's pin on a revision, and resumes a compaction that was waiting for it. */
   unpin(revision: number): void {
     this.store.unpin(revision);
     this.#compaction.run();
   }
 
-  /** Call at the start, and when something has ended that held a compaction back. */
+  /** Call at startup, and whenever something that blocked a compaction has finished. */
   resumeCompaction(): void {
     this.#compaction.run();
   }
 
   /**
-   * Call about twice a second. Does what can wait for a quiet moment, and lets storage release memory after a while without writes. Returns
-   * true, once each time, if the process should do so too.
+   * Call about twice a second. Runs deferred background work, and lets storage release memory after a period without
+   * writes. Returns true, once per idle period, if the process should release memory too.
    */
   releaseIdleMemory(nowMs: number): boolean {
     this.#writeBehind.useSpareTime();
     const { lastFlushMs } = this.#writeBehind;
     if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_IDLE_AFTER_MS) return false;
-    // Storage that is still giving space back does not rest, so it is asked again each time.
+    // Storage ignores this call while it is still reclaiming space, so it is repeated each time.
     this.backend.storage.releaseIdleResources();
     if (lastFlushMs === this.#idleSinceMs || nowMs - lastFlushMs <= IDLE_AFTER_MS) return false;
     this.#idleSinceMs = lastFlushMs;
     return true;
   }
 
-  /** Stops writing this state, because a snapshot is about to replace it or it cannot go on. {@link replace} or {@link drop} follows. */
+  /**
+   * Stops writing this state, because a snapshot is about to replace it or the member has halted. {@link replace} or
+   * {@link drop} follows.
+   */
   abandon(): void {
     this.#isAbandoned = true;
     this.#corruptionRecheck?.cancel();
@@ -323,9 +338,9 @@ export class StateMachine {
   }
 
   /**
-   * Replaces the old state, and everything that works on it, by that of an installed snapshot. The log begins behind the snapshot
-   * by now. All of it happens in one step, so that no reader sees half of each state. Callers that waited for a flush of the
-   * old state are called: what they waited for is part of the snapshot.
+   * Replaces the old state and its components with the state of an installed snapshot. The WAL must already start at
+   * the snapshot. The swap is synchronous, so no reader sees a mix of both states. Callers waiting for a flush of the
+   * old state are called, because the snapshot includes what they were waiting for.
    */
   replace(state: AppliedState, { term }: SnapshotMetadata): void {
     const old = this.#state;
@@ -357,12 +372,15 @@ export class StateMachine {
     this.#compaction.stop();
   }
 
-  /** Flushes what was applied, marks the log and closes both. Must not be called between {@link abandon} and {@link replace}. */
+  /**
+   * Flushes the applied state, writes a snapshot marker, and closes storage and the WAL. Must not be called between
+   * {@link abandon} and {@link replace}.
+   */
   close(done: (error: Error | null) => void): void {
     this.#writeBehind.close(done);
   }
 
-  /** Closes log and storage as a killed process leaves them. The log must be idle. */
+  /** Closes the WAL and storage without flushing, as if the process were killed. The WAL must be idle. */
   drop(done: (error: Error | null) => void): void {
     this.abandon();
     this.#deps.wal.close();
@@ -413,7 +431,7 @@ export class StateMachine {
         this.#compactionError = error;
         for (const done of this.#compactionWaits) done(error);
         this.#compactionWaits.clear();
-        // A start does not use a checkpoint from before the compacted revision.
+        // Startup ignores a checkpoint from before the compacted revision.
         this.#writeBehind.saveIndex();
       },
       finished: () => {

@@ -1,19 +1,20 @@
 /**
- * Decides when applied state is written to storage, and how far the log may be released behind it. A flush begins at regular
- * intervals, when much has gathered, or when a caller waits for it.
+ * Decides when the applied state is flushed to storage, and how much of the WAL may be released afterwards. A flush
+ * starts at regular intervals, when many changes have accumulated, or when a caller waits for one.
  *
  *   applied ──▶ due? ──▶ backend.flush ──durable──▶ waiting callers
  *                                          │
- *                                          └──▶ often enough: mark in the log ──durable──▶ segments behind it released,
+ *                                          └──▶ periodically: snapshot marker ──durable──▶ older WAL segments released,
  *                                                                                          index checkpoint written
  *
  * Invariants:
- *  - a mark names an index up to which storage is durable, with the configuration in force there: the segments before it are gone
- *    afterwards, and a start relies on storage alone;
- *  - one flush is under way at a time. A caller that comes meanwhile waits for the next one, which begins after it came;
- *  - after a failed flush the owner ends the process, and waiting callers are told nothing;
- *  - a flush that the volume has no space for has not failed. The state stays in memory and in the log, waiting callers go on waiting,
- *    and entries are still taken: only a compaction or a delete can make the next flush smaller.
+ * - a snapshot marker names an index up to which storage is durable, with the configuration at that index. The earlier
+ *   segments are then deleted, and startup relies on storage alone;
+ * - one flush is in progress at a time. A caller that arrives meanwhile waits for the next flush, which starts after
+ *   its arrival;
+ * - after a failed flush the process exits, and waiting callers are never called;
+ * - a flush rejected by a full volume is not a failure. The state stays in memory and in the WAL, callers keep waiting,
+ *   and entries are still accepted, because only a compaction or a delete can make the next flush smaller.
  */
 
 import { type Backend, StorageFullError } from "@quorate/mvcc";
@@ -46,52 +47,65 @@ export interface WriteBehindDeps {
 }
 
 export interface WriteBehindCallbacks {
-  /** The configuration in force at the applied index. */
+  /** Returns the Raft configuration at the applied index. */
   confState(): ConfState;
-  /** The hard state to write with a mark in the log. */
+  /** Returns the hard state to write with a snapshot marker. */
   hardStateForMarker(): HardState;
-  /** Followers still need the entries after this index; Infinity if none does. */
+  /** Returns the index after which followers still need entries; Infinity if none does. */
   neededIndex(): number;
-  /** This member leads, and has not heard from some other lately. */
+  /** True if this member is the leader and some follower has not responded recently. */
   isFollowerInactive(): boolean;
-  /** Bytes of entries that may enter the log at a time. If that is finite, the log is flushed and released as early as possible. */
+  /**
+   * Returns how many bytes of entries may enter the WAL at a time. If finite, entries are flushed and segments released
+   * as early as possible.
+   */
   windowBytes(): number;
   hasSpaceForCaches(): boolean;
-  /** The volume had no space for a flush. Returns true if some was freed, so that the next one should begin at once. */
+  /**
+   * Called when a flush failed because the volume is full. Returns true if space was freed, so that the flush should be
+   * retried immediately.
+   */
   rejected(error: StorageFullError): boolean;
-  /** A flush has ended: storage is durable up to `marker.index`. */
+  /** Called when a flush has completed, with the index up to which storage is durable. */
   flushed(tookMs: number, marker: SnapshotMetadata): void;
-  /** A mark in the log is durable. `encodeMs` is the time to encode it, `tookMs` the time until it was durable. */
+  /**
+   * Called when a snapshot marker is durable. `encodeMs` is the time to encode it, `tookMs` the time until it was
+   * durable.
+   */
   markerWritten(encodeMs: number, tookMs: number): void;
   failed(error: Error): void;
 }
 
-/** With more unflushed state than this a flush begins at once. */
+/** A flush starts immediately when this much state is unflushed. */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 /**
- * With more unflushed state than this the log takes nothing more until a flush has ended, and compactions pause. That bounds
- * memory, the log's size on disk, and the time that a commit holds the loop: changed keys of small tables and dropped records are
- * handed to storage, and entered into its catalog, in one turn each.
+ * Backpressure limits. With more unflushed state than this, no entries are appended until a flush completes, and
+ * compactions pause. This bounds memory, the WAL's size, and the time for which a commit blocks the event loop: changed
+ * keys of small tables and dropped records are passed to storage, and entered into its catalog, in one turn each.
  */
 const LAG_BYTES = 64 * 1024 * 1024;
 const LAG_CHANGES = 24_000;
 const LAG_DROPS = 48_000;
-/** The limit while the volume is full. It is above what a member can have gathered by then, so that a compaction gets in. */
+/**
+ * The limit while the volume is full. It exceeds what a member can have accumulated by then, so that a compaction can
+ * still be appended.
+ */
 const FULL_LAG_BYTES = 512 * 1024 * 1024;
-/** On a volume with little room the log takes nothing more while so many windows of entries are not flushed. */
+/** On a volume that is low on space, no entries are appended while this many windows of entries are unflushed. */
 const LAG_WINDOWS = 2;
 /**
- * Entry bytes after which the log gets a mark, whatever their count: the log's size on disk and what a start has to read again
- * must not grow with the size of values. It is below {@link FLUSH_BYTES}, so that under load every flush releases a segment.
+ * A snapshot marker is written after this many bytes of entries, whatever their count, so that the WAL's size and
+ * replay time do not grow with the size of values. It is below {@link FLUSH_BYTES}, so that under load every flush
+ * releases a segment.
  */
 const MARKER_BYTES = 8 * 1024 * 1024;
-/** Entry bytes that stay in memory for a follower that is a little behind when this member becomes its leader. */
+/** The bytes of entries kept in memory in case this member becomes the leader of a slightly lagging follower. */
 const TAIL_BYTES = 8 * 1024 * 1024;
-/** Entry bytes that a leader keeps in memory while a follower is away. */
+/** The bytes of entries that a leader keeps in memory while a follower is inactive. */
 const CATCH_UP_BYTES = 64 * 1024 * 1024;
-/** The log keeps no more entry bytes than this for followers. One that needs more gets a snapshot. */
+/** The most bytes of entries kept in memory for followers. A follower that needs more gets a snapshot. */
 const NEEDED_BYTES = 256 * 1024 * 1024;
-/** Removing entries from the log in memory moves the remaining ones, so at least this many are removed at once. */
+/** Trimming the in-memory Raft log moves the remaining entries, so at least this many are removed at a time. */
 const COMPACT_LOG_ENTRIES = 2500;
 
 export class WriteBehind {
@@ -99,22 +113,22 @@ export class WriteBehind {
   readonly #options: WriteBehindOptions;
   readonly #callbacks: WriteBehindCallbacks;
   #timer: Timer | null = null;
-  /** Callers for the next flush: one for each request under way, and a few parts of this member. */
+  /** Callers waiting for the next flush: one per request in progress, plus a few internal ones. */
   #waiters: (() => void)[] = [];
-  /** Callers that the flush under way will satisfy. */
+  /** Callers waiting for the flush in progress. */
   #flushing: (() => void)[] = [];
-  /** The configuration in force at the flushed index. */
+  /** The Raft configuration at the flushed index. */
   #flushedConfState: ConfState;
   #startedMs = 0;
-  /** Bytes of the entries applied since the last mark. */
+  /** The bytes of entries applied since the last snapshot marker. */
   #unmarkedBytes = 0;
-  /** Bytes of the entries that were applied since the last flush began, and of those in the flush under way. */
+  /** The bytes of entries applied since the last flush began, and of those in the current flush. */
   #accumulatedBytes = 0;
   #flushingBytes = 0;
   #isFull = false;
   #isClosing = false;
   #isAbandoned = false;
-  /** Set while closing waits for a flush, which may be rejected. */
+  /** Set while `close` waits for a flush, which a full volume may reject. */
   #resumeClosing: (() => void) | null = null;
 
   constructor(deps: WriteBehindDeps, options: WriteBehindOptions, callbacks: WriteBehindCallbacks) {
@@ -124,17 +138,17 @@ export class WriteBehind {
     this.#flushedConfState = callbacks.confState();
   }
 
-  /** Monotonic time at which the last flush began; 0 before the first. */
+  /** The monotonic time at which the last flush began; 0 before the first. */
   get lastFlushMs(): number {
     return this.#startedMs;
   }
 
-  /** The volume had no space for the last flush. */
+  /** True if the last flush failed because the volume is full. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** Storage is too far behind the applied state. */
+  /** True if storage lags too far behind the applied state. */
   get isLagging(): boolean {
     const { unflushedBytes, largeEntryBytes, unflushedChanges } = this.#deps.backend;
     if (this.#isFull) return unflushedBytes > FULL_LAG_BYTES;
@@ -142,12 +156,15 @@ export class WriteBehind {
     return unflushedBytes - largeEntryBytes > LAG_BYTES || unflushedChanges > LAG_CHANGES;
   }
 
-  /** True if the next flush has room for what a slice of a compaction removes. */
+  /** True if the next flush has capacity for the records that another compaction slice drops. */
   get acceptsDrops(): boolean {
     return this.#isFull || this.#deps.backend.pendingDrops <= LAG_DROPS;
   }
 
-  /** Call when entries with this many bytes were applied, or the state has changed otherwise. Flushes at once if much has gathered. */
+  /**
+   * Call after applying entries of this many bytes, or after any other state change. Flushes immediately if enough has
+   * accumulated.
+   */
   applied(entryBytes: number): void {
     const { backend } = this.#deps;
     this.#unmarkedBytes += entryBytes;
@@ -180,16 +197,16 @@ export class WriteBehind {
     if (this.#isClosing) return;
     if (this.#callbacks.hasSpaceForCaches()) this.#deps.indexCheckpoint.saveIfQuiet();
     if (this.#mayReleaseEarly()) this.#truncateLog();
-    // The window may have become smaller than what has gathered.
+    // The window may have shrunk below the accumulated bytes.
     if (!this.#isFull && this.#hasWindow()) this.#flush();
   }
 
-  /** Begins to write the checkpoint of the key index, however little has changed. */
+  /** Starts writing the key index checkpoint, however little has changed. */
   saveIndex(): void {
     if (!this.#isClosing) this.#deps.indexCheckpoint.save();
   }
 
-  /** Stops flushing and marking, because another state takes this one's place. Waiting callers go on waiting. */
+  /** Stops flushes and snapshot markers, because this state is being replaced. Waiting callers keep waiting. */
   abandon(): void {
     this.#isAbandoned = true;
     this.#isClosing = true;
@@ -197,12 +214,15 @@ export class WriteBehind {
     this.#deps.indexCheckpoint.abandon();
   }
 
-  /** Hands over the callers that wait for a flush, once an installed snapshot has made it unnecessary. */
+  /** Removes and returns the callers waiting for a flush, once an installed snapshot has made the flush unnecessary. */
   takeWaiters(): (() => void)[] {
     return [...this.#flushing.splice(0), ...this.#waiters.splice(0)];
   }
 
-  /** Flushes everything, marks the log, writes the checkpoint and closes all three. Nothing may be written to the log meanwhile. */
+  /**
+   * Flushes everything, writes a snapshot marker and the checkpoint, and closes storage and the WAL. Nothing else may
+   * write to the WAL meanwhile.
+   */
   close(done: (error: Error | null) => void): void {
     this.#isClosing = true;
     this.#timer?.cancel();
@@ -232,8 +252,8 @@ export class WriteBehind {
       for (const done of this.#flushing.splice(0)) done();
       this.#truncateLog();
       if (this.#waiters.length > 0 || (this.#hasWindow() && !this.#isClosing)) this.#flush();
-      // The timer may have fired while the disk worked. The next flush can't wait for the next entry, which may never come: a
-      // follower may need a snapshot, and consensus may be waiting for room.
+      // The timer may have fired during this flush. The next flush cannot wait for another entry, which may never come:
+      // a follower may need a snapshot, or Consensus may be blocked by backpressure.
       else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();
       this.#callbacks.flushed(this.#options.clock.monotonicMs() - startedMs, this.#flushedMetadata());
     });
@@ -269,7 +289,7 @@ export class WriteBehind {
     }
     const confState = this.#callbacks.confState();
     backend.flush((error) => {
-      // The log has everything that the database lacks.
+      // Closing without the flush is safe, because the WAL has everything that the database lacks.
       if (error instanceof StorageFullError) return this.#deps.walWriter.whenIdle(() => this.#closeFiles(done, false));
       if (error !== null) {
         done(error);
@@ -306,7 +326,7 @@ export class WriteBehind {
     if (this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveIfDue();
   }
 
-  /** On a volume with little room: a mark would free a segment. */
+  /** True if the volume is low on space and a snapshot marker would free a WAL segment. */
   #mayReleaseEarly(): boolean {
     const { backend, walWriter, wal } = this.#deps;
     if (!Number.isFinite(this.#callbacks.windowBytes()) || backend.flushedIndex <= walWriter.markerIndex) return false;
@@ -314,8 +334,9 @@ export class WriteBehind {
   }
 
   /**
-   * Removes flushed entries from the log in memory. Some stay for followers that were away for a moment, limited by count and by
-   * bytes. For followers that are being sent entries more may stay, up to a limit that protects this member's memory.
+   * Removes flushed entries from the in-memory Raft log. Some are kept for briefly disconnected followers, limited by
+   * count and by bytes. More may be kept for followers that are catching up, up to a limit that protects this member's
+   * memory.
    */
   #trimMemoryLog(): void {
     const { backend, logStorage } = this.#deps;
