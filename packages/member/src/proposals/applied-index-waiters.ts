@@ -1,16 +1,17 @@
 /**
- * Lets callers wait until everything that was committed when they came is applied here, for a second at most. Only then may
- * a member say that something (a lease, a learner) does not exist: what creates it may be committed and not yet applied.
+ * Lets callers wait, for at most a second, until this member has applied everything that was committed when they
+ * arrived. Only then may a member report that a lease or a learner does not exist, because the entry that creates it
+ * may be committed but not yet applied.
  */
 import type { Clock } from "@quorate/platform";
 import type { Consensus } from "../consensus/consensus.ts";
 
-/** null: everything committed when the wait began is applied. */
+/** Called with null once everything that was committed when the wait began is applied. */
 export type AppliedDone = (error: AppliedWaitFailure | null) => void;
 
 export type AppliedWaitFailure = "TimeoutWaitAppliedIndex" | "Stopped";
 
-/** etcd's limit for such a wait. */
+/** The timeout of a wait, as in etcd. */
 const LIMIT_MS = 1000;
 
 interface Wait {
@@ -22,9 +23,9 @@ interface Wait {
 export class AppliedIndexWaiters {
   readonly #consensus: Pick<Consensus, "appliedIndex" | "commitIndex" | "isApplyBlocked">;
   readonly #clock: Clock;
-  /** One for each request under way, in order of arrival, which is also the order of their indexes and of their time limits. */
+  /** One wait per request, in arrival order, which is also the order of their indexes and deadlines. */
   readonly #waits: Wait[] = [];
-  /** Like {@link #waits}; an entry that takes many turns to apply ends these as well. */
+  /** Like {@link #waits}, but these also complete when a long-running entry blocks applying. */
   readonly #briefWaits: Wait[] = [];
   #isStopped = false;
 
@@ -33,25 +34,28 @@ export class AppliedIndexWaiters {
     this.#clock = clock;
   }
 
-  /** Calls back, perhaps at once, when everything committed so far is applied here, or when a second has passed. */
+  /** Calls back, possibly synchronously, when everything committed so far is applied, or after a second. */
   whenApplied(done: AppliedDone): void {
     this.#wait(this.#waits, done);
   }
 
-  /** As {@link whenApplied}, but an entry that takes many turns to apply ends the wait, too: ask `isApplyBlocked` then. */
+  /**
+   * Like {@link whenApplied}, but also calls back when a long-running entry blocks applying. Check `isApplyBlocked` in
+   * the callback.
+   */
   whenAppliedOrBlocked(done: AppliedDone): void {
     if (this.#consensus.isApplyBlocked && !this.#isStopped) done(null);
     else this.#wait(this.#briefWaits, done);
   }
 
-  /** Call once a turn: ends the waits whose entries are applied. */
+  /** Call once per turn. Completes the waits whose entries are applied. */
   release(): void {
     const { appliedIndex, isApplyBlocked } = this.#consensus;
     release(this.#waits, appliedIndex);
     release(this.#briefWaits, isApplyBlocked ? Number.POSITIVE_INFINITY : appliedIndex);
   }
 
-  /** Call once a heartbeat: ends the waits that have lasted a second. */
+  /** Call once per heartbeat interval. Fails the waits that have timed out. */
   expire(): void {
     if (this.#waits.length + this.#briefWaits.length === 0) return;
     const nowMs = this.#clock.monotonicMs();
@@ -60,7 +64,7 @@ export class AppliedIndexWaiters {
     }
   }
 
-  /** Ends every wait, also those that begin later, with "Stopped". */
+  /** Fails all current and future waits with "Stopped". */
   stop(): void {
     this.#isStopped = true;
     for (const { done } of [...this.#waits.splice(0), ...this.#briefWaits.splice(0)]) done("Stopped");

@@ -1,6 +1,6 @@
 /**
- * Checks the proposals that followers forward to this member as the leader, before they enter the log. Every member decodes
- * what is in the log, and one that can't must end, at every start again; so an entry that nobody could apply is refused here.
+ * Validates the proposals that followers forward to the leader, before they enter the Raft log. A committed entry that
+ * cannot be decoded would crash every member, again at every restart, so it must be rejected here.
  */
 import { DEPTH_IN_ENTRY, DeleteRangeView, decodeTxnRequest, PutView, RaftOp, RaftRequestView } from "@quorate/api";
 import {
@@ -26,11 +26,15 @@ const deleteRange = new DeleteRangeView();
 const PUTS_HAVE_KEYS: OpVisitor = { put: ({ key }) => key.length > 0 };
 const NO_KEY = "a put without a key";
 
-/** Throws MalformedMessage if the message forwards an entry that members could not apply. Called for every message of a peer. */
+/**
+ * Throws MalformedMessage if the message forwards an entry that members could not apply. Called for every message from
+ * a peer.
+ */
 export function checkForwarded(message: Message): void {
   if (message.type !== MessageType.Prop) return;
   for (const { type, data } of message.entries) {
-    // The member that a client talks to has checked the configured request size, which may differ among members. This limit is the same for all.
+    // The member that received the request has checked its own configured size limit, which may differ between members.
+    // This limit is the same on all.
     if (data.length > ENTRY_BYTES) throw new MalformedMessage("an entry that is too large to be sent to other members");
     if (type === EntryType.ConfChange) checkChange(data);
     else if (type === EntryType.Normal) checkOperation(data);
@@ -60,7 +64,7 @@ function checkOperation(data: Uint8Array): void {
   }
 }
 
-/** The operations whose entries hold a message and no more. */
+/** The operations that only need to decode successfully. */
 const REQUEST_TYPES = new Map<RaftOp, { decode(buffer: Uint8Array, start: number, end: number): object }>([
   [RaftOp.Compaction, CompactionRequest],
   [RaftOp.LeaseGrant, LeaseGrantRequest],
@@ -71,7 +75,7 @@ const REQUEST_TYPES = new Map<RaftOp, { decode(buffer: Uint8Array, start: number
   [RaftOp.ClusterMemberAttrSet, ClusterMemberAttrSetRequest],
 ]);
 
-/** Decodes an operation as the applier will, for the errors that this may throw. */
+/** Decodes an operation as the applier will, only to see whether that throws. */
 function decodeOperation(op: RaftOp, buffer: Uint8Array, start: number, end: number): void {
   switch (op) {
     case RaftOp.Put:
@@ -86,7 +90,7 @@ function decodeOperation(op: RaftOp, buffer: Uint8Array, start: number, end: num
       return;
     case RaftOp.DowngradeInfoSet: {
       const { enabled, ver } = DowngradeInfoSetRequest.decode(buffer, start, end);
-      // An etcd member in the same cluster would end on such a version.
+      // An invalid version would crash an etcd member in the same cluster.
       if (enabled && parseVersion(ver) === null)
         throw new MalformedMessage(`a downgrade to ${ver}, which is not a valid version`);
       return;

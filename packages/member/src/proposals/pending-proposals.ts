@@ -1,4 +1,4 @@
-/** The proposals whose callers wait for the outcome, and how many may wait. */
+/** Tracks the proposals whose callers are waiting for a result, and limits their number. */
 import type { ErrorKind } from "@quorate/api";
 import { assert, NO_BYTES, UsageTally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
@@ -6,23 +6,23 @@ import type { Proposal } from "../consensus/consensus.ts";
 import { clientOf } from "../interceptors/caller-identity.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 
-/** Answers the caller of a proposal. One handler per method serves all its proposals. */
+/** Responds to the caller of a proposal. One handler per RPC method serves all its proposals. */
 export interface ProposalHandler {
-  /** The entry was applied. `outcome` is reused: borrowed until return. */
+  /** Called when the entry is applied. `outcome` is reused, and borrowed until return. */
   applied(pending: PendingProposal, outcome: ApplyResult): void;
-  /** The proposal was refused, or its wait has ended without its entry being applied. */
+  /** Called when the proposal was rejected, or timed out or was canceled before its entry was applied. */
   failed(pending: PendingProposal, error: ErrorKind): void;
 }
 
 export class PendingProposal implements Proposal {
   readonly idLow: number;
   readonly handler: ProposalHandler;
-  /** The client's call; null for a proposal of the member itself. */
+  /** The client's call; null for the member's internal proposals. */
   readonly call: ServerCall | null;
   readonly startedMs: number;
-  /** For the handler's own use. */
+  /** Arbitrary data for the handler. */
   readonly detail: unknown;
-  /** The encoded entry; empty until then. */
+  /** The entry's data; empty until it is encoded. */
   data: Uint8Array = NO_BYTES;
   isAbandoned = false;
   proposedTerm = 0;
@@ -42,23 +42,23 @@ export class PendingProposal implements Proposal {
 }
 
 /**
- * Keeps the proposals whose callers wait for the outcome, by the low half of their request ids. A proposal is taken out when its
- * entry is applied, or fails when it has waited too long. A client that is told of such a failure does not know whether its write
- * took effect: the entry may still be applied.
+ * Holds the proposals whose callers are waiting, keyed by the low part of their request IDs. A proposal is removed when
+ * its entry is applied, or fails on timeout. A client that gets a timeout does not know whether its write took effect,
+ * because the entry may still be applied.
  *
- * A ring of slots, indexed by the low bits of the request id. Ids are handed out one after the other, so those in use lie
- * close together. A Map would grow and shrink with every request: it rebuilds itself over and over, and its old tables keep
+ * This is a ring buffer indexed by the low bits of the request ID. IDs are sequential, so those in use are close
+ * together. A Map would grow and shrink with every request: it would rehash constantly, and its old tables would keep
  * finished proposals alive until a full garbage collection.
  */
 export class PendingProposals {
   #slots: (PendingProposal | null)[] = new Array<PendingProposal | null>(FIRST_SLOTS).fill(null);
   #count = 0;
-  /** No proposal in the ring is older than this id; the sweep begins here. */
+  /** A lower bound on the IDs in the ring, where the timeout sweep starts. */
   #oldest = 0;
   #newest = 0;
   #sizeBytes = 0;
 
-  /** Bytes of the entries of all waiting proposals. */
+  /** The total size of the entries of all pending proposals. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
@@ -67,7 +67,7 @@ export class PendingProposals {
     return this.#count;
   }
 
-  /** Adds a proposal whose entry is encoded. Its id must be larger than all before. */
+  /** Adds a proposal whose entry is encoded. Its ID must be larger than all previous ones. */
   add(pending: PendingProposal): void {
     assert(pending.idLow > this.#newest, "request ids ascend");
     if (this.#count === 0) this.#oldest = pending.idLow;
@@ -81,7 +81,7 @@ export class PendingProposals {
     this.#sizeBytes += pending.data.length;
   }
 
-  /** Takes a proposal out; undefined if no caller waits for it, or none does any more. */
+  /** Removes and returns a proposal; undefined if none with this ID is pending. */
   take(idLow: number): PendingProposal | undefined {
     const slot = slotOf(idLow, this.#slots);
     const pending = this.#slots[slot];
@@ -92,7 +92,7 @@ export class PendingProposals {
     return pending;
   }
 
-  /** Fails every proposal begun before `beforeMs`, for the reason that `reasonOf` gives. Returns how many there were. */
+  /** Fails every proposal started before `beforeMs`, with the error from `reasonOf`. Returns their number. */
   expire(beforeMs: number, reasonOf: (pending: PendingProposal) => ErrorKind): number {
     let expired = 0;
     for (let id = this.#oldest; id <= this.#newest && this.#count > 0; id++) {
@@ -107,7 +107,7 @@ export class PendingProposals {
     return expired;
   }
 
-  /** Oldest first. */
+  /** Yields all pending proposals, oldest first. */
   *all(): Generator<PendingProposal, void> {
     for (let id = this.#oldest; id <= this.#newest; id++) {
       const pending = this.#slots[slotOf(id, this.#slots)];
@@ -115,7 +115,10 @@ export class PendingProposals {
     }
   }
 
-  /** The proposals that raft got in a term before `term`, oldest first. Once an entry of `term` is applied, they are lost. */
+  /**
+   * Returns the proposals passed to Raft in a term before `term`, oldest first. Once an entry of `term` is applied,
+   * they are known to be lost.
+   */
   proposedBefore(term: number): PendingProposal[] {
     const found: PendingProposal[] = [];
     for (let id = this.#oldest; id <= this.#newest && found.length < this.#count; id++) {
@@ -141,54 +144,55 @@ export class PendingProposals {
 /** The ring's length is a power of two. */
 const FIRST_SLOTS = 1024;
 
-/** Hot. An id has 48 bits, so `%` would be the slow remainder of floating-point numbers. */
+/** Hot path. An ID has 48 bits, so `%` would be a slow floating-point remainder. */
 function slotOf(idLow: number, slots: readonly unknown[]): number {
   return idLow & (slots.length - 1);
 }
 
 const WRITES_MAX = 200_000;
 /**
- * Bytes of all waiting entries. It is less than raft allows for uncommitted entries (startup/open-member.ts), so that a refused
- * client hears of it instead of waiting. It also bounds what a follower keeps for its connection to the leader.
+ * The most bytes of all pending entries. It is below Raft's limit for uncommitted entries (startup/open-member.ts), so
+ * that a client gets an error instead of waiting. It also bounds what a follower buffers for its connection to the
+ * leader.
  */
 const BYTES_MAX = 192 * 1024 * 1024;
-/** A small write takes as much of the room as if it had this size, so that number and size are shared by one measure. */
+/** The minimum size charged for a write, so that one measure covers both the count limit and the size limit. */
 const SLOT_BYTES = BYTES_MAX / WRITES_MAX;
-/** Nobody is counted before so many writes wait, or so many bytes. */
+/** Below this count and this size, writes are admitted without per-client accounting. */
 const UNRESERVED_WRITES = (WRITES_MAX / 8) * 7;
 const UNRESERVED_BYTES = (BYTES_MAX / 8) * 7;
-/** A client may hold what is free divided by this. */
+/** A client may hold at most the free capacity divided by this. */
 const SHARE = 8;
 
 /**
- * Shares the last places for waiting writes among clients. One client may fill all others:
+ * Limits pending writes, and shares the last eighth of the capacity fairly among clients. One client may fill the rest:
  *
- *     ├───────────── for whoever comes first ─────────────┼─ last places ─┤
- *                                                  7/8 taken          all taken
+ *     ├───────────── first come, first served ────────────┼── reserve ────┤
+ *                                                  7/8 used             all used
  *
- * From then on a client's writes, wherever they wait, may take an eighth of what is free, as events for watches do
- * (services/watch/watch-backlog.ts). So the client that has filled the places is refused, and the others go on. A write can't
- * make room for another's, since it may be in the log already.
+ * Within the reserve, all of a client's pending writes together may take an eighth of the free capacity, as with watch
+ * events (services/watch/watch-backlog.ts). So the client that filled the queue is rejected, and other clients
+ * continue. A pending write cannot be evicted, because it may already be in the Raft log.
  *
- * Who holds how much is counted only when the last places are asked for: all other writes cost no more for it.
+ * Per-client usage is computed only when the reserve is reached, so other writes pay nothing for it.
  */
 export class ProposalLimiter {
   readonly #pending: PendingProposals;
-  /** What the clients hold, in bytes. Null until it is asked for. */
+  /** The bytes held by each client; null until it is needed. */
   #held: UsageTally | null = null;
 
   constructor(pending: PendingProposals) {
     this.#pending = pending;
   }
 
-  /** Whether a client's write may wait with the others. One that waits alone may have any size. Hot. */
+  /** True if a client's write may be queued. A write into an empty queue may have any size. Hot path. */
   admits(call: ServerCall, entryBytes: number): boolean {
     const { count, sizeBytes } = this.#pending;
     if (count < UNRESERVED_WRITES && (sizeBytes === 0 || sizeBytes + entryBytes <= UNRESERVED_BYTES)) return true;
     return this.#admitsToReserve(call, entryBytes);
   }
 
-  /** Call about twice a second: writes have ended since they were counted. */
+  /** Call about twice a second. Discards the per-client totals, which go stale as writes complete. */
   forget(): void {
     this.#held = null;
   }

@@ -1,20 +1,21 @@
 /**
- * Puts operations and changes of the membership into the log and tells their callers what became of them.
+ * Proposes operations and membership changes to Raft, and reports the results to their callers.
  *
- *   propose ── refused: load, size, stop ──▶ failed
+ *   propose ── rejected: load, size, shutdown ──▶ failed
  *      │
- *      └─▶ waits, Consensus has it ─┬─ entryApplied ──▶ applied
+ *      └─▶ pending in Consensus ────┬─ entryApplied ──▶ applied
  *                    ▲              ├─ termBegan: lost with its leader ─┐
  *                    └──────────────┼──────────────────────────────────┘
- *                                   ├─ dropped, expire, stop ──▶ failed (its entry may be applied nevertheless)
+ *                                   ├─ dropped, expire, stop ──▶ failed (its entry may still be applied)
  *
  * Invariants:
- *  - an operation takes effect once or never: it is proposed again only when the log shows that the first attempt was lost;
- *  - a handler is called once for its proposal. The exception is a change of the membership whose call has ended: it is given up
- *    without a word;
- *  - the member's own proposals are never refused for load, so that expired leases go away however busy the clients are. While
- *    auth is on they are made in root's name, and a client's proposals in the name of its user;
- *  - after a stop nothing is accepted and nothing waits.
+ * - an operation takes effect at most once: it is proposed again only when the Raft log proves that the first attempt
+ *   was lost;
+ * - a handler is called once per proposal, except for a membership change whose call was canceled, which is dropped
+ *   silently;
+ * - the member's internal proposals are never rejected for load, so that leases expire however busy the clients are.
+ *   With auth enabled they run as root, and a client's proposals run as its user;
+ * - after `stop`, nothing is accepted and nothing is pending.
  */
 
 import { type ErrorKind, encodeRaftRequest, RaftOp, raftRequestSize, STAMP_BYTES_MAX } from "@quorate/api";
@@ -37,7 +38,7 @@ export interface ProposalsDeps {
   readonly ids: RequestIds;
   readonly state: Pick<StateMachine, "auth">;
   readonly consensus: Pick<Consensus, "propose" | "proposeConfChange" | "commitIndex" | "appliedIndex">;
-  /** Why a proposal that raft got at `startedMs` was not applied in time. */
+  /** Returns the error for a proposal that was passed to Raft at `startedMs` and timed out. */
   readonly timeoutOf: (startedMs: number) => ErrorKind;
   readonly requestTimeoutMs: number;
   readonly counters: MemberCounters;
@@ -45,20 +46,23 @@ export interface ProposalsDeps {
 
 export type ProposalsOptions = Pick<MemberOptions, "clock" | "maxRequestBytes" | "prioritisesRevocations">;
 
-/** Writes are refused while more committed entries than this wait to be applied, as in etcd. */
+/** Writes are rejected while more committed entries than this are waiting to be applied, as in etcd. */
 const APPLY_LAG_MAX = 5000;
-/** The member acts as root, at whatever auth revision is current. */
+/** Internal proposals run as root, at the current auth revision. */
 const MEMBER_ITSELF: Identity = { user: ROOT, revision: null };
 const LOW_48_BITS = 0xffff_ffff_ffffn;
 
 export class Proposals {
   readonly #deps: ProposalsDeps;
   readonly #options: ProposalsOptions;
-  /** An entry that is too large for a message between members would stop them all, so the configured limit may not exceed that. */
+  /**
+   * The configured request limit, capped at what fits into a peer message: a larger entry would stall the whole
+   * cluster.
+   */
   readonly #limitBytes: number;
   readonly #pending = new PendingProposals();
   readonly #limiter = new ProposalLimiter(this.#pending);
-  /** Changes of the membership, by request id. They wait for as long as their callers do. */
+  /** Pending membership changes by request ID. They stay pending for as long as their callers wait. */
   readonly #changes = new Map<number, PendingProposal>();
   #mayHaveLost = false;
   #isStopped = false;
@@ -69,20 +73,21 @@ export class Proposals {
     this.#limitBytes = Math.min(options.maxRequestBytes, ENTRY_BYTES);
   }
 
-  /** How many operations wait for their entries to be applied. */
+  /** The number of operations whose entries are not yet applied. */
   get count(): number {
     return this.#pending.count;
   }
 
-  /** Bytes of the entries that operations wait for. */
+  /** The total size of those entries, in bytes. */
   get pendingBytes(): number {
     return this.#pending.sizeBytes;
   }
 
   /**
-   * Puts an operation into the log. Its canonical encoding is copied from `bytes[start, end)`. The handler is called once with
-   * the outcome, at once if the operation is refused. With a `leaderTerm` the operation is dropped if this member does not lead
-   * in that term when it comes to propose it. `call` is the client's call, null for the member's own operations.
+   * Proposes an operation, whose canonical encoding is copied from `bytes[start, end)`. The handler is called once with
+   * the result, synchronously if the operation is rejected. With `leaderTerm`, the operation is dropped unless this
+   * member is the leader in that term when it is passed to Raft. `call` is the client's call, or null for internal
+   * operations.
    */
   propose(
     op: RaftOp,
@@ -114,7 +119,8 @@ export class Proposals {
       handler.failed(pending, rejection);
       return;
     }
-    // The limit of a request is etcd's, which has no stamps. So the very largest entries have no room for one.
+    // The request size limit is etcd's, which does not allow for revision metadata, so the very largest entries go
+    // without it.
     const isStamped = mayMakeRevision(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
     const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
     const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
@@ -123,12 +129,15 @@ export class Proposals {
     consensus.propose(pending);
   }
 
-  /** Puts an operation of the member itself into the log. */
+  /** Proposes an internal operation of this member. */
   proposeOwn(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler, leaderTerm: number | null = null): void {
     this.propose(op, bytes, 0, bytes.length, handler, null, null, leaderTerm);
   }
 
-  /** The data of an entry with an operation of the member itself, for a leader that appends it at a certain place. Nobody waits for it. */
+  /**
+   * Encodes an internal operation for a leader to insert at a specific position in the Raft log. No caller waits for
+   * it.
+   */
   ownEntry(op: RaftOp, bytes: Uint8Array): Uint8Array {
     const { ids, state } = this.#deps;
     const { auth } = state;
@@ -137,7 +146,7 @@ export class Proposals {
     return encodeRaftRequest(ids.high, ids.next(), username, authRevision, op, bytes, 0, bytes.length);
   }
 
-  /** Puts a change of the membership into the log. */
+  /** Proposes a membership change. */
   proposeChange(change: MembershipChange, handler: ProposalHandler, call: ServerCall | null): void {
     const { ids, consensus } = this.#deps;
     const idLow = ids.next();
@@ -161,8 +170,8 @@ export class Proposals {
   }
 
   /**
-   * Call with proposals that raft has refused. Clients are told at once. The member's own proposals stay until the next leader's
-   * term begins or their time is up: their makers would propose them again at once, over and over.
+   * Call with proposals that Raft dropped. Client calls fail immediately. Internal proposals stay pending until the
+   * next term begins or they time out, because their callers would otherwise retry in a tight loop.
    */
   dropped(proposals: readonly Proposal[]): void {
     for (const proposal of proposals) {
@@ -177,13 +186,14 @@ export class Proposals {
   }
 
   /**
-   * Call when the first entry of a leader's term is applied. A proposal of an earlier term that has not been applied by now was
-   * lost with its leader, or on the way to it, and can't enter the log any more (see `forwardInTerm` in raft's configuration).
-   * It is proposed again, unchanged, and its caller goes on waiting.
+   * Call when the first entry of a leader's term is applied. A proposal from an earlier term that is not applied by
+   * then was lost with its leader or in transit, and can no longer enter the Raft log (see `forwardInTerm` in Raft's
+   * configuration). It is proposed again unchanged, and its caller keeps waiting.
    */
   termBegan(term: number): void {
     for (const pending of this.#pending.proposedBefore(term)) {
-      // The next leader decides for itself about the leases, and a client that has hung up may have asked another member since.
+      // The next leader makes its own decisions about leases, and a disconnected client may have retried on another
+      // member.
       if (pending.leaderTerm !== null || !pending.isWanted) continue;
       pending.proposedTerm = 0;
       this.#deps.consensus.propose(pending);
@@ -191,23 +201,26 @@ export class Proposals {
   }
 
   /**
-   * Call when a message to the leader was lost, perhaps with a proposal. That happens to a member's first proposals, because the
-   * others dial it anew while it starts. The next {@link expire} fails the member's own proposals, whose makers then propose
-   * them again: its name, its addresses, that it has space. Those may take effect twice without harm. Clients' proposals wait on,
-   * because they may have arrived after all.
+   * Call when a message to the leader was lost, possibly with a proposal. This happens to a member's first proposals,
+   * because its peers reconnect while it starts. The next {@link expire} fails the internal proposals so that their
+   * callers retry. Those publish the member's name and URLs or clear its NOSPACE alarm, and are idempotent. Client
+   * proposals keep waiting, because they may have arrived after all.
    */
   leaderUnreachable(): void {
     this.#mayHaveLost = true;
   }
 
-  /** Call when a snapshot has replaced the state: proposals that still wait may have been among the entries it stands for. */
+  /**
+   * Call when a snapshot has replaced the state. Pending proposals may be included in the snapshot, so they must not be
+   * proposed again.
+   */
   stateReplaced(): void {
     for (const pending of this.#pending.proposedBefore(Number.POSITIVE_INFINITY)) {
       pending.proposedTerm = Number.POSITIVE_INFINITY;
     }
   }
 
-  /** Fails proposals that have waited too long, and own proposals that may have been lost. Call about twice a second. */
+  /** Fails proposals that have timed out, and internal proposals that may have been lost. Call about twice a second. */
   expire(nowMs: number): void {
     const { requestTimeoutMs, counters } = this.#deps;
     if (this.#mayHaveLost) this.#failOwn();
@@ -217,7 +230,7 @@ export class Proposals {
     this.#expireChanges(beforeMs);
   }
 
-  /** Fails everything that waits, and from here on every new proposal at once. */
+  /** Fails all pending and future proposals. */
   stop(): void {
     this.#isStopped = true;
     this.#pending.failAll("Stopped");
@@ -226,8 +239,8 @@ export class Proposals {
   }
 
   /**
-   * Why an operation is refused; null if it is accepted. The member's own operations are never refused for load: expired leases
-   * must go, and a starting member must get ready, however much clients ask for.
+   * Returns the error that rejects an operation, or null. Internal operations are never rejected for load: leases must
+   * expire, and a starting member must become ready, however busy the clients are.
    */
   #rejection(op: RaftOp, entryBytes: number, call: ServerCall | null): ErrorKind | null {
     if (this.#isStopped) return "Stopped";
@@ -259,7 +272,10 @@ export class Proposals {
     }
   }
 
-  /** Ends changes of the membership whose callers have gone. One that another member asked for ends when that member's time is up. */
+  /**
+   * Drops membership changes whose calls were canceled. A change forwarded by a peer has no call, and times out
+   * instead.
+   */
   #expireChanges(beforeMs: number): void {
     for (const pending of this.#changes.values()) {
       const { idLow, call, handler, startedMs } = pending;
@@ -270,7 +286,7 @@ export class Proposals {
   }
 
   readonly #timeoutOf = (pending: PendingProposal): ErrorKind => {
-    // Without a leader raft never got the proposal. etcd reports that as the caller's own deadline.
+    // Without a leader the proposal never reached Raft. etcd reports that as the caller's own deadline.
     return pending.proposedTerm > 0 ? this.#deps.timeoutOf(pending.startedMs) : "ContextDeadlineExceeded";
   };
 }

@@ -1,24 +1,26 @@
 /**
- * Decides, before a write is proposed, whether this member's database has room for it, and raises and ends the NOSPACE alarm. The
- * alarm goes through the log, so that from the same entry on every member refuses writes that need space.
+ * Enforces the storage quota before a write is proposed, and raises and clears the NOSPACE alarm. The alarm goes
+ * through Raft, so all members start rejecting writes that need space at the same entry.
  *
- *   room ── a write does not fit ──▶ alarm, through the log ──┬── disarmed by an operator ──▶ room?
- *    ▲                                                        └── freed: at most 9/10 of either limit in use, and the
- *    └───────────────────────────────────────────────────────────  write that did not fit would fit now
+ *   ok ── a write does not fit ──▶ alarm, through Raft ──┬── disarmed by an operator ──▶ checked again
+ *    ▲                                                   └── space freed: at most 9/10 of each limit in use, and the
+ *    └──────────────────────────────────────────────────────  write that did not fit would fit now
  *
- * There are two limits. The quota is for what is live: the newest record of each key, leases and users, and what still waits to be
- * committed. The history, which is all other records, has a limit of its own. Compacted records don't count: storage gives their space
- * back by itself. (etcd has one limit for the whole file, which only a defragmentation makes smaller.)
+ * There are two limits. The quota covers live data: the newest record of each key, leases, users, and pending
+ * proposals. The history, which is all other records, has its own limit. Compacted records do not count, because
+ * storage reclaims their space automatically. (etcd has one limit for the whole file, which only a defragmentation
+ * shrinks.)
  *
- * A delete turns live bytes into history and is never refused, so the history may exceed its limit. But no other write is admitted
- * that would bring both together beyond the sum of the limits.
+ * A delete turns live bytes into history and is never rejected, so the history may exceed its limit. But no other write
+ * is admitted that would push the total beyond the sum of both limits.
  *
- * A voter whose volume has no room (volumes/volume-monitor.ts) raises the same alarm, unless the leader has done that for it already.
+ * A voter whose volume is full (volumes/volume-monitor.ts) raises the same alarm, unless the leader has already raised
+ * it on its behalf.
  *
  * Invariants:
- *  - a member ends only its own alarm by itself, and only if a member has raised it. One that an operator has raised stays until the
- *    operator ends it (state-machine/alarms.ts);
- *  - the limits for raising and for ending the alarm lie a tenth apart, so that it does not flap.
+ * - a member automatically clears only its own alarm, and only if a member raised it. An operator's alarm stays until
+ *   the operator disarms it (state-machine/alarms.ts);
+ * - the thresholds for raising and clearing the alarm are a tenth apart, so that it does not flap.
  */
 
 import { AlarmAction, AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
@@ -49,36 +51,40 @@ export type SpaceQuotaOptions = Pick<
   "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes"
 >;
 
-/** The alarm may end when at most this share of each limit is in use. */
+/** The alarm may be cleared when at most this share of each limit is in use. */
 const DISARM_SHARE = 0.9;
 /**
- * Under an alarm, writes still go into the log and are refused when they are applied: only the log shows whether the alarm has just
- * ended. But clients that keep trying must not fill the WAL of a full member, so beyond this budget they are refused at once.
+ * During an alarm, writes still enter the Raft log and are rejected when applied, because only the log shows whether
+ * the alarm was just cleared. But retrying clients must not fill the WAL of a full member, so beyond this budget writes
+ * are rejected immediately.
  */
 const REJECTED_BYTES_MAX = 256 * 1024;
 const REJECTED_BYTES_PER_CHECK = 8 * 1024;
-/** A volume's lack of room does not make an automatic compaction take a history smaller than this. */
+/** Automatic compaction keeps at least this much history, however low the disk space is. */
 const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 
 export class SpaceQuota {
   readonly #deps: SpaceQuotaDeps;
   readonly #options: SpaceQuotaOptions;
-  /** Infinity for none, as is the next. */
+  /** This limit and the next are Infinity if disabled. */
   readonly #quotaBytes: number;
   readonly #historyLimitBytes: number;
-  /** The history that the fullest voter's volume can hold. */
+  /** The bytes of history that fit on the fullest voter's volume. */
   #historyOnVolumesBytes: number = Number.POSITIVE_INFINITY;
   readonly #compactsForSpace: boolean;
-  /** Cost of the largest write that did not fit; 0 if the database was full without one; null while there seems to be room. */
+  /**
+   * The size of the largest write that did not fit; 0 if the database was full regardless of a write; null while there
+   * appears to be space.
+   */
   #missingBytes: number | null = null;
   #isDisarming = false;
   /** The origin of this member's alarm at the last check; null if it had none. */
   #origin: AlarmOrigin | null = null;
   #isStarted = false;
   #rejectBudgetBytes: number = REJECTED_BYTES_MAX;
-  /** How many alarms this member has proposed that are not applied yet. */
+  /** The number of alarms that this member has proposed and that are not applied yet. */
   #raising = 0;
-  /** Refuses the write that did not fit, once the alarm is raised. */
+  /** Rejects the write that did not fit, once the alarm is raised. */
   readonly #raised: ProposalHandler = {
     applied: (pending) => this.#reject(pending),
     failed: (pending) => this.#reject(pending),
@@ -93,7 +99,10 @@ export class SpaceQuota {
     this.#noteOrigin();
   }
 
-  /** The size that an automatic compaction should keep the history below: its limit, or less if a volume cannot hold that. */
+  /**
+   * The size below which automatic compaction should keep the history: its limit, or less if a volume cannot hold that
+   * much.
+   */
   get historyLimitBytes(): number {
     return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes);
   }
@@ -109,14 +118,14 @@ export class SpaceQuota {
     };
   }
 
-  /** So much is free that an alarm may end. */
+  /** True if enough space is free to clear an alarm. */
   get hasEnoughSpace(): boolean {
     return this.#fits(0, DISARM_SHARE) && this.#deps.volumes.hasEnoughSpace;
   }
 
   /**
-   * True if the database has room for a write of this cost. Otherwise the alarm is raised and the call fails. Hot: every put
-   * asks.
+   * True if a write of this size fits into the database. Otherwise raises the alarm and fails the call. Hot path:
+   * called for every put.
    */
   admitsWrite(call: ServerCall, costBytes: number): boolean {
     if (!this.#fits(costBytes)) this.#missingBytes = Math.max(this.#missingBytes ?? 0, costBytes);
@@ -136,19 +145,22 @@ export class SpaceQuota {
     return true;
   }
 
-  /** Learners and observers must not stop the cluster. They stop taking entries instead (consensus/wal-writer.ts). */
+  /**
+   * True only on voters. A full learner or observer must not block the cluster, and stops appending entries instead
+   * (consensus/wal-writer.ts).
+   */
   #isVolumeFull(): boolean {
     const { volumes, state, memberId } = this.#deps;
     return volumes.headroomBytes < 0 && state.membership.member(memberId)?.isLearner === false;
   }
 
-  /** Call when the volumes have been measured. Raises the alarm if they have no room, whether or not anybody writes. */
+  /** Call after each measurement of the volumes. Raises the alarm if they are full, even without writes. */
   measured(): void {
     if (this.#isVolumeFull() && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
     const { storage } = backend;
-    // The history is counted before compression, and compacted records are about to give their space back.
+    // The history is counted before compression, and the space of compacted records is about to be reclaimed.
     const roomBytes =
       this.#deps.guard.leastHeadroomBytes * Math.max(1, storage.sizeBytes() / Math.max(1, storage.diskBytes()));
     const droppedBytes = Math.max(0, backend.sizeBytes() - this.#liveBytes() - store.index.historyBytes);
@@ -156,8 +168,9 @@ export class SpaceQuota {
   }
 
   /**
-   * The same for the entries of an observer, which has no limits of its own. They go into the log in any case, and the alarm refuses them
-   * when they are applied. False means that it has only just been proposed.
+   * Checks the quota for entries relayed from an observer, which has no limits of its own. They enter the Raft log
+   * either way, and the alarm rejects them when they are applied. Returns false if the alarm has only just been
+   * proposed.
    */
   admitsRelayed(entries: readonly Entry[]): boolean {
     const costBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
@@ -180,13 +193,16 @@ export class SpaceQuota {
     this.#deps.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, this.#raised, call, null);
   }
 
-  /** Call once everything from before the start is applied. Until then the alarm that stands may be one that has long ended. */
+  /**
+   * Call once all entries from before the start are applied. Until then, an active alarm may be one that a later entry
+   * clears.
+   */
   started(): void {
     this.#noteOrigin();
     this.#isStarted = true;
   }
 
-  /** Ends the alarm if enough space has been freed. Call about twice a second. */
+  /** Clears the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
     const { autoDisarmNoSpace, log } = this.#options;
     const refilledBytes = this.#deps.state.alarms.isRaised(AlarmType.NOSPACE)
@@ -197,7 +213,7 @@ export class SpaceQuota {
     this.#storeOrigin();
     if (!autoDisarmNoSpace || !this.#isStarted || this.#isDisarming) return;
     if (!this.#isRaised()) {
-      // While an alarm is on its way its cause is kept, even if space has been freed meanwhile.
+      // While an alarm proposal is pending, remember its cause even if space has been freed meanwhile.
       if (this.#raising === 0 && this.#fits(this.#missingBytes ?? 0)) this.#missingBytes = null;
       return;
     }
@@ -207,16 +223,16 @@ export class SpaceQuota {
     const ended = (): void => {
       this.#isDisarming = false;
     };
-    // The next check proposes it again if it is lost.
+    // If the proposal is lost, the next check repeats it.
     const { memberId: memberID, proposals } = this.#deps;
     const bytes = AlarmRequest.encode({ action: AlarmAction.DEACTIVATE, memberID, alarm: AlarmType.NOSPACE });
     proposals.proposeOwn(RaftOp.Alarm, bytes, { applied: ended, failed: ended });
   }
 
   /**
-   * An entry or a snapshot from etcd or an earlier release brings an alarm without its origin. Those releases end any alarm with which
-   * they start, so an alarm from before the start counts as this member's, whether the database or the WAL has it. A later one is an
-   * operator's, unless this member has been full.
+   * Infers the origin of an alarm from etcd or an earlier release, whose entries and snapshots do not state one. Those
+   * releases clear any alarm that is active at startup, so an alarm from before the start counts as this member's,
+   * whether it is in the database or the WAL. A later alarm counts as an operator's, unless this member has been full.
    */
   #noteOrigin(): void {
     const { memberId, state } = this.#deps;
@@ -226,7 +242,7 @@ export class SpaceQuota {
       this.#origin ??= !this.#isStarted || this.#missingBytes !== null || !this.hasEnoughSpace ? "member" : "operator";
   }
 
-  /** Keeps an inferred origin for the next start. */
+  /** Persists an inferred origin for the next start. */
   #storeOrigin(): void {
     const { memberId, state } = this.#deps;
     if (this.#origin !== null && state.alarms.originOf(memberId) === "unknown")
@@ -238,11 +254,12 @@ export class SpaceQuota {
     if (pending.call !== null) failWith(pending.call, "NoSpace");
   }
 
-  /** Whether a write of this cost stays within `share` of the limits. */
+  /** True if a write of this size stays within `share` of the limits. */
   #fits(costBytes: number, share = 1): boolean {
     const { state, proposals } = this.#deps;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
-    // Where a compaction is on its way, the history may borrow what the quota has left: after a large delete it needs time to act.
+    // With automatic compaction, the history may borrow the unused quota, because the compaction needs time after a
+    // large delete.
     const borrowedBytes = this.#compactsForSpace ? leftBytes : 0;
     return leftBytes > 0 && state.store.index.historyBytes < share * this.#historyLimitBytes + borrowedBytes;
   }

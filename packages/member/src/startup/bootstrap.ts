@@ -1,12 +1,13 @@
 /**
- * The entries by which a cluster begins, and the identity that a member's first log is made from: its own id, its cluster's id, and
- * the other members. lifecycle/src/bootstrap/discover-cluster.ts finds it out; open-member.ts writes the log.
+ * The initial entries of a new cluster, and the identity from which a member's first WAL is created: its member ID, its
+ * cluster ID and its peers. lifecycle/src/bootstrap/discover-cluster.ts discovers the identity; open-member.ts writes
+ * the WAL.
  *
- *   new        the log begins with one committed entry that adds each member, the same on all members
- *   join       the log begins empty: the leader sends its contents, as entries or as a snapshot
- *   observer   the same, but it is none of the members, and asks one of them (observer/upstream.ts)
+ *   new        the Raft log starts with one committed entry per member, identical on all members
+ *   join       the Raft log starts empty, and the leader sends entries or a snapshot
+ *   observer   as join, but it is not a member and replicates from one (observer/upstream.ts)
  *
- * force-new-cluster.ts has one more way to begin: a member that is left of a cluster goes on alone.
+ * force-new-cluster.ts is one more way to start: a surviving member continues as a single-member cluster.
  */
 import { ascending, encodeChange, type Member } from "@quorate/membership";
 import { Entry, EntryType, encodeConfChange, type HardState, index, NO_NODE, term } from "@quorate/raft";
@@ -16,17 +17,18 @@ export interface Bootstrap {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   /**
-   * All members, this one included, by ascending id. new: as configured; join: as the running cluster lists them, so that this
-   * member can answer them before the log has told it who they are; observer: the same, without this one.
+   * All members, including this one, by ascending ID. For "new" they come from the configuration. For "join" the
+   * running cluster lists them, so that this member can respond to them before its Raft log names them. For "observer"
+   * likewise, but without this one.
    */
   readonly members: readonly Member[];
   readonly token: string;
 }
 
-/** What a log says of its member from the first moment on. */
+/** The identity stored in a WAL when it is created. */
 export type WalIdentity = Pick<Bootstrap, "kind" | "memberId" | "clusterId">;
 
-/** The configured cluster cannot be begun or joined. The message is one line that tells the operator why. */
+/** The configured cluster cannot be bootstrapped or joined. The message is one line that tells the operator why. */
 export class BootstrapError extends Error {
   readonly kind = "Bootstrap";
   /** What the operator can do about it, in one line. */
@@ -38,12 +40,15 @@ export class BootstrapError extends Error {
   }
 }
 
-/** v3 discovery refused this member. A token is good for one cluster, so the operator has to make a new one. */
+/**
+ * v3 discovery rejected this member. A discovery token is valid for one cluster, so the operator has to create a new
+ * one.
+ */
 export class DiscoveryError extends Error {
   readonly kind = "Discovery";
 }
 
-/** The entries that begin the log of a new cluster: index 1 to n, term 1, all committed. None for a member that joins one. */
+/** Returns the initial entries of a new cluster: index 1 to n, term 1, all committed. A joining member has none. */
 export function bootstrapEntries(bootstrap: Bootstrap): Entry[] {
   if (bootstrap.kind !== "new") return [];
   const members = [...bootstrap.members].sort((a, b) => ascending(a.id, b.id));
@@ -53,7 +58,7 @@ export function bootstrapEntries(bootstrap: Bootstrap): Entry[] {
   });
 }
 
-/** The hard state that goes with {@link bootstrapEntries}. */
+/** Returns the hard state that matches {@link bootstrapEntries}. */
 export function bootstrapHardState(entries: readonly Entry[]): HardState {
   return { term: term(1), vote: NO_NODE, commit: index(entries.length) };
 }

@@ -1,19 +1,19 @@
 /**
- * A member whose database is damaged gets a whole one from another member, and stays the member that it is: its log, with all that it
- * has confirmed and promised, is whole. It does not run meanwhile. Fetching only the damaged records would not do, because the others
- * may have compacted them away while this member still needs them. server/src/recovery/database-repair.ts runs this over sockets, and the
- * simulator over its network.
+ * Replaces a member's corrupt database with an intact copy from a peer, the donor. The member keeps its identity,
+ * because its WAL, with all acknowledged entries and its vote, is intact. The member is stopped during the repair.
+ * Fetching only the corrupt records would not work, because the peers may have compacted records that this member still
+ * needs. server/src/recovery/database-repair.ts runs this over sockets, and the simulator over its network.
  *
  *   in member/
- *          damaged     a running member has found damage; it goes on, and asks the others until {@link mayStopToRepair}
- *          mending/    the other member's database arrives and is checked here; a crash leaves nothing that counts
- *          mended/     the same, whole and durable. From here on every start takes the remaining steps:
- *                      the log takes the database up ─▶ the damaged one is moved in here ─▶ the new one out ─▶ this is removed
+ *          damaged     marker: a running member found corruption; it keeps running and polls its peers until {@link mayStopToRepair}
+ *          mending/    the donor's database is downloaded and checked here; discarded after a crash
+ *          mended/     the same, complete and durable. From here on, every start performs the remaining steps:
+ *                      the WAL adopts the database ─▶ the corrupt one is moved in here ─▶ the new one out ─▶ this is removed
  *
  * Invariants:
- *  - the damaged database is untouched until a whole one is durable beside it, from which the log can go on;
- *  - a member that knows of damage in its own database gives it to nobody, and one that does not finds it while it writes the file. So
- *    where all are damaged nobody loses anything.
+ * - the corrupt database is untouched until an intact one, from which the WAL can continue, is durable next to it;
+ * - a member that knows its database is corrupt never donates it, and one that does not know finds out while writing
+ *   the snapshot. So no data is lost even if all members are corrupt.
  */
 
 import { corruptionIn } from "@quorate/health";
@@ -25,44 +25,44 @@ import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";
 import type { OfflineWal } from "./offline-wal.ts";
 import { isDatabaseCorruption, type Platform } from "./open-member.ts";
 
-/** "behind": the database may be given a little later. */
+/** A donor's response. "behind" means that it lags and may be able to provide the database a little later. */
 export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
 
-/** Another member, which is asked for a database that has applied the entry at `leastIndex`. */
+/** A peer that is asked for a database which has applied the entry at `leastIndex`. */
 export interface Donor {
   readonly peerUrls: readonly string[];
   offer(leastIndex: number): Promise<DatabaseOffer>;
-  /** Writes a snapshot to `path`, and resolves with the index that it is at. */
+  /** Downloads a snapshot to `path`, and resolves with its applied index. */
   download(leastIndex: number, path: string): Promise<number>;
 }
 
 export interface DatabaseRepairOptions {
   readonly memberDirectory: string;
-  /** Stays the caller's. */
+  /** The caller keeps ownership and closes it. */
   readonly wal: OfflineWal;
   readonly platform: Platform;
-  /** Keeps databases in another directory than the member's. */
+  /** Creates a database set in a directory other than the member directory. */
   readonly databasesAt: (directory: string) => Pick<DatabaseSet, "open" | "receive">;
 }
 
 export interface RetryPolicy {
-  /** The member can run with its damage, and so gives up soon. */
+  /** True if the member can run despite the corruption, in which case the timeout is short. */
   readonly canRun: boolean;
-  /** Patience does not end while no other member has answered at all. */
+  /** True to retry without a deadline while no peer has responded at all. */
   readonly waitsForPeers: boolean;
-  /** Asked after each round; true ends the asking. */
+  /** Checked after each round of requests; true cancels the fetch. */
   readonly isCanceled: () => boolean;
 }
 
 const POLL_INTERVAL_MS = 250;
-/** How long a member waits for others that are silent or behind, if it has something else to go on with. */
+/** How long to wait for unreachable or lagging donors, if the member has an alternative. */
 const TIMEOUT_MS = 10_000;
 const WARN_INTERVAL_MS = 30_000;
 
 /**
- * Whether a member that can run with its damage should stop for mending: a database is offered, and the voters that stay are a
- * majority. Of several damaged ones the lowest id goes first. Among one or two voters the others never are a majority, so there the
- * cluster has to pause. `answers` are those of the members that it is connected with.
+ * True if a member that can run despite its corruption should stop for a repair: a database is offered, and the
+ * remaining voters form a quorum. Of several corrupt members, the lowest ID goes first. With one or two voters the rest
+ * is never a quorum, so the cluster has to pause. `answers` are the responses of the connected peers.
  */
 export function mayStopToRepair(
   memberId: bigint,
@@ -78,7 +78,9 @@ export function mayStopToRepair(
   return staying.length > voters.length / 2;
 }
 
-/** Whether a crash has left steps of a mending, which {@link Mending.finish} has to take before the member is opened. */
+/**
+ * True if a crash interrupted a repair, which {@link DatabaseRepair.finish} must complete before the member is opened.
+ */
 export function isRepairUnfinished(disk: Disk, memberDirectory: string): boolean {
   return disk.exists(`${memberDirectory}/mended`) || disk.exists(`${memberDirectory}/mending`);
 }
@@ -98,7 +100,10 @@ export class DatabaseRepair {
     this.#readyDirectory = `${options.memberDirectory}/mended`;
   }
 
-  /** Asks until one has given its database, which is true, or all have refused or failed to. {@link finish} follows. */
+  /**
+   * Polls the donors. Resolves with true once one has provided its database, or false if all rejected or failed. Call
+   * {@link finish} next.
+   */
   async fetch(donors: readonly Donor[], { canRun, waitsForPeers, isCanceled }: RetryPolicy): Promise<boolean> {
     const { clock, timers, log } = this.#options.platform;
     const { leastIndex } = this.#options.wal;
@@ -130,15 +135,15 @@ export class DatabaseRepair {
   }
 
   /**
-   * Takes the steps from `mended/` on; each may have been taken before. False if there is no database, or it has become useless
-   * since. Rejects with the log's error or the system's.
+   * Performs the steps from `mended/` on, each of which is idempotent. Resolves with false if there is no fetched
+   * database, or if it has become unusable. Rejects with the WAL's or the operating system's error.
    */
   async finish(): Promise<boolean> {
     const { wal, platform, databasesAt } = this.#options;
     const disk = this.#disk;
     removeTree(disk, this.#stagingDirectory);
     if (!disk.exists(this.#readyDirectory)) return false;
-    // A killed process may not have synced the name, and the log is about to rely on the database.
+    // A killed process may not have fsynced the directory entry, and the WAL is about to depend on the database.
     disk.syncDirectory(this.#member);
     const [intact] = databasesIn(disk, this.#readyDirectory);
     if (intact !== undefined) {
@@ -158,7 +163,7 @@ export class DatabaseRepair {
     return true;
   }
 
-  /** Makes `mended/` of the giver's database. Resolves with null, or with what went wrong. */
+  /** Downloads the donor's database into `mended/`. Resolves with null, or with an error message. */
   async #fetchFrom(donor: Donor): Promise<string | null> {
     const { wal, platform, databasesAt } = this.#options;
     const disk = this.#disk;
@@ -184,11 +189,11 @@ export class DatabaseRepair {
     }
   }
 
-  /** Puts the database at the path `intact` in the place of all that the member has. */
+  /** Replaces all of the member's databases with the one at the path `intact`. */
   #swapIn(intact: string): void {
     const disk = this.#disk;
     const nameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
-    // The checkpoint of the key index is of the damaged database, which may have been compacted otherwise.
+    // The key index checkpoint belongs to the corrupt database, which may have been compacted differently.
     for (const name of ["index", "damaged"]) removeTree(disk, `${this.#member}/${name}`);
     for (const old of databasesIn(disk, this.#member)) {
       const quarantined = `${this.#readyDirectory}/damaged-${nameOf(old)}`;
@@ -200,7 +205,7 @@ export class DatabaseRepair {
     for (const directory of [this.#member, this.#readyDirectory]) disk.syncDirectory(directory);
   }
 
-  /** Removes it in one durable step, so that no start finds a part of it. */
+  /** Removes `mended/` by an atomic, durable rename, so that no start finds it partly deleted. */
   #removeReadyDirectory(): void {
     this.#disk.rename(this.#readyDirectory, this.#stagingDirectory);
     this.#disk.syncDirectory(this.#member);

@@ -1,10 +1,11 @@
 /**
- * Keeps a member's databases in directories beside each other, on a real disk or a simulated one:
+ * Keeps a member's databases in sibling directories, on a real or simulated disk:
  *
- *   db/                 the first one
- *   db.<index, hex>/    made of the leader's snapshot at that index; replaces the first one when it is installed
+ *   db/                 the initial database
+ *   db.<index, hex>/    built from the leader's snapshot at that index; replaces the previous database once installed
  *
- * A start opens all complete ones and lets the log choose (open-member.ts). Those that a crash has left unfinished are removed.
+ * Startup opens all complete databases and selects one by the WAL (open-member.ts). Those that a crash left incomplete
+ * are removed.
  */
 import {
   ANY_FORMAT,
@@ -20,7 +21,7 @@ import { assert, type Disk, type Log } from "@quorate/platform";
 import type { Databases } from "../state-machine/databases.ts";
 
 export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onCorruption"> {
-  /** The member's directory, in which those of the databases lie. */
+  /** The member directory, which contains the database directories. */
   readonly directory: string;
   readonly log: Log;
 }
@@ -28,7 +29,7 @@ export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onCorr
 const FIRST = "db";
 const NAME = /^db(\.[0-9a-f]{16})?$/;
 
-/** Snapshots on their way out and in. Other files in their directory are somebody else's, and stay. */
+/** Matches outgoing and incoming snapshot files. Other files in their directory are not ours, and are left alone. */
 const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
 
 /** Removes the snapshot files that a crash has left in this directory. */
@@ -37,7 +38,7 @@ export function removeSnapshotFiles(disk: Disk, directory: string): void {
     if (OWN_SNAPSHOT.test(name)) removeTree(disk, `${directory}/${name}`);
 }
 
-/** Removes a file, or a directory with everything in it, if it is there. That is not durable yet. */
+/** Removes a file or a directory tree if it exists. The removal is not fsynced. */
 export function removeTree(disk: Disk, path: string): void {
   if (!disk.exists(path)) return;
   try {
@@ -50,7 +51,7 @@ export function removeTree(disk: Disk, path: string): void {
   }
 }
 
-/** The paths of the databases in a member's directory, oldest first; none if it does not exist. */
+/** Returns the paths of the databases in a member directory, oldest first; empty if the directory does not exist. */
 export function databasesIn(disk: Disk, directory: string): string[] {
   if (!disk.exists(directory)) return [];
   const names = disk.readDirectory(directory).filter((name) => NAME.test(name));
@@ -69,7 +70,10 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onC
     this.#disk = options.platform.disk;
   }
 
-  /** Opens all complete databases. Makes the first one if there is none. Throws as RevisionStorage's constructor does. */
+  /**
+   * Opens all complete databases, or creates the initial one if there is none. Throws the errors of RevisionStorage's
+   * constructor.
+   */
   open(): Storage[] {
     const first = `${this.#options.directory}/${FIRST}`;
     const storages: Storage[] = [];
@@ -85,12 +89,12 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onC
   receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void {
     const directory = `${this.#options.directory}/${FIRST}.${index.toString(16).padStart(16, "0")}`;
     if ([...this.#directories.values()].includes(directory)) {
-      // This snapshot came before, when raft had no use for it, and the database made of it is still being closed.
+      // The same snapshot arrived earlier, Raft ignored it, and the database built from it is still being closed.
       this.removeFile(path);
       this.#options.platform.later(() => done(new Error(`${directory} is still in use`), null));
       return;
     }
-    // An earlier transfer may have ended while a database was made of it.
+    // An earlier transfer may have been interrupted while its database was being built.
     removeDirectory(this.#disk, directory);
     RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, (error, storage) => {
       this.removeFile(path);
@@ -109,7 +113,7 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onC
     });
   }
 
-  /** Undefined for a database that is closed, or none of these. */
+  /** Returns undefined for a database that is closed or not in this set. */
   directoryOf(storage: Storage): string | undefined {
     return this.#directories.get(storage);
   }

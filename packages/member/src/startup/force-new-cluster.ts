@@ -1,15 +1,16 @@
 /**
- * --force-new-cluster: a member whose cluster has lost its quorum for good begins a cluster of its own, with its ids and data. It
- * throws the others out, and with them whatever they alone have. So it happens only while none of them can be found, and only once:
- * a flag that was forgotten in a unit file would do it again at some restart, to a cluster that is well by then.
+ * --force-new-cluster: a member whose cluster has permanently lost its quorum continues as a single-member cluster,
+ * with the same IDs and data. It removes the other members, and loses any writes that only they have. So the flag works
+ * only while none of them is reachable, and only once: left in a unit file, it would otherwise break up a healthy
+ * cluster at a later restart.
  *
- *   start with the flag ─┬─ <member-dir>/forced is there ──▶ an ordinary start, and a warning
- *                        ├─ its log removes this member ───▶ refused, nothing is changed
- *                        ├─ another member runs ───────────▶ refused, nothing is changed
- *                        └─ none does ─▶ entries that remove the others are durable ─▶ <member-dir>/forced
+ *   start with the flag ─┬─ <member-dir>/forced exists ────▶ a normal start, with a warning
+ *                        ├─ the WAL removes this member ───▶ rejected, nothing is changed
+ *                        ├─ another member is running ─────▶ rejected, nothing is changed
+ *                        └─ none is ─▶ entries that remove the others are durable ─▶ <member-dir>/forced
  *   start without it ──────▶ <member-dir>/forced is removed: the flag may be used again
  *
- * A crash before the file is there is harmless: the next start finds no others to remove.
+ * A crash before the file is written is harmless: the next start finds no other members to remove.
  */
 import {
   ascending,
@@ -36,34 +37,34 @@ import type { Replay, Wal } from "@quorate/wal";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 import { BootstrapError } from "./bootstrap.ts";
 
-/** A member that would be thrown out although it runs. */
+/** A member that is still running and that --force-new-cluster would remove. */
 export interface Survivor {
   readonly member: Member;
-  /** Where it was found. */
+  /** The URL at which the member responded. */
   readonly url: string;
-  /** The revision of its keys; null if it does not tell. */
+  /** The member's current revision; null if it does not report one. */
   readonly revision: number | null;
 }
 
 /**
- * Looks for members that run, for long enough that one that is just starting is found: for `others`, and for those that have joined
- * while this member was away, which its `membership` does not have.
+ * Probes for running members, long enough to find one that is just starting. It looks for `others`, and for members
+ * that joined while this member was down and are therefore missing from `membership`.
  */
 export type FindSurvivors = (
   others: readonly Member[],
   membership: Pick<Membership, "clusterId" | "isRemoved">,
 ) => Promise<readonly Survivor[]>;
 
-/** A forced start that is about to change the log. */
+/** Describes what --force-new-cluster is about to do, before the WAL is changed. */
 export interface ForceNewClusterPlan {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Undefined if the log does not name this member. */
+  /** This member; undefined if the Raft log does not list it. */
   readonly own: Member | undefined;
   /** The members that will be removed. */
   readonly others: readonly Member[];
   readonly lastEntry: { readonly term: number; readonly index: number };
-  /** So many of the last entries are not known to be committed. */
+  /** The number of entries at the end of the Raft log that are not known to be committed. */
   readonly uncommittedCount: number;
   /** The state that storage holds, borrowed until the call returns. */
   readonly state: Pick<AppliedState, "auth">;
@@ -71,18 +72,18 @@ export interface ForceNewClusterPlan {
 
 interface ForcedStart {
   readonly self: bigint;
-  /** All members once the log is applied, learners included. */
+  /** All members, including learners, once the whole Raft log is applied. */
   readonly members: readonly Member[];
-  /** The log's current term. */
+  /** The current term. */
   readonly term: Term;
-  /** Index of the log's last entry. */
+  /** The index of the last entry in the Raft log. */
   readonly lastIndex: number;
 }
 
 /**
- * The entries that are appended as committed: they remove every other member. If this member is not a voter, it is promoted or added
- * first, because a configuration must never be without voters. A member that has to be added gets etcd's placeholder for its peer
- * URL, which the operator corrects with `member update`.
+ * Returns the entries that remove every other member, to be appended as committed. If this member is not a voter, it is
+ * promoted or added first, because a configuration must always have a voter. A member that has to be added gets etcd's
+ * placeholder peer URL, which the operator corrects with `member update`.
  */
 export function forcedEntries({ self, members, term, lastIndex }: ForcedStart): Entry[] {
   const others = members.filter(({ id }) => id !== self).sort((a, b) => ascending(a.id, b.id));
@@ -114,14 +115,15 @@ interface ForceOptions {
 }
 
 /**
- * Turns the member into a cluster of its own, unless an earlier start has done that. Learners are removed too, or they would still be
- * members of the new cluster.
+ * Turns the member into a single-member cluster, unless an earlier start already did. Learners are removed too, or they
+ * would remain members of the new cluster.
  *
- * etcd drops entries that it does not know to be committed. The log learns of a commit only with later entries, so that would
- * lose the newest acknowledged writes. We keep all entries, and with them perhaps a few that were never acknowledged.
+ * etcd drops entries that it does not know to be committed. Our WAL records a commit only with later entries, so that
+ * would lose the newest acknowledged writes. We keep all entries, possibly including a few that were never
+ * acknowledged.
  *
- * Resolves with the new contents of the log, which are durable. Rejects with {@link BootstrapError} if another member runs or
- * the log removes this one, and with the log's error if that cannot be written.
+ * Resolves with the new, durable contents of the WAL. Rejects with {@link BootstrapError} if another member is running
+ * or the WAL removes this one, and with the WAL's error if the write fails.
  */
 export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const { replay, wal, state, memberId, marker, log } = options;
@@ -132,7 +134,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
     );
     return replay;
   }
-  // A log also has the changes that every member refuses when it applies them.
+  // The WAL may also contain membership changes that every member rejects when applying them.
   const atEnd = state.membership.after(changesAfter(state.backend.flushedIndex, replay.entries), options.maxLearners);
   if (atEnd.isRemoved(memberId)) {
     throw new BootstrapError(
@@ -180,7 +182,7 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
     const name = member.name || idText(member.id);
     return `${name} at ${url}, ${revision === null ? "which does not report its revision" : `with revision ${revision}`}`;
   });
-  // After a crash storage lacks the newest writes, which are in the log. Each is a revision, if it changed anything.
+  // After a crash, the newest writes are only in the WAL. Each adds one revision if it changed anything.
   const { revision } = state.store;
   const writeCount = replay.entries.filter(
     ({ index, type, data }) => index > state.backend.flushedIndex && type === EntryType.Normal && data.length > 0,
@@ -193,14 +195,14 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
   );
 }
 
-/** The changes of the membership among the entries that follow `appliedIndex`. */
+/** Returns the membership changes among the entries after `appliedIndex`. */
 export function changesAfter(appliedIndex: number, entries: readonly Entry[]): MembershipChange[] {
   return entries
     .filter(({ index, type }) => index > appliedIndex && type === EntryType.ConfChange)
     .map(({ data }) => decodeChange(decodeConfChange(data)));
 }
 
-/** The file that says that the last start had the flag, and needs it no more. */
+/** The marker file which records that --force-new-cluster took effect at an earlier start and must be ignored. */
 export class ForceNewClusterMarker {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -218,7 +220,7 @@ export class ForceNewClusterMarker {
     return this.#disk.exists(this.#path);
   }
 
-  /** A failure, such as a full disk, is a warning: the cluster has begun. */
+  /** Creates the file. A failure, such as a full disk, is only a warning, because the new cluster already exists. */
   write(): void {
     if (this.exists()) return;
     try {

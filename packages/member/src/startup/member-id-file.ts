@@ -1,11 +1,11 @@
 /**
- * Remembers in the member's directory which member its database belongs to. With --wal-dir the log lies elsewhere, and an operator
- * may exchange the logs of two members by mistake. The database would then take up the other member's entries, and never fit its
- * own log again.
+ * Records in the member directory which member the database belongs to. With --wal-dir the WAL is elsewhere, and an
+ * operator may swap the WALs of two members by mistake. The database would then apply the other member's entries and
+ * never match its own WAL again.
  *
- *   owner.tmp ── written and synced ──▶ owner      16 hexadecimal digits, the member's id, and a line feed
+ *   owner.tmp ── written and fsynced ──▶ owner      the member ID as 16 hexadecimal digits, and a line feed
  *
- * Directories of earlier releases have no such file. They get it when they are opened.
+ * Data directories of earlier releases lack this file. It is created when they are opened.
  */
 import { idText } from "@quorate/membership";
 import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
@@ -15,7 +15,7 @@ const FILE_BYTES = 17;
 
 export interface MemberIdFileOptions {
   readonly disk: Disk;
-  /** The member's directory, in which the database lies. */
+  /** The member directory, which contains the database. */
   readonly directory: string;
   readonly log: Log;
 }
@@ -33,7 +33,9 @@ export class MemberIdFile {
     this.#log = log;
   }
 
-  /** The id of the member that the database belongs to; null if it is not known. Throws if the file cannot be read. */
+  /**
+   * Returns the ID of the member that owns the database, or null if it is unknown. Throws if the file cannot be read.
+   */
   read(): bigint | null {
     if (!this.#disk.exists(this.#path)) return null;
     const file = this.#disk.open(this.#path, "read");
@@ -46,7 +48,7 @@ export class MemberIdFile {
     }
   }
 
-  /** Writes the file durably. A failure, such as a full disk, is a warning: the next start writes the file. */
+  /** Writes the file durably. A failure, such as a full disk, is only a warning, because the next start retries. */
   write(memberId: bigint): void {
     const temporary = `${this.#path}.tmp`;
     const bytes = Buffer.from(`${memberId.toString(16).padStart(16, "0")}\n`, "latin1");
@@ -67,7 +69,9 @@ export class MemberIdFile {
     }
   }
 
-  /** Forgets the owner durably, before a new member's log is created beside a file that a removed database has left. */
+  /**
+   * Removes the file durably. Call before creating a new member's WAL, in case a deleted database left the file behind.
+   */
   remove(): void {
     if (!this.#disk.exists(this.#path)) return;
     this.#disk.remove(this.#path);
@@ -76,8 +80,8 @@ export class MemberIdFile {
 }
 
 /**
- * Whether the file, which names `owner`, is that of this member. It has no checksum, so an id that differs in one digit counts as a
- * corrupt copy of the member's: the ids of two members are that alike once in 10^17 times.
+ * True if `owner`, the ID read from the file, matches this member. The file has no checksum, so an ID that differs in
+ * one digit counts as a corrupt copy of the member's. Two distinct member IDs are that similar once in 10^17.
  */
 export function isOwnedBy(owner: bigint | null, memberId: bigint): boolean {
   return owner === null || (owner ^ memberId).toString(16).replaceAll("0", "").length <= 1;

@@ -1,13 +1,13 @@
 /**
- * The log of a member that does not run, while another member's database takes the place of its damaged one
- * (database-repair.ts). The log takes that database up as raft takes up a snapshot:
+ * The WAL of a stopped member whose corrupt database is being replaced with a peer's (database-repair.ts). The WAL
+ * adopts that database the way Raft installs a snapshot:
  *
- *   it has the database's last entry   it stays as it is; the entries after that one are applied at the next start
- *   it has not                         it begins anew behind that entry. What it had up to there is in the database or was never
- *                                      committed, and what follows an entry of another term can never be committed
+ *   the WAL has the database's last entry   it is unchanged; the later entries are applied at the next start
+ *   otherwise                               it restarts after that entry. Its earlier entries are in the database or were never
+ *                                           committed, and entries after one with a conflicting term can never be committed
  *
- * So the member forgets no entry that it has confirmed and that can still count. Its term never goes back, and it keeps its vote
- * unless the term rises.
+ * So the member loses no acknowledged entry that can still be committed. Its term never decreases, and it keeps its
+ * vote unless the term increases.
  */
 import type { Storage } from "@quorate/mvcc";
 import { EMPTY_HARD_STATE, index, NO_NODE, term } from "@quorate/raft";
@@ -23,7 +23,7 @@ export class OfflineWal {
   readonly #replay: Replay;
   readonly #platform: Platform;
 
-  /** Throws as `Wal.open` does. The caller holds the directory's lock, and calls {@link close}. */
+  /** Throws the errors of `Wal.open`. The caller must hold the directory's lock, and must call {@link close}. */
   constructor(directory: string, platform: Platform) {
     const { wal, replay } = Wal.open({ disk: platform.disk, directory, log: platform.log, ...segmentSize(platform) });
     this.#wal = wal;
@@ -32,7 +32,7 @@ export class OfflineWal {
     this.identity = decodeIdentity(replay.metadata);
   }
 
-  /** A database must have applied this entry, because the log may have none before it. */
+  /** The lowest applied index that a replacement database may have, because the WAL may lack earlier entries. */
   get leastIndex(): number {
     return Math.max(1, this.#replay.snapshotMark?.index ?? 0);
   }
@@ -43,8 +43,9 @@ export class OfflineWal {
   }
 
   /**
-   * Resolves when the log durably goes on from the database, which must be durable. Call it once; after a crash it may be called
-   * again on the log opened anew. Rejects as {@link check} throws, having changed nothing, or with the log's error.
+   * Makes the WAL continue from this database, which must be durable, and resolves when the WAL is durable too. Call it
+   * once; after a crash it may be called again on the reopened WAL. Rejects with the errors of {@link check}, leaving
+   * the WAL unchanged, or with the WAL's error.
    */
   async adopt(storage: Storage): Promise<void> {
     const { backend, confState } = this.#stateOver(storage);
@@ -86,7 +87,7 @@ export class OfflineWal {
   }
 }
 
-/** The state is only looked at, so the times of its leases do not matter. */
+/** The state is only inspected, so the lease timing does not matter. */
 const UNUSED_LEASE_TIMING: Pick<AppliedStateOptions, "electionTicks" | "heartbeatMs" | "leaseCheckpointMs"> = {
   electionTicks: 10,
   heartbeatMs: 100,

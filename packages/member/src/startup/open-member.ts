@@ -1,17 +1,17 @@
 /**
- * Opens the parts of a member from its log and its database. The log says which member this is, the database which entries are
- * applied; the entries after those are applied again when the member runs. A new member's log is created here, too.
- * server/src/data-directory/open-data-directory.ts calls this on the machine's disk, and tests on a simulated one: nothing here knows which.
+ * Opens a member's WAL and database. The WAL holds the member's identity, and the database its applied index; later
+ * entries are reapplied when the member runs. A new member's WAL is created here too.
+ * server/src/data-directory/open-data-directory.ts calls this with the real disk, and tests with a simulated one.
  *
- *   createLog ──▶ an empty log with the identity ── a crash may come here ──▶ openMember writes the entries that begin a new
- *                                                        cluster; a member that joins one waits for the leader's entries
+ *   createWal ──▶ an empty WAL with the identity ── a crash may happen here ──▶ openMember writes a new cluster's initial
+ *                                                        entries; a joining member waits for the leader's entries
  *
  * Invariants:
- *  - storage is never ahead of the log: a log that ends before the last entry that storage has applied is refused;
- *  - there are several databases if a crash came while a snapshot was being installed. The least advanced one that has reached
- *    the log's newest snapshot mark is used, because a mark is written only after the database that it refers to is durable;
- *  - a log of another member than the database's is refused, and nothing has changed on disk then;
- *  - the checkpoint of the key index is a cache: whatever is wrong with it, the member opens.
+ * - storage is never ahead of the WAL: a WAL that ends before the database's applied index is rejected;
+ * - a crash during a snapshot installation leaves several databases. The oldest one that has reached the WAL's newest
+ *   snapshot marker is used, because a marker is written only after its database is durable;
+ * - a WAL that belongs to a different member than the database is rejected, and nothing on disk is changed;
+ * - the key index checkpoint is a cache: the member opens whatever is wrong with it.
  */
 import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
@@ -47,15 +47,18 @@ export interface Platform {
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
-  /** For raft's own lines, which tools look for under the logger name "raft". */
+  /** The logger for Raft's own log lines, which tools expect under the logger name "raft". */
   readonly raftLog: Log;
-  /** Size of the log's new segments; default: see packages/wal. */
+  /** The size of new WAL segments. For the default, see packages/wal. */
   readonly segmentBytes?: number;
-  /** Replace the sizes of raft's messages and windows. The simulator's are tiny, so that they are reached all the time. */
+  /** Overrides Raft's message and in-flight limits. The simulator's are tiny, so that they are reached constantly. */
   readonly raftLimits?: Partial<RaftLimits>;
-  /** Replaces how often and in which slices the checkpoint of the key index is written. */
+  /** Overrides how often, and in what slice size, the key index checkpoint is written. */
   readonly checkpointSchedule?: CheckpointSchedule | undefined;
-  /** The simulator's is tiny, so that records are read back from the database's files. */
+  /**
+   * Overrides the memory for recent records. The simulator's is tiny, so that records are read back from the database
+   * files.
+   */
   readonly recordMemory?: RecordMemory | undefined;
 }
 
@@ -66,10 +69,10 @@ export type RaftLimits = Pick<
   "maxSizePerMessageBytes" | "maxUncommittedSizeBytes" | "maxInflightMessages" | "maxInflightBytes"
 >;
 
-/** The opened parts that a member is built from. */
+/** The opened resources from which a Member is constructed. */
 export interface MemberResources {
   readonly id: bigint;
-  /** The log is an observer's. */
+  /** True if the WAL belongs to an observer. */
   readonly isObserver: boolean;
   readonly raft: RawNode;
   readonly logStorage: RaftLogStorage;
@@ -79,59 +82,62 @@ export interface MemberResources {
   readonly volumePaths: VolumePaths;
   readonly ids: RequestIds;
   readonly indexCheckpoint: IndexCheckpoint;
-  /** Index of the newest snapshot mark in the log; 0: none. */
+  /** The index of the newest snapshot marker in the WAL; 0 if there is none. */
   readonly markerIndex: number;
-  /** The log had entries before this start. */
+  /** True if the WAL had entries before this start. */
   readonly isInitialized: boolean;
-  /** This start has written the entries that begin a new cluster. */
+  /** True if this start wrote the initial entries of a new cluster. */
   readonly hasBootstrapped: boolean;
-  /** The members to connect to while the log does not name any yet. */
+  /** The peers to connect to while the Raft log does not list any members yet. */
   readonly initialPeers: readonly ClusterMember[];
 }
 
-/** What an operator decides about how a member is opened. */
+/** The operator's settings that affect startup. */
 export interface StartupSettings {
   readonly walDirectory: string;
-  /** Forget the other members and go on alone, with the data there is (force-new-cluster.ts). */
+  /** Removes all other members and continues alone with the local data (force-new-cluster.ts). */
   readonly forceNewCluster: boolean;
-  /** The database is defragmented at a start that can free so much; 0: never. */
+  /** The database is defragmented at startup if that frees at least this many bytes; 0 disables it. */
   readonly bootstrapDefragBytes: number;
 }
 
 export interface OpenOptions {
   readonly settings: StartupSettings &
     Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
-  /** All databases that were found, each complete. Those that are not used are discarded. */
+  /** All complete databases that were found. The unused ones are discarded. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
-  /** Where the database and its companions lie: the checkpoint of the key index, and the note of whose database it is. */
+  /** The directory of the database, the key index checkpoint and the member ID file. */
   readonly memberDirectory: string;
   readonly platform: Platform;
-  /** What the log was created from, if this start did so; null at a restart. */
+  /** The identity from which this start created the WAL; null at a restart. */
   readonly created: Bootstrap | null;
-  /** Finds out who the others are if an earlier start created the log, and ended before there was any entry in it. */
+  /** Discovers the peers if an earlier start created the WAL but exited before writing any entry. */
   readonly identify: (stored: WalIdentity) => Promise<Bootstrap>;
-  /** As in MemberOptions. Default: that of this server. */
+  /** See MemberOptions. Defaults to this server's version. */
   readonly serverVersion?: string | undefined;
   /** Called before `forceNewCluster` removes other members. */
   readonly findSurvivors: FindSurvivors;
-  /** Called when `forceNewCluster` has been allowed, before it changes the log. Default: nothing. */
+  /** Called when `forceNewCluster` has passed its checks, before it changes the WAL. */
   readonly onForcing?: ((plan: ForceNewClusterPlan) => void) | undefined;
 }
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 const INFLIGHT_MESSAGES_MAX = 512;
-/** Entries on their way to one follower: more than a fast network holds, and few enough to send again when it breaks. */
+/**
+ * The most bytes in flight to one follower: enough to saturate a fast network, and little enough to resend after a
+ * disconnect.
+ */
 const INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
-/** Raft refuses proposals while this many bytes of entries are not committed. */
+/** Raft drops proposals while this many bytes of entries are uncommitted. */
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 * 1024;
 const SMALL_VOLUME_BYTES = 1024 ** 3;
 const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
-/** One of these bytes follows the ids in the log of a member that did not begin its cluster. */
+/** One of these bytes follows the IDs in the WAL metadata, unless the member bootstrapped its cluster. */
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 
-/** Creates an empty log that holds the member's identity. The entries that begin the cluster are written when it is opened. */
+/** Creates an empty WAL that holds the member's identity. {@link openMember} writes the cluster's initial entries. */
 export function createWal(bootstrap: Bootstrap, directory: string, platform: Platform): void {
   Wal.create({
     disk: platform.disk,
@@ -146,8 +152,8 @@ export function createWal(bootstrap: Bootstrap, directory: string, platform: Pla
 }
 
 /**
- * Takes over the storages. Rejects with {@link DataDirectoryError}, or with the error of the log or the database. After damage
- * both are closed, so that this process can mend them and open them again.
+ * Takes ownership of the storages. Rejects with {@link DataDirectoryError}, or with the error of the WAL or the
+ * database. If the database is corrupt, both are closed, so that this process can repair and reopen them.
  */
 export async function openMember(options: OpenOptions): Promise<MemberResources> {
   const resources: OpenResources = { wal: null, storages: options.storages };
@@ -161,19 +167,19 @@ export async function openMember(options: OpenOptions): Promise<MemberResources>
   }
 }
 
-/** Whether a start has failed for a reason that a whole database would take away. */
+/** True if startup failed for a reason that an intact database would fix. */
 export function isDatabaseCorruption(error: unknown): error is Error {
   const { kind } = (error ?? {}) as { kind?: unknown };
   return kind === "StorageDamaged" || kind === "RecordCorrupt" || kind === "WalSnapshotMissing";
 }
 
-/** The term of an entry or of the mark; null if the log has neither at this index. */
+/** Returns the term of the entry or snapshot marker at this index, or null if the WAL has neither. */
 export function termAt({ snapshotMark, entries }: Replay, at: number): number | null {
   if (snapshotMark?.index === at) return snapshotMark.term;
   return entries[at - (snapshotMark?.index ?? 0) - 1]?.term ?? null;
 }
 
-/** The log and the databases that an opening has opened so far. */
+/** The WAL and databases opened so far, to be closed if the database turns out to be corrupt. */
 interface OpenResources {
   wal: Wal | null;
   storages: readonly Storage[];
@@ -194,7 +200,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     directory: settings.walDirectory,
     log,
     ...segmentSizeIn(settings.walDirectory, platform),
-    // What a database has applied was durable in the log first; a log that ends earlier has lost entries.
+    // Applied entries were durable in the WAL first, so a WAL that ends earlier has lost entries.
     mustReach: index(least.flushedIndex),
     isUsable: (marker) => marker.index <= most.flushedIndex,
     accept: (metadata) => checkWalOwner(owner, metadata, memberDirectory, settings.walDirectory),
@@ -202,7 +208,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
   resources.wal = wal;
   if (used !== least && termAt(replay, used.flushedIndex) !== used.flushedTerm) {
-    // Rot has taken the member's own database back behind the mark, and the other is of a snapshot that the log never took up.
+    // Corruption has rolled the member's database back before the marker, and the other database is from a snapshot
+    // that was never installed.
     throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
   }
   for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
@@ -236,7 +243,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   const stateOptions = { ...settings, clusterId, clock, log, recordMemory: platform.recordMemory };
   const state = AppliedState.open(used.storage, stateOptions, indexCheckpoint.reader());
   if (!state.storageVersion.isSupported) {
-    // A newer server wrote it, with contents that this one may not understand, or the version is damaged.
+    // Either a newer server wrote the database, possibly with contents that this one does not understand, or the
+    // version is corrupt.
     throw new DataDirectoryError(state.storageVersion.unsupportedReason);
   }
   const tooOld = tooOldMessage(options.serverVersion ?? VERSIONS.etcd, state.membership.clusterVersion);
@@ -251,10 +259,12 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   if (!settings.forceNewCluster) marker.remove();
   let initialPeers: readonly ClusterMember[] = [];
   if (replay.lastIndex === 0) {
-    // There is nobody to leave yet. A flag that stays must not do it later.
+    // There are no members to remove yet. Write the marker anyway, so that a forgotten flag does not remove them at a
+    // later start.
     if (settings.forceNewCluster) marker.write();
     const bootstrap = options.created ?? (await options.identify(identity));
-    // The first entries are the same on all members, and name them all. Those of another list would not fit the others' log.
+    // The initial entries list all members and must be identical everywhere. A different member list would conflict
+    // with the peers' logs.
     if (bootstrap.memberId !== memberId || bootstrap.clusterId !== clusterId) {
       throw new DataDirectoryError(
         `${settings.walDirectory} was created for ${describe(identity)}, but the configuration describes ${describe(bootstrap)}: start it with the flags of its first start, or, as it has stored nothing yet, remove ${memberDirectory} and ${settings.walDirectory}`,
@@ -262,7 +272,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     }
     initialPeers = bootstrap.members;
     if (identity.kind !== "new") {
-      // It may have voted before the leader sent it any entry. Forgetting that, it could vote twice in a term: two leaders.
+      // The member may have voted before it received any entry. If it forgot that vote, it could vote twice in a term
+      // and elect two leaders.
       logStorage.restore(replay, flushedIndex);
     } else {
       const { entries, hardState } = await bootstrapCluster(bootstrap, wal);
@@ -320,14 +331,17 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   };
 }
 
-/** The members once the whole log is applied. Call before the member starts, when the state lacks the last entries. */
+/**
+ * Returns the members as of the end of the Raft log. Call before the member starts, while the last entries are not yet
+ * applied.
+ */
 export function membersAtLogEnd({ state, logStorage }: MemberResources, maxLearners: number): ClusterMember[] {
   const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
   const entries = first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
   return state.membership.after(changesAfter(state.backend.flushedIndex, entries), maxLearners).members();
 }
 
-/** Throws {@link DataDirectoryError} if the log with this metadata is not that of the database's `owner`. */
+/** Throws {@link DataDirectoryError} if the WAL with this metadata does not belong to the database's `owner`. */
 export function checkWalOwner(
   owner: bigint | null,
   metadata: Uint8Array,
@@ -341,7 +355,10 @@ export function checkWalOwner(
   );
 }
 
-/** Defragments the database if that can free enough, while no client waits. A failure leaves the database as it was. */
+/**
+ * Defragments the database before clients are served, if that frees enough space. A failure leaves the database
+ * unchanged.
+ */
 function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): Promise<void> {
   const sizes = {
     "current-db-size-bytes": storage.sizeBytes(),
@@ -362,8 +379,8 @@ function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): 
 }
 
 /**
- * Writes the beginning of a new cluster's log, which is the same on every member, as in etcd: one committed entry for each member.
- * After a crash before that the log has no entries, and the next start writes them.
+ * Writes a new cluster's initial entries, which are identical on every member, as in etcd: one committed entry per
+ * member. After an earlier crash the WAL is empty, and the next start writes them.
  */
 function bootstrapCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[]; hardState: HardState }> {
   const entries = bootstrapEntries(bootstrap);
@@ -402,7 +419,7 @@ function describe({ memberId, clusterId }: WalIdentity): string {
   return `member ${idText(memberId)} of cluster ${idText(clusterId)}`;
 }
 
-/** The usual segments would take too much of a small volume. */
+/** Returns the WAL segment size for this directory. The default would take up too much of a small volume. */
 function segmentSizeIn(directory: string, platform: Platform): { segmentBytes?: number } {
   const { disk } = platform;
   if (platform.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(platform);
