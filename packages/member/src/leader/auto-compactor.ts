@@ -1,12 +1,12 @@
 /**
- * Automatic compaction, as etcd does it: every so often the leader proposes a compaction of old revisions. Followers watch the
- * revision as well, so that one that becomes leader knows how far the store was a retention period ago.
+ * etcd's automatic compaction: the leader periodically proposes a compaction of old revisions. Followers sample the
+ * revision too, so that a new leader knows which revision was current one retention period ago.
  *
- *   periodic, retention d    every i = min(d, 1h)/10 note the revision; once d has passed, and then every min(d, 1h),
- *                            compact what is older than the oldest of the last d/i + 1 notes
+ *   periodic, retention d    sample the revision every i = min(d, 1h)/10; once d has passed, and then every min(d, 1h),
+ *                            compact up to the oldest of the last d/i + 1 samples
  *   revision, retention n    every 5 minutes compact all but the last n revisions
  *
- * A compaction that was refused or lost is tried again at the next look. One that others have done already counts as done.
+ * A rejected or lost compaction is retried at the next check. A revision that is already compacted counts as a success.
  */
 
 import { type ErrorKind, RaftOp } from "@quorate/api";
@@ -16,7 +16,7 @@ import type { EtcdCompaction, MemberOptions } from "../member-options.ts";
 import type { ProposalHandler } from "../proposals/pending-proposals.ts";
 
 export interface AutoCompactorCallbacks {
-  /** The store's current revision. */
+  /** Returns the store's current revision. */
   revision(): number;
   isLeader(): boolean;
   propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void;
@@ -32,15 +32,15 @@ export class AutoCompactor {
   readonly #settings: EtcdCompaction;
   readonly #callbacks: AutoCompactorCallbacks;
   readonly #options: AutoCompactorOptions;
-  /** Time between two looks at the revision. */
+  /** The time between two checks of the revision. */
   readonly #checkIntervalMs: number;
-  /** How many notes of the revision are kept, in periodic mode. */
+  /** The number of revision samples kept in periodic mode. */
   readonly #sampleCount: number;
   readonly #samples: number[] = [];
   #timer: Timer | null = null;
   #lastRevision = 0;
   #lastSuccessMs = 0;
-  /** The first retention period has passed, so compactions are due every min(d, 1h) from here on. */
+  /** True once the first retention period has passed. Compactions are then due every min(d, 1h). */
   #hasBegun = false;
   #isCompacting = false;
 
@@ -80,7 +80,8 @@ export class AutoCompactor {
     const oldest = this.#samples[0]!;
     const waitedMs = this.#options.clock.monotonicMs() - this.#lastSuccessMs;
     const pauseMs = this.#hasBegun ? Math.min(retentionMs, HOUR_MS) : retentionMs;
-    // Half a look of tolerance: a timer that fires a moment early must not put the compaction off to the next look.
+    // Allow half an interval of tolerance, so that a timer that fires slightly early does not postpone the compaction
+    // to the next check.
     if (
       this.#callbacks.isLeader() &&
       waitedMs >= pauseMs - this.#checkIntervalMs / 2 &&

@@ -1,17 +1,18 @@
 /**
- * Lets a leader put the alarm NOSPACE into its log right before the first entry that some voter's volume has no room for. The puts
- * behind the alarm are refused when they are applied, so no database overshoots, however fast clients write, at whichever member, and
- * however far a follower lags.
+ * Lets a leader insert the NOSPACE alarm into the Raft log right before the first entry that would not fit on some
+ * voter's volume. Puts after the alarm are rejected when applied, so no database overshoots, however fast clients
+ * write, through whichever member, and however far a follower lags.
  *
  *     log    ──────────┬──────────────────────────────┬───────┬────────▶
- *                      │◀──── the voter's room ──────▶│ alarm │ refused
- *              applied there when it measured
+ *                      │◀─── the voter's headroom ───▶│ alarm │ rejected
+ *          its applied index when it measured
  *
- * A follower with little room states it in its answers to heartbeats, in two fields that raft does not use there: `rejectHint` is the
- * room in KiB plus one, and `index` the entry after which it counts. Members of etcd's and of earlier releases ignore both and send
- * zeroes. Under such a leader a member raises the alarm when it measures that it has no room (proposals/space-quota.ts).
+ * A follower with little headroom reports it in its heartbeat responses, in two fields that Raft does not use there:
+ * `rejectHint` is the headroom in KiB plus one, and `index` is the entry from which it counts. etcd and earlier
+ * releases ignore both and send zeroes. Under such a leader, a member raises the alarm itself when it measures that it
+ * is full (proposals/space-quota.ts).
  *
- * While every voter has much room, the gate is not active and sees no entry.
+ * While every voter has plenty of headroom, the guard is inactive and inspects no entries.
  */
 import { AlarmType } from "@quorate/api";
 import { idText } from "@quorate/membership";
@@ -24,47 +25,50 @@ export interface DiskSpaceGuardDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "alarms" | "backend" | "membership">;
   readonly volumes: Pick<VolumeMonitor, "measuredIndex" | "headroomBytes">;
-  /** Makes the entry that raises this member's alarm. */
+  /** Returns the data of the entry that raises this member's alarm. */
   readonly alarmOf: (memberId: bigint) => Uint8Array;
 }
 
 export type DiskSpaceGuardOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
 
 interface Headroom {
-  /** The entries after this one may have so many bytes. */
+  /** The entries after `index` may total `bytes`. */
   readonly index: number;
   readonly bytes: number;
-  /** When the member was last heard to be up to date or to have applied more. */
+  /** The time at which the member last reported that it was up to date or had made progress. */
   readonly movedMs: number;
   readonly heardMs: number;
 }
 
-/** The bytes of all entries seen before the one with this index. */
+/** A prefix sum: the total bytes of all entries seen before this index. */
 interface Sum {
   readonly index: number;
   readonly bytes: number;
 }
 
 const KIB = 1024;
-/** A follower that is stuck for this long, or silent for an election timeout, must not stop the cluster: it would not end its alarm. */
+/**
+ * A follower that makes no progress for this long, or is silent for an election timeout, is ignored. It would never
+ * clear its alarm, and must not block the cluster.
+ */
 const STUCK_MS = 5000;
-/** A sum is kept for about every so many bytes, for up to 1 GiB. */
+/** One prefix sum is kept per this many bytes, covering up to 1 GiB. */
 const SUM_EVERY_BYTES = 16 * 1024;
 const SUMS_MAX = 65_536;
 
 export class DiskSpaceGuard {
-  /** Some voter has little room, so {@link entryBefore} has to see each entry. */
+  /** True if some voter has little headroom, so that {@link entryBefore} must be called for each entry. */
   isActive = false;
   readonly #deps: DiskSpaceGuardDeps;
   readonly #options: DiskSpaceGuardOptions;
   readonly #headrooms = new Map<bigint, Headroom>();
-  /** Ascending. */
+  /** Prefix sums by ascending index. */
   #sums: Sum[] = [];
   #seenBytes = 0;
-  /** The `#seenBytes` beyond which the member with the least room has none. */
+  /** The value of `#seenBytes` at which the fullest voter runs out of headroom. */
   #limitBytes: number = Number.POSITIVE_INFINITY;
   #fullestId = 0n;
-  /** The index of the last alarm that was put into the log here. */
+  /** The index of the last alarm that this guard inserted. */
   #alarmIndex = 0;
 
   constructor(deps: DiskSpaceGuardDeps, options: DiskSpaceGuardOptions) {
@@ -72,12 +76,12 @@ export class DiskSpaceGuard {
     this.#options = options;
   }
 
-  /** The least room that a voter has left after the entries in the log; infinite while all have much. */
+  /** The smallest headroom of any voter after all entries in the Raft log; infinite while all have plenty. */
   get leastHeadroomBytes(): number {
     return this.#limitBytes - this.#seenBytes;
   }
 
-  /** On a follower: adds its room to an answer to a heartbeat, if that is little. */
+  /** On a follower: adds its headroom to an outgoing heartbeat response, if it is low. */
   annotateHeartbeatResponse(response: Message): void {
     const { headroomBytes, measuredIndex } = this.#deps.volumes;
     if (headroomBytes >= LOW_HEADROOM_BYTES) return;
@@ -85,7 +89,7 @@ export class DiskSpaceGuard {
     response.rejectHint = toIndex(1 + Math.floor(Math.max(0, headroomBytes) / KIB));
   }
 
-  /** On the leader: call with each answer to a heartbeat. */
+  /** On the leader: call with each heartbeat response. */
   onHeartbeatResponse({ from, index, rejectHint }: Message): void {
     if (rejectHint > 0) this.#note(from, index, (rejectHint - 1) * KIB);
     else if (this.#headrooms.delete(from)) this.#update();
@@ -100,7 +104,7 @@ export class DiskSpaceGuard {
     if (this.isActive) this.#update();
   }
 
-  /** Call when another member leads, or this one. Indexes may stand for other entries from now on. */
+  /** Call on every leader change. The recorded indexes may then refer to different entries. */
   leaderChanged(): void {
     this.#headrooms.clear();
     this.#sums = [];
@@ -111,7 +115,7 @@ export class DiskSpaceGuard {
   /** Call for each entry that the leader is about to append at `index`. Returns the data of an entry to append before it, or null. */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null {
     const sums = this.#sums;
-    // Raft has dropped the entries that were to have these indexes.
+    // Raft dropped the entries that were to get these indexes.
     while (sums.length > 0 && sums[sums.length - 1]!.index >= index) this.#seenBytes = sums.pop()!.bytes;
     const last = sums[sums.length - 1];
     if (last === undefined || this.#seenBytes - last.bytes >= SUM_EVERY_BYTES)

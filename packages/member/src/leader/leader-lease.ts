@@ -1,23 +1,24 @@
 /**
- * Decides whether a member that believes to be the leader still is one. A process may stand still (a suspended machine, a
- * stopped container) while the others elect a new leader. Raft deposes a leader that hears from no quorum, but it counts its own
- * ticks for that, and they stand still as well. A paused leader that went on with its clock would end leases that
+ * Decides whether a leader may still trust its leadership (a leader lease). A process may be paused, as in a suspended
+ * machine or a stopped container, while the peers elect a new leader. Raft deposes a leader that loses its quorum, but
+ * measures that in ticks, which are paused too. A resumed leader that relied on its clock would revoke leases that
  * clients have renewed at the new leader.
  *
- * So a leader is trusted only while its ticks come in time. After a pause a round among the members has to confirm it, which the
- * followers of a new leader don't. The round does not wait for entries to be applied: leases are renewed even beside an entry
- * that takes longer to apply than they last.
+ * So a leader is trusted only while its ticks are on time. After a pause, a ReadIndex round must confirm it, which
+ * fails if a quorum follows a new leader. The round does not wait for entries to be applied, so leases can be renewed
+ * even during an entry that takes longer to apply than their TTL.
  *
- *   beyond doubt ── ticks have stood still ──▶ in doubt, a round under way ── confirmed ──▶ beyond doubt
- *                                                └── failed: the next tick begins another ─┘
+ *   trusted ── ticks were late ──▶ unconfirmed, a round in progress ── confirmed ──▶ trusted
+ *                                        └── failed: the next tick starts another ─┘
  *
- * That is enough to revoke a lease, which the log decides in the end. A renewal is answered without the log, and a leader that is cut
- * off ticks on for up to two election timeouts while the others may have elected its successor at once. So a renewal needs a round that
- * began less than half an election timeout ago. No successor was elected before that round began, and a successor adds a whole election
- * timeout to every lease: it keeps the promise without knowing of it. The round's age is taken from the wall clock too, which goes on
- * while a suspended machine's monotonic clock stands still. A wall clock that is set costs a round, and nothing else.
+ * That suffices for revoking a lease, which goes through Raft anyway. A renewal bypasses Raft, and a partitioned leader
+ * keeps ticking for up to two election timeouts, while the peers may have elected a new leader immediately. So a
+ * renewal needs a round that began less than half an election timeout ago. No new leader was elected before that round
+ * began, and a new leader extends every lease by a whole election timeout, so it honors the renewal without knowing of
+ * it. The round's age is also measured by the wall clock, which keeps running while a suspended machine's monotonic
+ * clock stops. A wall clock adjustment only costs an extra round.
  *
- * Keep-alives and LeaderDuties ask here before they rely on the time that leases have left.
+ * Keep-alives and LeaderTasks check here before they rely on the remaining TTL of a lease.
  */
 
 import { Role } from "@quorate/raft";
@@ -34,7 +35,7 @@ export class LeaderLease {
   readonly #options: LeaderLeaseOptions;
   #isUnconfirmed = false;
   #isRequestPending = false;
-  /** When the latest round that confirmed this member began, by both clocks. */
+  /** The start of the latest round that confirmed this leader, by the monotonic clock and the wall clock. */
   #confirmedMs: number = Number.NEGATIVE_INFINITY;
   #confirmedWallMs: number = Number.NEGATIVE_INFINITY;
   #confirmingCount = 0;
@@ -44,22 +45,25 @@ export class LeaderLease {
     this.#options = options;
   }
 
-  /** This member leads, and its ticks have come in time. */
+  /** True if this member is the leader and its ticks have been on time. */
   get isTrustedLeader(): boolean {
     if (!this.#isLeader || this.#isUnconfirmed) return false;
     const { clock, heartbeatMs } = this.#options;
     return clock.monotonicMs() - this.#consensus.lastTickMs <= TRUSTED_TICKS * heartbeatMs;
   }
 
-  /** Calls back with whether this member leads: at once if there is no doubt, otherwise after a round among the members. */
+  /**
+   * Calls back with whether this member is the leader: immediately if it is trusted, otherwise after confirming with a
+   * quorum.
+   */
   confirm(done: (isLeader: boolean) => void): void {
     if (!this.#isLeader || this.isTrustedLeader) done(this.#isLeader);
     else this.confirmWithQuorum(done);
   }
 
   /**
-   * Whether this member may renew a lease without a round of its own. Begins a round well before the last one is too old, so that a
-   * steady flow of renewals never waits. Hot: every keep-alive asks.
+   * True if this member may renew a lease without first confirming its leadership. Starts a new round well before the
+   * last one expires, so that a steady flow of renewals never waits. Hot path: called for every keep-alive.
    */
   mayRenew(): boolean {
     if (!this.#isLeader || this.#isUnconfirmed) return false;
@@ -73,7 +77,7 @@ export class LeaderLease {
     return true;
   }
 
-  /** Calls back with whether this member leads, after a round among the members that began after this call. */
+  /** Calls back with whether this member is the leader, after a ReadIndex round that starts after this call. */
   confirmWithQuorum(done: (isLeader: boolean) => void): void {
     if (!this.#isLeader) return done(false);
     const { clock } = this.#options;
@@ -92,8 +96,9 @@ export class LeaderLease {
   }
 
   /**
-   * Call once a heartbeat, before raft gets the tick. After a pause one new tick proves nothing: raft still counts the answers
-   * from before the pause as recent, for up to an election timeout. So this member stays in doubt until a round has confirmed it.
+   * Call once per heartbeat interval, before Raft is ticked. After a pause, a new tick proves nothing, because Raft
+   * treats responses from before the pause as recent for up to an election timeout. So the leader stays unconfirmed
+   * until a round succeeds.
    */
   tick(): void {
     if (!this.#isLeader || this.isTrustedLeader) return;
@@ -106,7 +111,7 @@ export class LeaderLease {
     });
   }
 
-  /** Call when this member has stopped leading. */
+  /** Call when this member has lost its leadership. */
   deposed(): void {
     this.#isUnconfirmed = false;
   }

@@ -1,7 +1,6 @@
 /**
- * What a member does while it leads. It runs the clock of the leases: it revokes expired ones and records now and then how much
- * time the others have left. It decides which version the cluster runs at ({@link VersionMonitor}), and it ends alarms of members
- * that were removed.
+ * The leader's background tasks. It revokes expired leases, checkpoints the remaining TTL of the others, decides the
+ * cluster version ({@link VersionMonitor}), and clears the alarms of removed members.
  */
 import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import {
@@ -43,14 +42,14 @@ interface LeaderTasksOptions extends VersionMonitorOptions {
 }
 
 /**
- * On a member that does not lead these functions do nothing.
+ * These methods do nothing unless this member is the leader.
  *
  * Invariants:
- *  - the leases' clock starts only when every entry from before the leader's term is applied;
- *  - only a leader that certainly leads revokes a lease, and the revocation is dropped if this member no longer leads when it
- *    would be proposed: a client may have renewed the lease at the next leader, which decides anew;
- *  - no lease is revoked while proposals wait for a slow entry or for storage: by the time the revocation was applied, a client
- *    could have renewed the lease, or have taken a new one under its id.
+ * - the lease clocks start only when all entries from before the leader's term are applied;
+ * - only a confirmed leader revokes a lease, and the revocation is dropped if leadership is lost before it is proposed:
+ *   a client may have renewed the lease at the next leader, which decides for itself;
+ * - no lease is revoked while proposals are blocked by a slow entry or by storage: before the revocation was applied, a
+ *   client could renew the lease or create a new one with the same ID.
  */
 export class LeaderTasks {
   readonly #deps: LeaderTasksDeps;
@@ -67,7 +66,10 @@ export class LeaderTasks {
     });
   }
 
-  /** Call when the first entry of a term is applied. All earlier entries are too, so a new leader may start the leases' clock. */
+  /**
+   * Call when the first entry of a term is applied. All earlier entries are applied by then, so a new leader may start
+   * the lease clocks.
+   */
   termBegan(term: number): void {
     const { consensus, state } = this.#deps;
     // A new leader may still be applying the first entries of earlier terms.
@@ -81,17 +83,19 @@ export class LeaderTasks {
     this.#versions.check();
   }
 
-  /** Call when this member has stopped leading. */
+  /** Call when this member has lost its leadership. */
   deposed(): void {
     this.#deps.state.lessor.demote();
   }
 
-  /** Asks all members for their versions and, if those allow or demand it, changes the version the cluster runs at. */
+  /** Fetches all members' versions, and changes the cluster version if they allow or require it. */
   checkVersions(): void {
     this.#versions.check();
   }
 
-  /** Ends the alarms of removed members: no operator could end them any more, and they would block writes for ever. */
+  /**
+   * Clears the alarms of removed members. No operator could disarm them any more, and they would block writes forever.
+   */
   disarmRemoved(): void {
     const { consensus, state } = this.#deps;
     if (consensus.role !== Role.Leader) return;
@@ -102,12 +106,12 @@ export class LeaderTasks {
     }
   }
 
-  /** Asks all members for their versions and ends a downgrade that all of them have made. */
+  /** Fetches all members' versions, and finishes a downgrade that all of them have completed. */
   checkDowngrade(): void {
     this.#versions.checkDowngrade();
   }
 
-  /** Revokes expired leases, except those that were renewed while it was being confirmed that this member leads. */
+  /** Revokes expired leases, except those that were renewed while leadership was being confirmed. */
   expireLeases(): void {
     const { state, leaderLease, consensus, counters } = this.#deps;
     if (consensus.mustWait) return;
@@ -124,10 +128,14 @@ export class LeaderTasks {
     });
   }
 
-  /** Waits for no round, so that the entry by which a later renewal clears a checkpoint comes after it in the log. */
+  /**
+   * Proposes the due lease checkpoints. It does not confirm leadership first, so that the entry with which a later
+   * renewal clears a checkpoint follows it in the Raft log.
+   */
   #checkpointLeases(): void {
     const { lessor, membership } = this.#deps.state;
-    // A leader that had forgotten a checkpoint in a start would renew without clearing it, and the others would still go by it.
+    // A leader that lost a checkpoint in a restart would renew the lease without clearing it, and the other members
+    // would keep using it.
     if (!persistsCheckpoints(membership.clusterVersion)) return;
     const checkpoints = lessor.dueCheckpoints();
     if (checkpoints.length === 0) return;
@@ -141,10 +149,13 @@ export class LeaderTasks {
   }
 }
 
-/** For proposals that the next round makes again if they are lost. */
+/** The handler for proposals that the next periodic run repeats if they are lost. */
 const IGNORED: ProposalHandler = { applied: () => {}, failed: () => {} };
 
-/** Asks members for their server versions. Calls back later, never at once, with the answers in order; null where none came. */
+/**
+ * Fetches the server versions of members. Calls back asynchronously with one version per member, in order; null where
+ * there was no response.
+ */
 export type FetchVersions = (
   members: readonly ClusterMember[],
   done: (versions: readonly (string | null)[]) => void,
@@ -164,9 +175,9 @@ interface VersionMonitorCallbacks {
 }
 
 /**
- * Lets the leader decide which version the cluster runs at. When its term has begun, and then every few seconds, it asks all
- * members for their server versions and proposes the version that follows from them. During a downgrade it ends the
- * downgrade once every member runs the older version. membership/cluster-version.ts holds the rules, which are etcd's.
+ * Lets the leader decide the cluster version. At the start of its term, and every few seconds after that, it fetches
+ * all members' server versions and proposes the resulting cluster version. It finishes a downgrade once every member
+ * runs the older version. membership/cluster-version.ts has the rules, which are etcd's.
  */
 export class VersionMonitor {
   readonly #options: VersionMonitorOptions;
@@ -178,18 +189,18 @@ export class VersionMonitor {
     this.#callbacks = callbacks;
   }
 
-  /** Asks all members and proposes another cluster version if one is due. */
+  /** Fetches all members' versions, and proposes a new cluster version if one is due. */
   check(): void {
     this.#ask((servers) => this.#decide(servers));
   }
 
-  /** Asks all members and ends the downgrade under way if it is done. */
+  /** Fetches all members' versions, and finishes the current downgrade if it is complete. */
   checkDowngrade(): void {
     const target = this.#callbacks.membership().downgradeTarget;
     if (target !== null) this.#ask((servers) => this.#endDowngrade(target, servers));
   }
 
-  /** Asks all members, unless a round is under way. */
+  /** Fetches all members' versions, unless a fetch is already in progress. */
   #ask(use: (servers: readonly (string | null)[]) => void): void {
     if (this.#isRequestPending || !this.#callbacks.isLeader()) return;
     const { memberId, serverVersion, fetchVersions } = this.#options;
@@ -204,7 +215,7 @@ export class VersionMonitor {
     this.#isRequestPending = true;
     fetchVersions(others, (versions) => {
       this.#isRequestPending = false;
-      // A member that joined meanwhile has not been asked. The next round asks it.
+      // A member that joined during the fetch was not queried. The next check includes it.
       const isComplete = this.#callbacks
         .membership()
         .members()
@@ -223,17 +234,17 @@ export class VersionMonitor {
         if (from === null) log.info("set initial cluster version", { "cluster-version": to });
         else log.info("updated cluster version", { from, to });
       },
-      // The next round proposes it again.
+      // The next check proposes it again.
       failed: () => {},
     });
   }
 
   #endDowngrade(target: string, servers: readonly (string | null)[]): void {
-    // An operator may have asked for another downgrade meanwhile.
+    // An operator may have requested a different downgrade meanwhile.
     if (target !== this.#callbacks.membership().downgradeTarget || !isDowngradeDone(target, servers)) return;
     this.#options.log.info("the cluster has been downgraded", { "cluster-version": target });
     const bytes = DowngradeInfoSetRequest.encode({ enabled: false });
-    // The next round proposes it again if it is lost.
+    // If the proposal is lost, the next check repeats it.
     this.#callbacks.propose(RaftOp.DowngradeInfoSet, bytes, { applied: () => {}, failed: () => {} });
   }
 }

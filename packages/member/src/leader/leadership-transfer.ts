@@ -1,6 +1,6 @@
 /**
- * Who has led and since when, and who leads next: what this member remembers of its leaders, and how a new one comes without waiting
- * for an election timeout.
+ * Leadership transfer and fast failover: tracks leader changes, and gets a new leader elected without waiting for an
+ * election timeout.
  */
 
 import { idText } from "@quorate/membership";
@@ -11,7 +11,7 @@ import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
-/** Called with null when the chosen member leads. */
+/** Called with null once the transferee is the leader. */
 type TransferDone = (error: TransferFailed | null) => void;
 
 class TransferFailed extends Error {
@@ -20,12 +20,12 @@ class TransferFailed extends Error {
 
 type LeadershipOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
 
-/** Which members this one is connected with. Tells whether a lost connection explains a timeout. */
+/** Describes which peers are connected, to decide whether a lost connection explains a timeout. */
 export interface Connectivity {
   readonly memberId: NodeId;
   /** All members, learners included. */
   readonly memberIds: readonly NodeId[];
-  /** Monotonic time since which the connection has lasted; null if there is none. */
+  /** Returns the monotonic time since which this peer has been connected, or null if it is not. */
   activeSinceMs(id: NodeId): number | null;
 }
 
@@ -38,11 +38,11 @@ interface Transfer {
 }
 
 /**
- * Remembers who has led and since when, as this member saw it, and hands leadership over. Proposals that ran out of time ask here
- * what to tell their client.
+ * Tracks leader changes as seen by this member, and performs leadership transfers. It also chooses the error for a
+ * proposal that timed out.
  *
- *   transfer ──▶ raft ─▶ … ─▶ the other member leads: done(null)
- *                         └─▶ `limitMs` have passed: done(error); raft itself gives up after an election timeout
+ *   transfer ──▶ Raft ─▶ … ─▶ the transferee is leader: done(null)
+ *                         └─▶ `limitMs` have passed: done(error); Raft itself aborts after an election timeout
  */
 export class Leadership {
   readonly #raft: { transferLeadership(to: NodeId): void };
@@ -51,7 +51,7 @@ export class Leadership {
   #isLeader = false;
   #lastElectedMs: number | null = null;
   #leaderlessSinceMs: number | null;
-  /** One for each call under way, and one for a stop. */
+  /** Pending transfers: one per call in progress, and one for a shutdown. */
   #transfers: Transfer[] = [];
 
   constructor(raft: { transferLeadership(to: NodeId): void }, options: LeadershipOptions) {
@@ -70,11 +70,11 @@ export class Leadership {
     return this.#leaderlessSinceMs;
   }
 
-  /** Why a proposal that raft got at `startedMs` has not been applied in time; the reasons are those of etcd. */
+  /** Returns the error for a proposal that was passed to Raft at `startedMs` and timed out. The errors are etcd's. */
   timeoutOf(startedMs: number, connectivity: Connectivity): TimeoutReason {
     const { electionTicks, heartbeatMs } = this.#options;
     const electedMs = this.#lastElectedMs;
-    // Only the member that won the election knows when it was, so followers never give this reason.
+    // Only the winner of an election knows its time, so followers never return this error.
     if (electedMs !== null && startedMs > electedMs - 2 * electionTicks * heartbeatMs && startedMs < electedMs) {
       return "TimeoutLeaderFailure";
     }
@@ -98,14 +98,17 @@ export class Leadership {
     this.#settle();
   }
 
-  /** Asks raft to hand leadership to `to`. Calls back when that member leads, or with an error after `limitMs`. */
+  /**
+   * Asks Raft to transfer leadership to `to`. Calls back when that member is the leader, or with an error after
+   * `limitMs`.
+   */
   transfer(to: NodeId, limitMs: number, done: TransferDone): void {
     this.#transfers.push({ to, untilMs: this.#options.clock.monotonicMs() + limitMs, done });
     this.#raft.transferLeadership(to);
     this.#settle();
   }
 
-  /** Call once a heartbeat. */
+  /** Call once per heartbeat interval. */
   tick(): void {
     if (this.#transfers.length > 0) this.#settle();
   }
@@ -138,28 +141,30 @@ interface FastFailoverDeps {
 
 type FastFailoverOptions = Pick<MemberOptions, "log" | "preVote" | "random" | "timers">;
 
-/** The followers' slots together: within this time each of them has had its turn to stand for election. */
+/** The period that is divided into one campaign slot per follower. */
 const CAMPAIGN_WINDOW_MS = 200;
 /**
- * A leader that has handed over follows for this long before it stops. The writes that waited for the new leader are committed
- * meanwhile, with its help, and before the others have broken connections to deal with.
+ * How long a former leader stays up as a follower after a transfer. It helps to commit the writes that waited for the
+ * new leader, before its peers have to deal with broken connections.
  */
 const LINGER_MS = 100;
 
 /**
- * Finds the next leader without waiting for an election timeout. A leader that stops hands over to a follower; when a leader's
- * process has ended without that, the followers that notice it stand for election at once, one after the other.
+ * Elects the next leader without waiting for an election timeout. A leader that shuts down transfers its leadership. If
+ * a leader's process exits without doing so, the followers that notice campaign promptly, one after the other.
  *
- *   the leader stops    ─▶ the voter it has been connected with for longest ─▶ Leadership.transfer
- *   it is damaged       ─▶ a voter that has all that is committed ─▶ Leadership.transfer
- *   the leader is gone  ─▶ forgotten ─▶ each follower in its slot ─▶ no election since? ─▶ campaign
+ *   the leader shuts down  ─▶ the longest-connected voter ─▶ Leadership.transfer
+ *   the leader is corrupt  ─▶ a voter with all committed entries ─▶ Leadership.transfer
+ *   the leader has exited  ─▶ forgotten ─▶ each follower in its slot ─▶ no election since? ─▶ campaign
  */
 export class FastFailover {
   readonly #deps: FastFailoverDeps;
   readonly #options: FastFailoverOptions;
   #isStopped = false;
   #isTransferring = false;
-  /** `electionsSeen` when this member began to wait for its slot; null while it does not wait. */
+  /**
+   * The value of `electionsSeen` when this member began to wait for its campaign slot; null while it is not waiting.
+   */
   #seen: number | null = null;
 
   constructor(deps: FastFailoverDeps, options: FastFailoverOptions) {
@@ -167,7 +172,7 @@ export class FastFailover {
     this.#options = options;
   }
 
-  /** Lets a leader hand over, if that takes no longer than `limitMs`. Calls back in any case, when the member may stop. */
+  /** Transfers leadership before a shutdown, waiting at most `limitMs`. Always calls back, when the member may stop. */
   handOver(limitMs: number, done: () => void): void {
     const target = this.#transferee();
     if (target === null) {
@@ -192,8 +197,8 @@ export class FastFailover {
   }
 
   /**
-   * Lets a leader whose damaged database yields no snapshot hand over to a voter that is up to date, if there is one. Chance picks it,
-   * so that two damaged members do not pass the leadership back and forth for ever.
+   * Transfers leadership to an up-to-date voter, if any, because this leader's corrupt database cannot produce a
+   * snapshot. The voter is picked at random, so that two corrupt members do not pass leadership back and forth forever.
    */
   transferAfterCorruption(limitMs: number): void {
     const { memberId, state, consensus, leadership, network } = this.#deps;
@@ -219,20 +224,21 @@ export class FastFailover {
   }
 
   /**
-   * Call when another member's process has ended or was removed. If it was the leader, this member forgets it, waits for its
-   * slot and stands for election, unless it has voted or seen a new term by then: it would depose a new leader that has not
-   * had time to send a heartbeat.
+   * Call when a peer has exited or was removed. If it was the leader, this member forgets it, waits for its slot and
+   * campaigns. It does not campaign if it has voted or seen a new term by then, because it would depose a new leader
+   * that has not sent a heartbeat yet.
    *
-   * If only this member has lost the leader, the others refuse the pre-vote, and the leader's next heartbeat makes this one
-   * follow again. Without pre-vote the attempt would depose a healthy leader, so nothing is done then.
+   * If only this member has lost contact with the leader, the peers reject the pre-vote, and the leader's next
+   * heartbeat makes this member follow again. Without pre-vote the campaign would depose a healthy leader, so nothing
+   * is done in that case.
    */
   memberGone(id: NodeId, why: "has exited" | "was removed"): void {
     const { memberId, state, consensus } = this.#deps;
     const { preVote, timers, random, log } = this.#options;
     if (id !== consensus.leader || consensus.role === Role.Leader || !preVote || this.#isStopped) return;
-    // Learners and removed members don't stand for election.
+    // Learners and removed members do not campaign.
     if (state.membership.member(memberId)?.isLearner !== false) return;
-    // This is reported once for each of the leader's streams.
+    // Ignore duplicates: the exit is reported once for each stream to the leader.
     if (this.#seen === consensus.electionsSeen) return;
     log.info(`the leader ${why}; standing for election soon`, { "leader-member-id": idText(id) });
     consensus.forgetLeader();
@@ -246,8 +252,9 @@ export class FastFailover {
   }
 
   /**
-   * How long to wait before standing for election. Two candidates at once may split the votes, which costs an election timeout,
-   * so every voter has a slot of its own. It uses only the first half, because not all notice the end at the same moment.
+   * Returns the delay before campaigning. Two simultaneous candidates may split the vote, which costs an election
+   * timeout, so each voter has its own slot. It uses only the slot's first half, because voters notice the exit at
+   * different moments.
    */
   #campaignDelayMs(gone: NodeId, random: Random): number {
     const { memberId, state } = this.#deps;
@@ -261,7 +268,7 @@ export class FastFailover {
     this.#isStopped = true;
   }
 
-  /** The voter that this leader has been connected with for longest; null if there is none or this member does not lead. */
+  /** Returns the longest-connected voter, or null if there is none or this member is not the leader. */
   #transferee(): NodeId | null {
     const { memberId, state, consensus, network } = this.#deps;
     if (consensus.role !== Role.Leader) return null;

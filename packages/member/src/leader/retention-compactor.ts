@@ -1,12 +1,13 @@
 /**
- * The automatic compaction of clusters that were made by --address: the leader keeps the history of the retention, a day, and less if
- * space is short. Followers count the time as well, so that one that becomes leader goes on where the other has stopped.
+ * The automatic compaction of clusters started with --address. The leader keeps the history for the retention period,
+ * one day, and for less if space is short. Followers track revision ages too, so that a new leader continues where the
+ * old one stopped.
  *
- *   by age      at most once an hour, compact what is older than the retention (revision-ages.ts)
- *   for space   when the history has 8/10 of its limit, weigh it by age, and compact the oldest until half of the limit is left
+ *   by age      at most once an hour, compact revisions older than the retention (revision-ages.ts)
+ *   for space   when the history reaches 8/10 of its limit, measure it by age, and compact the oldest until half of the limit is left
  *
- * Writes go on meanwhile: proposals/space-quota.ts lets the history borrow what the quota has left. A compaction that was refused or lost is
- * tried again. One that others have done already counts as done.
+ * Writes continue meanwhile, because proposals/space-quota.ts lets the history borrow the unused quota. A rejected or
+ * lost compaction is retried. A revision that is already compacted counts as a success.
  */
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
@@ -28,13 +29,13 @@ export interface RetentionCompactorOptions extends Pick<MemberOptions, "clock" |
   readonly retentionMs: number;
 }
 
-/** Every six minutes, for a retention of a day. */
+/** One check every six minutes, for a retention of a day. */
 const CHECKS_PER_RETENTION = 240;
-/** A compaction reads all live records, so those by age come at no more than every tenth look. */
+/** A compaction reads all live records, so compactions by age run at most at every tenth check. */
 const CHECKS_PER_COMPACTION = 10;
 const SHORT_SHARE = 0.8;
 const LEFT_SHARE = 0.5;
-/** The pause before a compaction for space is tried again. */
+/** The delay before a compaction for space is retried. */
 const RETRY_MS = 1000;
 
 export class RetentionCompactor {
@@ -43,7 +44,7 @@ export class RetentionCompactor {
   readonly #ages: RevisionAges;
   readonly #intervals: Intervals;
   #checksToSkip = 0;
-  /** The history is being weighed, or a compaction is on its way into the log. */
+  /** True while the history is being measured, or a compaction proposal is pending. */
   #isBusy = false;
   #retryAtMs = 0;
 
@@ -68,7 +69,9 @@ export class RetentionCompactor {
     this.#retryAtMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Begins to make room if the history nears its limit. Hot: call after each turn, and now and then without one. */
+  /**
+   * Starts a compaction if the history is near its limit. Hot path: call after each turn, and periodically when idle.
+   */
   checkSpace(): void {
     const { state, space, consensus } = this.#deps;
     const { store } = state;
@@ -78,7 +81,7 @@ export class RetentionCompactor {
     const walk = new CompactionEstimator(store);
     runSpaceScan(this.#deps, walk, null, (error) => {
       const { historyBytes } = store.index;
-      // The figures are of no use if somebody else has compacted meanwhile.
+      // The measurements are stale if another compaction ran meanwhile.
       if (error !== null || store.compactRevision !== walk.compactRevision) return this.#pause();
       const revision = walk.revisionThatFrees(historyBytes - LEFT_SHARE * space.historyLimitBytes);
       const fields = { "history-bytes": historyBytes, "history-limit-bytes": space.historyLimitBytes };

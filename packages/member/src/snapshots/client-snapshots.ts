@@ -1,15 +1,15 @@
 /**
- * Makes the snapshots that clients download. Each is a file with everything that was applied at one moment. A worker writes it,
- * and clients then read it piece by piece.
+ * Creates the snapshots that clients download. Each is a file with the applied state at one moment. A worker thread
+ * writes it, and clients then read it in chunks.
  *
- *   open ──▶ wait for the file being made ──▶ flush ──▶ storage writes the file ──▶ clients read it ──▶ the file is gone
+ *   open ──▶ wait for the current write ──▶ flush ──▶ storage writes the file ──▶ clients read it ──▶ the file is closed
  *
- * One file is made at a time. It serves all clients that ask before it is begun, and later ones as long as nothing new is
- * applied. It exists as long as one of them reads it, and has no name on the disk, so nothing is left behind however that ends.
- * The log is not kept for a client's snapshot: a cluster restored from it begins a log of its own.
+ * One file is written at a time. It serves all clients that ask before its write starts, and later ones as long as
+ * nothing new is applied. It exists while a client reads it, and is unlinked, so nothing is left on disk however the
+ * download ends. The Raft log is not retained for a client's snapshot, because a restored cluster starts a new log.
  *
- * A client may stop reading without ending its call, as backups do that hang. Its file takes as much disk as a database, and is
- * kept until the room is needed for another client. Then the file goes whose clients have read nothing for longest.
+ * A client, such as a hung backup job, may stop reading without closing its call. Its file takes as much disk space as
+ * the database, and is kept until another client needs the space. Then the file that has been idle longest is evicted.
  */
 
 import { RequestRefusal } from "@quorate/api";
@@ -19,19 +19,28 @@ import type { MemberOptions } from "../member-options.ts";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
 
-/** The most files at a time. Each takes a file descriptor of those that are kept back from connections (server/src/http/connection-limiter.ts). */
+/**
+ * The most snapshot files at a time. Each uses one of the file descriptors that the server reserves outside its
+ * connection limits.
+ */
 export const CLIENT_SNAPSHOT_FILES_MAX = 16;
-/** Up to here a file is made if the disk has room for it. For more, twice the size of all files must be free on the disk. */
+/**
+ * Up to this many files are created whenever they fit. For more, the free disk space must be twice the size of all
+ * files.
+ */
 export const CLIENT_SNAPSHOT_FILES_USUAL = 4;
-/** A client that has read nothing for this long may lose its file to others. Storage at its end may well stall for half of it. */
+/**
+ * A client that has read nothing for this long may have its file evicted. The client's own storage may well stall for
+ * half of this time.
+ */
 export const CLIENT_SNAPSHOT_IDLE_MS = 60_000;
 
-/** There are as many files as there may be, and all of them are being made or read. */
+/** The limit on snapshot files is reached, and all of them are being written or read. */
 export class TooManySnapshots extends RequestRefusal {
   readonly kind = "TooManyRequests";
 }
 
-/** The client had read nothing for long, and another needed the room. */
+/** The snapshot was evicted, because its client was idle too long and another client needed the space. */
 export class SnapshotGivenUp extends Error {
   constructor() {
     super("snapshot was evicted: it was not read for too long, and another snapshot needs the space");
@@ -46,22 +55,28 @@ export interface ClientSnapshotsCallbacks {
   whenFlushed(done: () => void): void;
 }
 
-/** A client that waits for a snapshot and reads it. Nothing is called synchronously, nor after {@link ClientSnapshot.release}. */
+/**
+ * Callbacks of a client that waits for a snapshot. They are never called synchronously, nor after
+ * {@link ClientSnapshot.release}.
+ */
 export interface SnapshotReader {
-  /** The file can be read from here on. */
+  /** Called when the file is ready to be read. */
   made(cut: SnapshotInfo): void;
   /**
-   * The file won't be made, or can't be read any further: release it. `error` is storage's own, one with the code "ECANCELED" if
-   * the member stops or its database is replaced, or {@link SnapshotGivenUp}.
+   * Called if the file cannot be created or read any further; the client must release it. `error` is a storage error,
+   * an error with the code "ECANCELED" if the member stops or its database is replaced, or {@link SnapshotGivenUp}.
    */
   failed(error: Error): void;
 }
 
-/** One client's hold on a file. */
+/** One client's handle to a snapshot file. */
 export interface ClientSnapshot {
   /** Reads like {@link OutgoingFile.read}. Call only after {@link SnapshotReader.made}. */
   read(into: Uint8Array, position: number, done: (error: Error | null, readBytes: number) => void): void;
-  /** Ends the hold. The file goes with its last client, also if it is still being made. May be called more than once. */
+  /**
+   * Releases the handle. The file is deleted with its last handle, even while it is being written. May be called more
+   * than once.
+   */
   release(): void;
 }
 
@@ -72,7 +87,7 @@ export class ClientSnapshots {
   readonly #callbacks: ClientSnapshotsCallbacks;
   readonly #options: ClientSnapshotsOptions;
   readonly #files = new Set<SnapshotFile>();
-  /** The file being made, and the one to be made next. */
+  /** The file being written, and the file to write next. */
   #making: SnapshotFile | null = null;
   #waiting: SnapshotFile | null = null;
   #isStopped = false;
@@ -83,7 +98,7 @@ export class ClientSnapshots {
     this.#options = options;
   }
 
-  /** Gets a snapshot of everything applied so far. @throws TooManySnapshots */
+  /** Requests a snapshot of everything applied so far. @throws TooManySnapshots */
   open(reader: SnapshotReader): ClientSnapshot {
     const { clock, timers } = this.#options;
     const shared = this.#shared();
@@ -97,7 +112,10 @@ export class ClientSnapshots {
     return download;
   }
 
-  /** Gives up the file being made, and makes no more. Files that are being read stay until their clients release them. */
+  /**
+   * Cancels the file being written, and creates no more. Files that are being read stay until their clients release
+   * them.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#making?.writing?.cancel();
@@ -106,7 +124,7 @@ export class ClientSnapshots {
     if (waiting !== null) this.#end(waiting, stopped());
   }
 
-  /** A file that has everything applied so far, or will have; null if there is none. */
+  /** Returns an existing or queued file that includes everything applied so far, or null. */
   #shared(): SnapshotFile | null {
     const appliedIndex = this.#callbacks.appliedIndex();
     for (const snapshot of this.#files) {
@@ -116,7 +134,7 @@ export class ClientSnapshots {
     return null;
   }
 
-  /** Makes a place for another file, if need be by giving up one that no client reads. */
+  /** Registers a new file, evicting an idle one if necessary. */
   #add(): SnapshotFile {
     if (!this.#hasCapacity() && !this.#evictIdle()) {
       throw new TooManySnapshots(`${this.#files.size} snapshots are already being created or read`);
@@ -134,7 +152,7 @@ export class ClientSnapshots {
     return count < CLIENT_SNAPSHOT_FILES_MAX && this.#databases.freeBytes() >= 2 * heldBytes;
   }
 
-  /** Gives up the file whose clients have read nothing for longest. Returns false if all are being read. */
+  /** Evicts the file that has been idle longest. Returns false if no file is idle. */
   #evictIdle(): boolean {
     let idle: SnapshotFile | null = null;
     let sinceMs = this.#options.clock.monotonicMs() - CLIENT_SNAPSHOT_IDLE_MS;
@@ -185,13 +203,16 @@ export class ClientSnapshots {
     if (next !== null) this.#make(next);
   }
 
-  /** Tells all clients of a file the error, and releases it. */
+  /** Fails all clients of a file with this error, and releases the file. */
   #end(snapshot: SnapshotFile, error: Error): void {
     for (const download of [...snapshot.downloads]) download.fail(error);
     this.#forget(snapshot);
   }
 
-  /** A client has released the file. One that is being written takes room, and counts, until the writing has ended. */
+  /**
+   * Called when a client has released the file. A file that is being written still counts against the limit until its
+   * write has stopped.
+   */
   #left(snapshot: SnapshotFile): void {
     if (snapshot.downloads.size > 0) return;
     snapshot.writing?.cancel();
@@ -209,16 +230,16 @@ function stopped(): Error {
   return Object.assign(new Error("the member stops"), { code: "ECANCELED" });
 }
 
-/** A file, from the moment it is asked for. */
+/** A snapshot file, from the moment it is requested. */
 class SnapshotFile {
   readonly downloads = new Set<Download>();
-  /** The file has all entries up to this one; null before it is begun. */
+  /** The applied index that the file includes; null before its write starts. */
   appliedIndex: number | null = null;
   writing: SnapshotTask | null = null;
   file: OutgoingFile | null = null;
   cut: SnapshotInfo | null = null;
 
-  /** Monotonic time at which one of its clients has last read. */
+  /** The monotonic time of the last read by any of its clients. */
   get lastReadMs(): number {
     let lastMs = Number.NEGATIVE_INFINITY;
     for (const download of this.downloads) lastMs = Math.max(lastMs, download.lastReadMs);
@@ -226,7 +247,7 @@ class SnapshotFile {
   }
 }
 
-/** One client's hold on a file. */
+/** One client's handle to a snapshot file. */
 class Download implements ClientSnapshot {
   lastReadMs: number;
   readonly #copy: SnapshotFile;

@@ -1,15 +1,15 @@
 /**
- * Snapshots for other members: a follower that needs entries which the log no longer holds gets the whole database instead,
- * as a bbolt file or, if it reads them, as storage's own files packed into one.
+ * Snapshots for peers. A follower that needs entries which are no longer in the Raft log gets the whole database
+ * instead: as a bbolt file or, if it supports them, as storage's own files packed into one.
  *
- *   raft wants to send one ─▶ flush ─▶ storage writes its state into a file, in a worker ─▶ network ─▶ follower
+ *   Raft requests a snapshot ─▶ flush ─▶ storage writes its state to a file, in a worker ─▶ network ─▶ follower
  *
- * One file serves every follower whose need and form it fits. While a file is being written or sent, and for a while after, the log
- * keeps the entries behind it: a follower that has just installed a snapshot must find the next entry, or it needs another
- * snapshot at once. Raft asks again at every heartbeat, so after a file that could not be written the next attempt waits,
- * longer each time: a full disk is not filled ten times a second.
+ * One file serves every follower whose index and format it satisfies. While a file is being written or sent, and for a
+ * while after, the Raft log retains the entries after it: a follower that has just installed a snapshot must find the
+ * next entry, or it immediately needs another snapshot. Raft repeats its request at every heartbeat, so failed writes
+ * are retried with exponential backoff, to avoid filling a full disk ten times a second.
  *
- * How a follower installs what it gets: snapshot-installation.ts. Snapshots for clients: client-snapshots.ts.
+ * See snapshot-installation.ts for the follower's side, and client-snapshots.ts for snapshots that clients download.
  */
 import { encodeV2Store } from "@quorate/membership";
 import type { SnapshotForm, SnapshotInfo } from "@quorate/mvcc";
@@ -21,7 +21,7 @@ import { parseConfState } from "../state-machine/applied-state.ts";
 import type { Databases } from "../state-machine/databases.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
-/** A file for another member could not be written. */
+/** A snapshot file for a peer could not be written. */
 export class SnapshotNotWritten extends Error {
   readonly kind = "SnapshotNotWritten";
 
@@ -36,20 +36,20 @@ export interface OutgoingSnapshotsOptions {
   readonly databases: Pick<Databases, "outgoingPath" | "removeFile">;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Gets the time from a file's beginning to be sent until its receiver has it. */
+  /** Records the time from the start of a transfer until the receiver has the file. */
   readonly sentSeconds: Histogram;
   /** Default: {@link HOLD_MS}. */
   readonly holdMs?: number | undefined;
 }
 
-/** What a snapshot is made of, as it is when one is asked for. */
+/** The parts of the state machine from which a snapshot is created. */
 type OutgoingState = Pick<StateMachine, "backend" | "membership" | "whenFlushed">;
 
 type OpenDone = (error: Error | null, snapshot: OutgoingSnapshot | null) => void;
 
-/** After a transfer, the log keeps the entries that its receiver needs next for this long, as in etcd. */
+/** How long after a transfer the Raft log retains the entries that the receiver needs next, as in etcd. */
 const HOLD_MS = 30_000;
-/** When a file could not be written, the next attempt waits: first this long, then twice as long each time, up to a limit. */
+/** The backoff between attempts after a snapshot file could not be written. */
 const RETRY_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 
 interface Waiter {
@@ -58,13 +58,13 @@ interface Waiter {
   readonly form: SnapshotForm;
 }
 
-/** One file for other members. */
+/** One snapshot file for peers. */
 interface OutgoingFile {
   readonly path: string;
   readonly form: SnapshotForm;
-  /** A follower that gets the file will need the entries after this one. */
+  /** A follower that installs the file will need the entries after this index. */
   keepsIndex: number;
-  /** null until it is written. */
+  /** Null until the file is written. */
   cut: SnapshotInfo | null;
   users: number;
   waiters: Waiter[];
@@ -73,15 +73,17 @@ interface OutgoingFile {
 export class OutgoingSnapshots {
   readonly #options: OutgoingSnapshotsOptions;
   readonly #state: OutgoingState;
-  /** The files being written or sent. There is one, unless a follower needs newer state than it holds, or another form. */
+  /**
+   * The files being written or sent. There is only one, unless a follower needs a newer state or a different format.
+   */
   readonly #files = new Set<OutgoingFile>();
-  /** The file that was removed last: until `untilMs`, the log still keeps the entries after its `index`. */
+  /** The most recently removed file. Until `untilMs`, the Raft log still retains the entries after its `index`. */
   #lastRemoved = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
-  /** Failed attempts in a row. The backoff holds for all followers: the disk is the same. */
+  /** The number of consecutive failures. The backoff applies to all followers, because their files share one disk. */
   #failureCount = 0;
-  /** Until this fires no file is written, and followers that need one wait. */
+  /** The backoff timer. Until it fires, no file is written, and followers that need one wait. */
   #retry: Timer | null = null;
-  /** One for each follower, for raft asks for one snapshot at a time. */
+  /** Requests waiting for the backoff: at most one per follower, because Raft requests one snapshot at a time. */
   #waiting: Waiter[] = [];
   #isStopped = false;
 
@@ -90,7 +92,7 @@ export class OutgoingSnapshots {
     this.#options = options;
   }
 
-  /** The log must keep the entries after this index; Infinity if nobody needs them. */
+  /** The Raft log must retain the entries after this index; Infinity if no transfer needs any. */
   get heldIndex(): number {
     const isRecent = this.#options.clock.monotonicMs() < this.#lastRemoved.untilMs;
     let held = isRecent ? this.#lastRemoved.index : Number.POSITIVE_INFINITY;
@@ -99,8 +101,8 @@ export class OutgoingSnapshots {
   }
 
   /**
-   * Opens a file to send in place of raft's MsgSnap. It is at or past the message's index. `done` gets SnapshotNotWritten if the
-   * file could not be written; calls that follow soon after that wait for the next attempt.
+   * Opens a file to send for Raft's MsgSnap, at or past the message's index. `done` gets SnapshotNotWritten if the
+   * write fails; calls during the following backoff wait for the next attempt.
    */
   open(message: Message, done: OpenDone, form: SnapshotForm = "bbolt"): void {
     for (const file of this.#files) {
@@ -118,7 +120,9 @@ export class OutgoingSnapshots {
     else this.#waiting.push({ message, done, form });
   }
 
-  /** Writes a new file of everything applied. That includes the entry which has added the follower, however new it is. */
+  /**
+   * Writes a new file with everything applied, which includes the entry that added the follower, however recent it is.
+   */
   #write(waiter: Waiter): void {
     const { flushedIndex } = this.#state.backend;
     const path = this.#options.databases.outgoingPath();
@@ -138,7 +142,7 @@ export class OutgoingSnapshots {
       this.#failureCount = 0;
       file.cut = cut;
       file.keepsIndex = cut.appliedIndex;
-      // The first waiter may release the file at once. This keeps it until all waiters are served.
+      // The first waiter may release the file synchronously, so hold a reference until all waiters are served.
       file.users++;
       const late: Waiter[] = [];
       for (const each of waiters) {
@@ -187,7 +191,7 @@ export class OutgoingSnapshots {
     });
   }
 
-  /** Raft's message, speaking of the file instead of what raft knew when it asked. */
+  /** Returns Raft's message with the metadata of the actual file, which may be newer than Raft's request. */
   #messageFor(asked: Message, cut: SnapshotInfo): Message {
     const message = new Message(MessageType.Snap, asked.to, asked.from);
     message.term = asked.term;
@@ -217,7 +221,10 @@ function memberStops(): Error {
   return new Error("the member stops");
 }
 
-/** Raft ignores a snapshot that does not name its receiver, but only after the receiver has done all the work. An observer has no name here. */
+/**
+ * True if the file is recent enough and its configuration includes the receiver. Raft ignores other snapshots, but only
+ * after the receiver has done all the work. An observer is addressed as NO_NODE, and need not be included.
+ */
 function fits(cut: SnapshotInfo, { snapshot, to }: Message): boolean {
   const { voters, learners } = confStateOf(cut);
   return (

@@ -1,4 +1,4 @@
-/** Checks that a leader's snapshot continues this member's history of keys, before it replaces that history. */
+/** Checks that a leader's snapshot continues this member's key history, before the snapshot replaces it. */
 import { type RecordVisitor, StorageCorruptError } from "@quorate/mvcc";
 import { compareBytes } from "@quorate/platform";
 import type { AppliedState } from "../state-machine/applied-state.ts";
@@ -10,14 +10,14 @@ const REVISIONS_MAX = 1000;
 const RECORDS_MAX = 64;
 
 /**
- * Whether `received`, which has applied more entries, provably lacks writes that `own` has applied. False if the records that
- * would show it are compacted or corrupt.
+ * True if `received`, which has applied more entries, provably lacks writes that `own` has applied. False if the
+ * records that would prove it are compacted or corrupt.
  */
 export function lacksWritesOf(own: History, received: History): boolean {
   const { revision, compactRevision } = own.store;
   if (received.store.revision < revision) return true;
   try {
-    // The last revision first: in a full history, only that one is certain to lie behind the point of divergence.
+    // Check the last revision first: in a full history, only that one is certain to be after the point of divergence.
     return [0, RECORDS_MAX - 1, REVISIONS_MAX].some((back) =>
       differFrom(Math.max(compactRevision + 1, revision - back), own, received),
     );
@@ -27,7 +27,10 @@ export function lacksWritesOf(own: History, received: History): boolean {
   }
 }
 
-/** `own` has every record from `firstRevision` on. `received` may have compacted some, but cannot have others. */
+/**
+ * True if `received` has a record from `firstRevision` on that `own` lacks. `own` has all those records; `received` may
+ * have compacted some, but must not have different ones.
+ */
 function differFrom(firstRevision: number, own: History, received: History): boolean {
   let count = 0;
   let differs = false;

@@ -1,23 +1,23 @@
 /**
- * How a follower takes over the leader's whole state. The leader sends a snapshot when its log no longer holds the entries that
+ * Installs the leader's snapshot on a follower. The leader sends one when its Raft log no longer has the entries that
  * the follower needs next.
  *
- *   leader ~~file~~▶ receive ─▶ a database beside ours ─▶ the state over it ─▶ raft ─▶ install: log, then state ─▶ serving
+ *   leader ~~file~~▶ receive ─▶ a second database ─▶ its AppliedState ─▶ Raft ─▶ install: WAL, then state ─▶ serving
  *
- *  1. server/src/peers/snapshot-receiver.ts writes what arrives into a file and, once that is complete, calls {@link receive}.
- *  2. The file becomes a database of its own, beside the one in use (state-machine/databases.ts). It is refused unless it is exactly
- *     at the index that the message names, and its members are those of the message's configuration.
- *  3. Key index, leases, users and everything else are read from it, a millisecond's worth in each turn of the loop. All this
- *     time the old state goes on serving, and a file that turns out to be useless has changed nothing.
- *  4. Raft is shown the message. It takes the snapshot up unless the log has reached that index meanwhile, in which case the
- *     database is removed. From here on no entry is applied to the old state.
- *  5. When the write of the log under way has ended, consensus/wal-writer.ts calls {@link install}. Nothing of the old state is
- *     written any more, and the log begins anew at the snapshot's index.
- *  6. Once that is durable, the new state takes the old one's place within one step of the loop, so that nobody sees half of
- *     it. The owner tells everybody who keeps something of the old state, and the old database is removed.
+ *  1. server/src/peers/snapshot-receiver.ts writes the incoming data to a file and, once it is complete, calls {@link receive}.
+ *  2. The file becomes a second database, next to the one in use (state-machine/databases.ts). It is rejected unless its
+ *     index and members are exactly those that the message announces.
+ *  3. The key index, leases, users and the rest are loaded from it, about a millisecond per event-loop turn. Meanwhile the
+ *     old state keeps serving, and an unusable file changes nothing.
+ *  4. The message is passed to Raft. Raft accepts the snapshot unless its log has reached that index meanwhile, in which case
+ *     the database is removed. From here on, no entry is applied to the old state.
+ *  5. When the current WAL write has completed, consensus/wal-writer.ts calls {@link install}. The old state is no longer
+ *     written, and the WAL restarts at the snapshot's index.
+ *  6. Once that is durable, the new state replaces the old one synchronously, so that no reader sees a mix. Components that
+ *     hold parts of the old state are notified, and the old database is removed.
  *
- * A process that ends before the log has begun anew starts with the old state, afterwards with the new one: the log decides
- * which of the two databases counts (startup/open-member.ts).
+ * After a crash before the WAL has restarted, the member starts with the old state, and afterwards with the new one:
+ * the WAL determines which database is used (startup/open-member.ts).
  */
 
 import { ascending, type Membership } from "@quorate/membership";
@@ -40,7 +40,7 @@ import { readerOver } from "../state-machine/index-checkpoint.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { lacksWritesOf } from "./snapshot-divergence.ts";
 
-/** A snapshot from the leader is of no use to this member. */
+/** This member cannot use a snapshot that it has received. */
 export class UselessSnapshot extends Error {
   readonly kind = "UselessSnapshot";
 }
@@ -59,13 +59,19 @@ export interface SnapshotInstallationDeps {
 export type SnapshotInstallationOptions = Pick<MemberOptions, "applyBudget" | "timers"> & AppliedStateOptions;
 
 export interface SnapshotInstallationCallbacks {
-  /** The new state is in force. `old`: the members as they were before. */
+  /** Called when the new state is installed. `old` is the previous membership. */
   stateReplaced(old: Membership): void;
-  /** The snapshot lacks writes that are committed here, and is rejected. Null for an observer, which takes any. */
+  /**
+   * Called when the snapshot is rejected because it lacks writes that are committed here. Null for an observer, which
+   * accepts any snapshot.
+   */
   readonly diverged: ((error: HistoryDiverged) => void) | null;
 }
 
-/** Records read in one turn while the state over a new database is built: about a millisecond. A lower `applyBudget` lowers it. */
+/**
+ * The number of records loaded per turn from a new database, about a millisecond of work. A smaller `applyBudget`
+ * lowers it.
+ */
 const RESTORE_SLICE_RECORDS = 2000;
 const FROM_REMOVED = "its sender was removed from the cluster";
 
@@ -73,9 +79,9 @@ export class SnapshotInstallation {
   readonly #deps: SnapshotInstallationDeps;
   readonly #options: SnapshotInstallationOptions;
   readonly #callbacks: SnapshotInstallationCallbacks;
-  /** From a file's arrival until its state is installed or refused. */
+  /** True from the arrival of a file until its state is installed or rejected. */
   #isInProgress = false;
-  /** The state of step 3, once it is complete. */
+  /** The state loaded in step 3, once it is complete. */
   #received: AppliedState | null = null;
   #isStopped = false;
 
@@ -90,9 +96,10 @@ export class SnapshotInstallation {
   }
 
   /**
-   * Takes over the file at `path`, which holds the snapshot that `message` announces, and removes it when it is no longer
-   * needed. `done(null)` when raft has heard of the snapshot, whether it takes it up or not; the error says why the snapshot
-   * is of no use here. `checkpoint` is the sender's of its key index, which is used if it fits.
+   * Takes ownership of the file at `path`, which holds the snapshot that `message` announces, and removes it when it is
+   * no longer needed. Calls `done(null)` once Raft has the message, whether or not it accepts the snapshot, or
+   * `done(error)` if the snapshot is unusable. `checkpoint` is the sender's key index checkpoint, which is used if it
+   * matches.
    */
   receive(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void {
     const { databases, consensus } = this.#deps;
@@ -103,7 +110,7 @@ export class SnapshotInstallation {
     }
     const metadata = message.snapshot?.metadata;
     if (metadata !== undefined && metadata.index <= consensus.commitIndex && !this.#isStopped) {
-      // It arrived twice, or too late. Raft tells the leader how far this member is, and that is all.
+      // The snapshot is a duplicate or out of date. Raft only reports this member's position to the leader.
       databases.removeFile(path);
       const divergence = this.#callbacks.diverged && consensus.divergenceIn(message);
       if (divergence !== null) {
@@ -146,8 +153,8 @@ export class SnapshotInstallation {
   }
 
   /**
-   * Puts the received state, which raft has taken up, in the old one's place; the log begins anew behind it. Calls back when
-   * both have happened. Nothing may be saved or applied in between.
+   * Replaces the old state with the received one, which Raft has accepted, and restarts the WAL at its index. Calls
+   * back when both are done. Nothing may be saved or applied in between.
    */
   install({ metadata }: Snapshot, hardState: HardState, done: () => void): void {
     const { consensus, walWriter, state, counters } = this.#deps;
@@ -171,20 +178,20 @@ export class SnapshotInstallation {
     });
   }
 
-  /** Nothing is received any more. An installation that has begun comes to its end. */
+  /** Rejects further snapshots. An installation that has already begun still completes. */
   stop(): void {
     this.#isStopped = true;
     if (this.#received !== null) this.#discard(this.#received);
   }
 
-  /** The state over the new database: its keys are yet to be read. Throws if it does not fit the message. */
+  /** Creates the state for the new database, without loading its keys yet. Throws if it does not match the message. */
   #stateOver(
     storage: AppliedState["backend"]["storage"],
     metadata: SnapshotMetadata,
     checkpoint?: Uint8Array,
   ): AppliedState {
     const state = new AppliedState(storage, this.#options, checkpoint && readerOver(checkpoint));
-    // Installed, it would be refused by the next start.
+    // If this database were installed, the next start would reject it.
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     const { appliedIndex, appliedTerm } = state.backend;
     if (appliedIndex !== metadata.index || appliedTerm !== metadata.term) {
@@ -200,7 +207,7 @@ export class SnapshotInstallation {
     return state;
   }
 
-  /** Reads the keys, a slice each turn, and then shows raft the snapshot. */
+  /** Loads the keys, one slice per turn, and then passes the snapshot message to Raft. */
   #restore(state: AppliedState, message: Message, done: (error: Error | null) => void): void {
     const { consensus } = this.#deps;
     const records = Math.min(RESTORE_SLICE_RECORDS, this.#options.applyBudget ?? RESTORE_SLICE_RECORDS);
@@ -234,14 +241,20 @@ export class SnapshotInstallation {
     step();
   }
 
-  /** Raft cannot tell: the leader's log no longer has the entries that it would compare. */
+  /**
+   * True if the snapshot lacks writes that are applied here. Raft cannot detect that, because the leader's log no
+   * longer has the entries to compare.
+   */
   #wouldLoseWrites(received: AppliedState, { term }: Message): boolean {
     const { consensus, state } = this.#deps;
     const isNewer = term >= consensus.term && received.backend.appliedIndex > consensus.commitIndex;
     return isNewer && !state.store.isWriting && lacksWritesOf(state, received);
   }
 
-  /** No message from a removed member may reach raft, and the network lets one through while that member is leaving. */
+  /**
+   * Messages from a removed member must not reach Raft, but the network still delivers them while that member is
+   * leaving.
+   */
   #isFromRemoved({ from }: Message): boolean {
     return this.#deps.state.membership.isRemoved(from);
   }

@@ -1,4 +1,7 @@
-/** A simulated cluster with a follower that needs a snapshot, because it was cut off for longer than the log reaches back. */
+/**
+ * A simulated cluster with a follower that needs a snapshot, because it was partitioned for longer than the Raft log
+ * reaches back.
+ */
 import assert from "node:assert/strict";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
 import type { Message } from "@quorate/raft";
@@ -14,7 +17,7 @@ export interface Received {
   readonly file: Uint8Array;
 }
 
-/** A follower that was away for too long, and what it is sent when it comes back. */
+/** Returns a follower that was partitioned for too long, and a list that records the snapshots that it receives. */
 export async function withLaggingFollower(): Promise<{
   cluster: SimulatedCluster;
   follower: ClusterMachine;
@@ -23,7 +26,7 @@ export async function withLaggingFollower(): Promise<{
   const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
-  // Entries are given up in memory by the thousand.
+  // The in-memory Raft log is trimmed thousands of entries at a time.
   for (let i = 0; i < 2600; i++) {
     put(cluster, `k${i % 10}`);
     if (i % 100 === 0) cluster.advance(200);
