@@ -1,5 +1,5 @@
 /**
- * Checks that all members hold the same keys: one before a member serves, and two that the leader makes regularly.
+ * Checks that all members hold the same keys: once before a member serves, and in two periodic checks on the leader.
  */
 import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
@@ -24,26 +24,26 @@ type CheckedMember = Pick<MemberView, "consensus" | "counters" | "flush" | "id" 
 };
 
 export interface CorruptionMonitorOptions {
-  /** The interval of the checks over all keys; 0 turns them off. */
+  /** The interval between checks that hash all keys; 0 disables them. */
   readonly corruptCheckMs: number;
-  /** The interval of the checks of compaction hashes; 0 turns them off. */
+  /** The interval between checks of compaction hashes; 0 disables them. */
   readonly compactHashCheckMs: number;
   readonly fetchHash: FetchHash;
   readonly log: Log;
 }
 
 /**
- * The leader's regular checks that all members hold the same keys. One hashes all keys (--corrupt-check-time), the
- * other compares the hashes that compactions have left (feature gate CompactHashCheck, --compact-hash-check-time). For
- * a member that differs, the leader proposes the alarm CORRUPT, and once that is applied, every member refuses writes.
+ * The leader's periodic checks that all members hold the same keys. One hashes all keys (--corrupt-check-time), and the
+ * other compares the hashes recorded by compactions (feature gate CompactHashCheck, --compact-hash-check-time). The
+ * leader proposes a CORRUPT alarm for a member that differs, and once that is applied, every member rejects writes.
  *
- *   periodic       own hash ─▶ the others' at its revision ─▶ linearizable read ─▶ own hash again ─▶ findings
- *   compact hash   newest not verified ─▶ the others' at its revision ─┬─ the same everywhere ─▶ verified, done
+ *   periodic       own hash ─▶ the peers' at its revision ─▶ linearizable read ─▶ own hash again ─▶ findings
+ *   compact hash   newest not verified ─▶ the peers' at its revision ──┬─ the same everywhere ─▶ verified, done
  *                        ▲                                             ├─ different ─▶ alarm, done
- *                        └──────────── the next older ◀────────────────┴─ not known of all
+ *                        └──────────── the next older ◀────────────────┴─ unknown for some peer
  *
- * The server makes one monitor, and stops it before the member. If a check is still running when the next of its
- * kind is due, that one is left out.
+ * The server creates one monitor, and stops it before the member. A check is skipped if the previous one of its kind is
+ * still running.
  */
 export class CorruptionMonitor {
   readonly #member: CheckedMember;
@@ -135,15 +135,15 @@ export class CorruptionMonitor {
       return;
     }
     this.#fetchPeerHashes(hash.revision, (peers) => {
-      // A single member has no others to compare with.
+      // A single-member cluster has no peers to compare with.
       if (peers.length > 0 && this.#evaluate(hash, peers)) this.#checkCompaction([], at + 1);
       else this.#checkCompaction(hashes, at + 1);
     });
   }
 
   /**
-   * Acts on the answers for one compaction hash. Returns whether the check is over, so
-   * that older hashes can be left out.
+   * Acts on the peers' responses for one compaction hash. Returns true if the result is conclusive, so that older
+   * hashes can be skipped.
    */
   #evaluate(hash: KvHash, peers: readonly PeerHash[]): boolean {
     const { log } = this.#options;
@@ -178,7 +178,7 @@ export class CorruptionMonitor {
     }
   }
 
-  /** Hashes this member's present keys. Calls `givenUp` instead if a snapshot has replaced them or the server stops. */
+  /** Hashes this member's current keys. Calls `givenUp` instead if a snapshot has replaced them or the server stops. */
   #hash(done: (hashed: HashKv) => void, givenUp: () => void): void {
     hashKv(
       this.#member,
@@ -202,7 +202,7 @@ export class CorruptionMonitor {
     for (const memberID of ids) {
       if (raised.some((each) => each.memberId === memberID)) continue;
       const bytes = AlarmRequest.encode({ action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.CORRUPT });
-      // If the proposal is lost, the next check will find the same and propose it again.
+      // If the proposal is lost, the next check finds the same mismatch and proposes it again.
       const handler = { applied: () => {}, failed: () => {} };
       this.#member.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, handler, null, null);
     }
@@ -221,12 +221,12 @@ export class InconsistentWithPeers extends Error {
 }
 
 /**
- * The check for corruption at a member's start (feature gate InitialCorruptCheck). The member asks the others for the
- * hash of their keys at its own revision. If one of them has another hash, and both have compacted up to the same
- * revision, the start fails. Members that do not answer, are behind, or have compacted that revision cannot be compared
- * with; that is only logged. A brand-new member has nothing to check.
+ * The corruption check at startup (feature gate InitialCorruptCheck). The member requests each peer's hash at its own
+ * revision. Startup fails if a peer has a different hash and both have compacted up to the same revision. Peers that
+ * are unreachable, lag, or have compacted that revision cannot be compared, which is only logged. A new member has
+ * nothing to check.
  *
- * Runs the check on a member that has not been started. `done` is called once, with null if the member may start.
+ * Call before the member is started. `done` is called once, with null if the member may start.
  */
 export function checkBeforeServing(
   member: Pick<MemberView, "counters" | "id" | "longReads" | "options" | "state">,
@@ -241,7 +241,7 @@ export function checkBeforeServing(
     0,
     () => true,
     (own) => {
-      // Before the start no snapshot can replace the keys, so null means that the member is being stopped.
+      // No snapshot can replace the keys before startup, so null means that the member is being stopped.
       if (own === null) return done(null);
       fetchPeerHashes(member, fetchHash, own.hashRevision, (peers) => {
         for (const peer of peers) logPeer(own, peer, log);

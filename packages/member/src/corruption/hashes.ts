@@ -1,10 +1,10 @@
 /**
- * Hashes of the data, by which members find out whether they hold the same: computing this member's, asking the others for theirs, and
- * deciding what they mean. Clients may ask for the same hashes.
+ * Data hashes, with which members check that they are consistent: computing the local hash, fetching the peers' hashes,
+ * and comparing them. Clients can request the same hashes.
  *
- * There are three outcomes of a comparison: the same, different, or unknown, and unknown does not count as passed. Hashes are
- * compared only if both members had compacted up to the same revision, because otherwise equal members have different hashes. A
- * member that does not answer, or that belongs to another cluster, is unknown.
+ * A comparison is equal, different or unknown, and unknown does not count as passed. Hashes are compared only if both
+ * members have compacted up to the same revision, because otherwise consistent members have different hashes. A peer
+ * that does not respond, or belongs to another cluster, is unknown.
  */
 
 import type { Member as ClusterMember } from "@quorate/membership";
@@ -19,13 +19,13 @@ import { failCorrupt } from "../responses/respond.ts";
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "counters" | "longReads" | "options" | "state">;
 
-/** Records hashed in one slice, which takes about a millisecond. */
+/** The number of records hashed per time slice, about a millisecond of work. */
 const SLICE_RECORDS = 1000;
 
 /**
- * Hashes all keys at `revision`, for `caller` or for members. Calls back once, perhaps at once. The outcome is null if a snapshot
- * from the leader has replaced the store, the member stops, too many reads are under way, `isWanted` has become false, or a record
- * is damaged, which ends `caller`. Throws CompactedError or FutureRevisionError.
+ * Hashes all keys at `revision`, for `caller` or for a peer. Calls back once, possibly synchronously. The result is
+ * null if a snapshot has replaced the store, the member stops, too many reads are in progress, `isWanted` has become
+ * false, or a record is corrupt, which also fails `caller`. Throws CompactedError or FutureRevisionError.
  */
 export function hashKv(
   member: ServedMember,
@@ -36,10 +36,10 @@ export function hashKv(
 ): void {
   const { store } = member.state;
   const task = store.startHash(revision);
-  // A member that compares hashes needs the revision that was hashed, however much is written meanwhile.
+  // A peer that compares hashes needs the revision at the start of hashing, however much is written meanwhile.
   const revisionAtStart = store.revision;
   hashInSlices(member, task, member.counters.hashKvSeconds, isWanted, caller, (isHashed) => {
-    // The database of a replaced store is closed, so the task must not even be cancelled.
+    // The database of a replaced store is closed, so its task must not be touched, not even to cancel it.
     if (member.state.store === store) {
       task.cancel();
       member.state.resumeCompaction();
@@ -50,7 +50,7 @@ export function hashKv(
   });
 }
 
-/** Hashes everything in storage, which is etcd's other hash. Calls back like {@link hashKv}. */
+/** Hashes everything in storage, for etcd's Hash RPC. Calls back like {@link hashKv}. */
 export function hashTables(member: ServedMember, caller: ServerCall, done: (hash: number | null) => void): void {
   const task = member.state.store.startTablesHash();
   const { hashSeconds } = member.counters;
@@ -58,7 +58,7 @@ export function hashTables(member: ServedMember, caller: ServerCall, done: (hash
   hashInSlices(member, task, hashSeconds, isWanted, caller, (isHashed) => done(isHashed ? task.hash : null));
 }
 
-/** Runs a task in slices and calls `ended` once, with whether the task is complete. */
+/** Runs a task in time slices and calls `ended` once, with whether the task completed. */
 function hashInSlices(
   member: ServedMember,
   task: { step(budget: number): boolean },
@@ -95,7 +95,7 @@ function hashInSlices(
   if (read.step()) member.longReads.add(read);
 }
 
-/** Asks one member. `done` is called once, never before the call has returned. */
+/** Fetches one peer's hash. `done` is called once, never synchronously. */
 export type FetchHash = (
   member: ClusterMember,
   clusterId: bigint,
@@ -103,7 +103,10 @@ export type FetchHash = (
   done: (answer: HashAnswer) => void,
 ) => void;
 
-/** `done` is called once, when all members have answered or failed to; at once if there are no others. */
+/**
+ * Fetches all peers' hashes. `done` is called once, when all have responded or failed; synchronously if there are no
+ * peers.
+ */
 export function fetchPeerHashes(
   member: Pick<MemberView, "id" | "state">,
   fetchHash: FetchHash,
@@ -124,15 +127,14 @@ export function fetchPeerHashes(
 
 export type HashAnswer = HashKvOutcome | { readonly kind: "cluster mismatch" } | Unreachable;
 
-/** Another member's answer when asked for the hash of its keys at some revision. */
+/** A peer's response to a request for its hash at some revision. */
 export interface PeerHash {
   readonly memberId: bigint;
   readonly answer: HashAnswer;
 }
 
 /**
- * For a member that starts: whether another member has different keys at the same revision,
- * so that this one must not serve.
+ * For the startup check: true if a peer has different keys at the same revision, so that this member must not serve.
  */
 export function differsFromPeers(own: HashKv, peers: readonly PeerHash[]): boolean {
   return peers.some(
@@ -144,9 +146,9 @@ export function differsFromPeers(own: HashKv, peers: readonly PeerHash[]): boole
 }
 
 /**
- * For the periodic check: the ids of the members that are corrupt. `first` is the leader's hash, and the other members
- * were asked for theirs at its revision. `second` is the leader's hash after their answers and a linearizable read. If
- * no hash has a majority, the leader's counts, as in etcd, and only the first member that differs is named.
+ * For the periodic check: returns the IDs of the corrupt members. `first` is the leader's hash, and the peers' hashes
+ * are at its revision. `second` is the leader's hash after their responses and a linearizable read. If no hash has a
+ * majority, the leader's is taken as correct, as in etcd, and only the first member that differs is returned.
  */
 export function periodicFindings(
   leaderId: bigint,
@@ -170,12 +172,15 @@ export function periodicFindings(
 type CompactHashVerdict =
   /** All members have the same hash. */
   | { readonly kind: "same" }
-  /** The comparable answers agree, but not all members gave one. */
+  /** The comparable hashes agree, but some members did not provide one. */
   | { readonly kind: "unknown" }
-  /** `corrupt` are the members outside the majority. Without a majority it is unknown which are, and it holds the id 0. */
+  /**
+   * `corrupt` lists the members outside the majority. Without a majority they cannot be identified, and it holds the ID
+   * 0.
+   */
   | { readonly kind: "different"; readonly corrupt: readonly bigint[] };
 
-/** For the check of the hashes that compactions leave. `peers`: the answers of all other members. */
+/** Compares the hashes that a compaction has recorded. `peers` has the responses of all other members. */
 export function compactHashVerdict(
   leaderId: bigint,
   leader: Pick<HashKv, "hash" | "compactRevision">,
@@ -188,7 +193,7 @@ export function compactHashVerdict(
 
 const UNKNOWN_MEMBER = 0n;
 
-/** The members by their hash, without those whose compacted revision differs from the leader's. */
+/** Groups the members by hash, omitting those whose compact revision differs from the leader's. */
 function groupsOf(
   leaderId: bigint,
   leader: Pick<HashKv, "hash" | "compactRevision">,
@@ -205,8 +210,8 @@ function groupsOf(
 }
 
 /**
- * The members whose hash differs from that of the majority of all members; null if there is no majority. The leader
- * counts like any other: it may be the corrupt one.
+ * Returns the members whose hash differs from that of a majority of all members, or null if there is no majority. The
+ * leader counts like any other member, because it may be the corrupt one.
  */
 function outvoted(groups: ReadonlyMap<number, readonly bigint[]>, memberCount: number): bigint[] | null {
   const quorum = Math.floor(memberCount / 2) + 1;

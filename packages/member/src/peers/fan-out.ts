@@ -1,17 +1,18 @@
-/** Asks many members at once, and sorts what comes back into answers and problems. */
+/** Sends a request to many members concurrently, and separates the responses from the failures. */
 import type { Unreachable } from "./peer-requests.ts";
 
-/** Both are in the order in which the members were given. */
+/** Responses and failures, both in the order in which the members were passed. */
 export interface FanOutResult<Asked, Answer> {
-  /** By member; only those that have answered. */
+  /** The responses by member, for those that responded. */
   readonly answers: ReadonlyMap<Asked, Answer>;
-  /** Why members were unreachable, for people. */
+  /** Human-readable reasons why members were unreachable. */
   readonly problems: readonly string[];
 }
 
 /**
- * Resolves when each of `members`, which may also be URLs, has answered or failed to. `ask` limits its own time, and resolves with null
- * for a member that has no answer and no problem to tell. If `ask` rejects, so does this.
+ * Resolves when each of `members`, which may also be URLs, has responded or failed. `ask` must apply its own timeout,
+ * and resolves with null for a member with neither a response nor a failure to report. If `ask` rejects, so does this
+ * function.
  */
 export async function fanOut<Asked, Outcome>(
   members: Iterable<Asked>,

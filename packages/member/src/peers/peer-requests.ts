@@ -1,9 +1,9 @@
 /**
- * What members ask each other besides raft's messages, and the possible outcomes. Both sides share one set of outcomes: the member
- * that answers turns them into statuses and texts (server/src/peers/peer-handler.ts), the one that asked turns those back
- * (peer-client.ts beside it).
+ * The requests between members other than Raft messages, and their outcomes. Both sides share the outcome types: the
+ * responding member encodes them as HTTP statuses and texts (server/src/peers/peer-handler.ts), and the requesting
+ * member decodes them (peer-client.ts in the same directory).
  *
- *   client ─▶ follower ── LeaderInquiry ─▶ LeaderLink ~~~ the leader's peer port ─▶ PeerRequests
+ *   client ─▶ follower ── LeaderRequest ─▶ LeaderLink ~~~ the leader's peer port ─▶ PeerRequests
  */
 
 import type { SelfReport } from "@quorate/health";
@@ -15,49 +15,55 @@ import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import type { MemberView } from "../member-view.ts";
 import type { ReplicationSender } from "../observer/replication-sender.ts";
 
-/** What the peer port asks its own member on behalf of others. Every `done` is called once, now or later. */
+/** The member's handlers for requests on its peer port. Every `done` is called once, synchronously or later. */
 export interface PeerRequests {
-  /** The body of /version: the same JSON as on the client port. */
+  /** Returns the body of /version, the same JSON as on the client port. */
   versionBody(): string;
   members(): readonly Member[];
-  /** How this member is, for the console of another one. */
+  /** Returns this member's health report, for another member's console. */
   selfReport(): SelfReport;
-  /** Promotes a learner; only the leader can. `token`: the auth token of the client that asked, null if it sent none. */
+  /**
+   * Promotes a learner; only the leader can. `token` is the requesting client's auth token, or null if it sent none.
+   */
   promote(id: bigint, token: string | null, done: (outcome: PromoteOutcome) => void): void;
-  /** Hashes all keys up to a revision. Revision 0 stands for the current one. */
+  /** Hashes all keys up to a revision. Revision 0 means the current revision. */
   hashKv(revision: number, done: (outcome: HashKvOutcome) => void): void;
   /**
-   * Renews a lease; only the leader can. It first waits until all committed entries are applied, for at most a second,
-   * and then gives up with "timed out".
+   * Renews a lease; only the leader can. It first waits until all committed entries are applied, and fails with "timed
+   * out" after a second.
    */
   leaseKeepAlive(id: bigint, done: (outcome: KeepAliveOutcome) => void): void;
-  /** Tells how long a lease has left. Leader and waiting are as for {@link leaseKeepAlive}. */
+  /**
+   * Reports a lease's remaining TTL. Like {@link leaseKeepAlive}, it needs the leader and waits for committed entries.
+   */
   leaseTimeToLive(id: bigint, withKeys: boolean, done: (outcome: TimeToLiveOutcome) => void): void;
-  /** Whether a downgrade is under way, by a linearizable read. */
+  /** Reports whether a downgrade is in progress, using a linearizable read. */
   downgradeEnabled(done: (outcome: DowngradeOutcome) => void): void;
-  /** Gives the whole database to an observer, or to a member whose own is damaged. Needs no leader. */
+  /**
+   * Provides a snapshot of the database to an observer, or to a member whose own database is corrupt. Needs no leader.
+   */
   database(request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void;
-  /** Takes the lines of observers. */
+  /** Accepts the replication streams of observers. */
   readonly replicationSender: Pick<ReplicationSender, "accept" | "canAccept">;
 }
 
 export interface DatabaseRequest {
-  /** The member that asks; 0n for an observer. */
+  /** The ID of the requesting member; 0n for an observer. */
   readonly memberId: bigint;
-  /** The database must have applied this entry: the log of the member that asks has no earlier ones. */
+  /** The database must have applied this index, because the requester's WAL has no earlier entries. */
   readonly leastIndex: number;
-  /** null only asks whether a database could be given. */
+  /** The snapshot format. Null only checks whether a database is available. */
   readonly form: SnapshotForm | null;
 }
 
 export type DatabaseOutcome =
-  /** `snapshot` is null if no form was asked for. */
+  /** `snapshot` is null if no format was requested. */
   | { readonly kind: "given"; readonly snapshot: OutgoingSnapshot | null }
-  /** It may be given a little later. */
+  /** This member lags, and may be able to provide the database a little later. */
   | { readonly kind: "behind" }
   | Failed;
 
-/** Any failure that has no outcome of its own; the text is for people. */
+/** Any failure without a more specific outcome. The message is for humans. */
 export interface Failed {
   readonly kind: "failed";
   readonly message: string;
@@ -74,9 +80,9 @@ export interface HashKv {
   /** The store's revision when hashing began. */
   readonly revision: number;
   readonly hash: number;
-  /** -1: never compacted. */
+  /** -1 if the store was never compacted. */
   readonly compactRevision: number;
-  /** The last revision that is part of the hash. */
+  /** The last revision included in the hash. */
   readonly hashRevision: number;
 }
 
@@ -87,19 +93,21 @@ export type HashKvOutcome =
   | Failed;
 
 export type KeepAliveOutcome =
-  /** `furtherTtlsSeconds`: of the leases behind the first, in order and as far as the leader has come. Default: of none. */
+  /**
+   * `furtherTtlsSeconds` has the TTLs of the leases after the first, in order, as far as the leader got. Default: none.
+   */
   | { readonly kind: "renewed"; readonly ttlSeconds: number; readonly furtherTtlsSeconds?: readonly number[] }
   | { readonly kind: "not found" }
-  /** The leader had not applied all committed entries in time. */
+  /** The leader did not apply all committed entries in time. */
   | { readonly kind: "timed out" }
   | Failed;
 
-/** The most leases that one request to the leader names. */
+/** The most leases in one renewal request to the leader. */
 export const RENEWALS_PER_REQUEST_MAX = 512;
 
 /**
- * Renews the first lease, and then those behind it until one has to wait. The answer never waits for a later lease: it would promise
- * the earlier ones more time than they have left.
+ * Renews the first lease, and then the following ones until one would have to wait. The response never waits for a
+ * later lease, because it would then overstate the remaining TTL of the earlier ones.
  */
 export function renewInOrder(
   leader: Pick<PeerRequests, "leaseKeepAlive">,
@@ -123,7 +131,7 @@ export type TimeToLiveOutcome =
       readonly kind: "found";
       readonly ttlSeconds: number;
       readonly grantedTtlSeconds: number;
-      /** Empty if not asked for. */
+      /** Empty unless the keys were requested. */
       readonly keys: readonly Uint8Array[];
     }
   | { readonly kind: "not found" }
@@ -132,16 +140,19 @@ export type TimeToLiveOutcome =
 
 export type DowngradeOutcome = { readonly kind: "answered"; readonly isEnabled: boolean } | Failed;
 
-/** No URL gave a usable answer: the connection failed, time ran out, or the answer was to some other question. */
+/**
+ * No URL returned a usable response: the connection failed, the request timed out, or the response was not of the
+ * expected kind.
+ */
 export interface Unreachable {
   readonly kind: "unreachable";
   /** What went wrong with the last URL tried. */
   readonly message: string;
-  /** Something answered there by HTTP, but not this question. */
+  /** True if an HTTP server responded at that URL, but not with a response to this request. */
   readonly isOtherService?: boolean;
 }
 
-/** Error texts that members recognise in each other's answers, and which are therefore etcd's, word for word. */
+/** Error texts that members match in each other's responses. They must equal etcd's exactly. */
 export const PEER_TEXTS = {
   memberNotFound: "membership: ID not found",
   notLearner: "membership: can only promote a learner member",
@@ -154,15 +165,16 @@ export const PEER_TEXTS = {
 } as const;
 
 /**
- * What a follower asks the leader on behalf of its own clients, over the leader's peer port: only the
- * leader keeps the time of leases, and only it knows how far a learner has caught up. server/src/peers/leader-client.ts
- * makes the link that uses sockets.
+ * The requests that a follower forwards to the leader's peer port for its clients: only the leader tracks lease TTLs
+ * and knows how far a learner has caught up. server/src/peers/leader-client.ts implements this over sockets.
  *
- * Each question goes to the URLs in order until one answers with something else than "failed". `done` is called once,
- * at the latest when a client's request times out, and with "failed" if no URL has answered by then.
+ * Each request tries the URLs in order until one returns an outcome other than "failed". `done` is called once, at the
+ * latest after the client request timeout, and with "failed" if no URL has responded by then.
  */
 export interface LeaderLink {
-  /** The outcome is about the first of `ids`, of which there is at least one. It may tell of further ones. */
+  /**
+   * Renews leases. `ids` must not be empty. The outcome is for the first ID, and may include the TTLs of further ones.
+   */
   leaseKeepAlive(peerUrls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void;
   leaseTimeToLive(
     peerUrls: readonly string[],
@@ -170,11 +182,11 @@ export interface LeaderLink {
     withKeys: boolean,
     done: (outcome: TimeToLiveOutcome) => void,
   ): void;
-  /** `token`: the auth token of the client that asked, null if it sent none. */
+  /** `token` is the requesting client's auth token, or null if it sent none. */
   promote(peerUrls: readonly string[], id: bigint, token: string | null, done: (outcome: PromoteOutcome) => void): void;
 }
 
-/** The link of a member that runs without a network: every question fails at once. */
+/** The link of a member without a network. Every request fails immediately. */
 export const NO_LEADER_LINK: LeaderLink = {
   leaseKeepAlive: (_urls, _ids, done) => done(UNREACHABLE),
   leaseTimeToLive: (_urls, _id, _withKeys, done) => done(UNREACHABLE),
@@ -183,31 +195,37 @@ export const NO_LEADER_LINK: LeaderLink = {
 
 const UNREACHABLE = { kind: "failed", message: "this member has no network connection to other members" } as const;
 
-/** The question, and what to do with the answer. One of `answered`, `leads` and `gaveUp` is called, once. */
+/**
+ * Sends one request to the leader and handles its outcome. Exactly one of `answered`, `leads` and `gaveUp` is called,
+ * once.
+ */
 interface LeaderRequestHandler<Outcome> {
-  /** False when nobody waits for the answer any more. */
+  /** False once no caller is waiting for the response. */
   readonly isWaiting: boolean;
   ask(peerUrls: readonly string[], done: (outcome: Outcome) => void): void;
-  /** True if the outcome is an answer. Otherwise the leader is asked again. */
+  /** True if the outcome is final. Otherwise the request is retried. */
   isAnswer(outcome: Outcome): boolean;
   answered(outcome: Outcome): void;
-  /** This member has become the leader: answer here. */
+  /** Called if this member has become the leader, and must serve the request itself. */
   leads(): void;
   gaveUp(reason: "NoLeader" | "Timeout"): void;
 }
 
-/** Time between two tries, as in etcd. etcd looks for a new leader only once an election timeout; here every try does. */
+/**
+ * The delay between attempts, as in etcd. etcd checks for a new leader only once per election timeout; here every
+ * attempt does.
+ */
 const RETRY_MS = 50;
 
 /**
- * Lets a follower ask the leader until it answers. Keep-alives, the time to live of a lease and the promotion of a learner need
- * that, for only the leader knows how long leases have left and how far learners have come.
+ * Retries a follower's request to the leader until it responds. Used for keep-alives, lease TTLs and learner promotion,
+ * because only the leader knows the remaining TTLs and the learners' progress.
  *
- *   ┌─▶ leader known? ──yes──▶ ask it ──an answer──▶ answered
- *   │        │ no                │ failed, or another leads
- *   └─ 50 ms ┴───────────────────┘        request timeout: "Timeout", or "NoLeader" if none is known then
+ *   ┌─▶ leader known? ──yes──▶ send ──a response──▶ answered
+ *   │        │ no                │ failed, or the leader changed
+ *   └─ 50 ms ┴───────────────────┘        request timeout: "Timeout", or "NoLeader" if no leader is known then
  *
- * If this member becomes the leader meanwhile, the inquiry ends and the service answers from its own state.
+ * If this member becomes the leader meanwhile, the retries stop and the service responds from its own state.
  */
 export class LeaderRequest<Outcome> {
   readonly #member: Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">;
@@ -233,7 +251,7 @@ export class LeaderRequest<Outcome> {
     this.#try();
   }
 
-  /** Ends the inquiry without an answer. One that still arrives is ignored. */
+  /** Cancels the request. A response that still arrives is ignored. */
   abandon(): void {
     this.#isOver = true;
     this.#limit.cancel();
@@ -245,7 +263,8 @@ export class LeaderRequest<Outcome> {
     if (!handler.isWaiting) return this.abandon();
     if (this.#member.consensus.isLeader && this.#member.state.lessor.isPrimary) return this.#end(() => handler.leads());
     const urls = this.#leaderUrls();
-    // This member is elected, but has not applied the first entry of its term. It can answer itself in a moment.
+    // Wait if no leader is known, or if this member was just elected: it can serve the request once it has applied its
+    // term's first entry.
     if (urls === null || this.#member.consensus.isLeader) return this.#tryLater();
     if (urls.length === 0) return this.#end(() => handler.gaveUp("NoLeader"));
     const asked = ++this.#attemptCount;
@@ -262,7 +281,10 @@ export class LeaderRequest<Outcome> {
     this.#retry = this.#member.options.timers.after(RETRY_MS, () => this.#try());
   }
 
-  /** Asks the next leader as soon as there is one, without waiting for `asked`: a machine that is gone does not even refuse. */
+  /**
+   * Retries as soon as there is a new leader, without waiting for `asked`, because a dead host does not even refuse
+   * connections.
+   */
   #watchForNewLeader(asked: NodeId): void {
     this.#retry = this.#member.options.timers.after(RETRY_MS, () => {
       const { leader } = this.#member.consensus;
@@ -272,7 +294,9 @@ export class LeaderRequest<Outcome> {
     });
   }
 
-  /** Peer URLs of the leader; null if none is known, or if the entry that adds it is not applied here yet. */
+  /**
+   * Returns the leader's peer URLs, or null if no leader is known or the entry that adds it is not applied here yet.
+   */
   #leaderUrls(): readonly string[] | null {
     return this.#member.state.membership.member(this.#member.consensus.leader)?.peerUrls ?? null;
   }

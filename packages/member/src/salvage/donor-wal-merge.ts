@@ -1,11 +1,15 @@
 /**
- * Completes a WAL with the entries of another member's, a donor's. Both may have gaps, and either may end with entries that a later
- * leader has replaced. An entry is taken only if Raft guarantees that it belongs to the same log.
+ * Fills the gaps of a WAL with entries from another member's WAL, the donor. Both may have gaps, and either may end
+ * with entries that a later leader has overwritten. An entry is used only if Raft guarantees that it belongs to the
+ * same log.
  */
 import { type Entry, EntryType } from "@quorate/raft";
 import type { LogReading } from "@quorate/wal/log-reading";
 
-/** Whether the two have different entries at an index with one term, or at one that both know to be committed. Members of one cluster cannot. */
+/**
+ * True if the two WALs have different entries at the same index and term, or at an index that both know to be
+ * committed. That is impossible within one cluster.
+ */
 export function areOfDifferentClusters(log: LogReading, donor: LogReading): boolean {
   const own = byIndex(log);
   return donor.entries.some(({ index, term, data }) => {
@@ -15,7 +19,10 @@ export function areOfDifferentClusters(log: LogReading, donor: LogReading): bool
   });
 }
 
-/** Whether the two have a request in common. Its id is unique, while clusters that were started with the same flags share other entries. */
+/**
+ * True if the two WALs share a client request. Request IDs are unique, whereas other entries can be equal in clusters
+ * started with the same flags.
+ */
 export function shareRequest(log: LogReading, donor: LogReading): boolean {
   const own = byIndex(log);
   return donor.entries.some(
@@ -23,7 +30,10 @@ export function shareRequest(log: LogReading, donor: LogReading): boolean {
   );
 }
 
-/** `log` with the donor's entries in its gaps, before its beginning and behind its end. Its `gaps` may include entries that it has then. */
+/**
+ * Returns `log` with the donor's entries added in its gaps, before its start and after its end. Its `gaps` are not
+ * updated, and may cover entries that were added.
+ */
 export function withDonatedEntries(log: LogReading, donor: LogReading): LogReading {
   const own = byIndex(log);
   const lastShared = lastSharedIndex(log, donor);
@@ -34,12 +44,13 @@ export function withDonatedEntries(log: LogReading, donor: LogReading): LogReadi
 
 function lastSharedIndex(log: LogReading, donor: LogReading): number {
   const [ownEnds, donorEnds] = [endsOfTerms(log), endsOfTerms(donor)];
-  // One leader has made all entries of a term, so two logs with entries of that term agree up to the earlier of them.
+  // All entries of a term come from one leader, so two logs with entries of that term agree up to the lower of their
+  // indexes.
   const ofSameTerm = [...ownEnds].map(([term, index]) => Math.min(index, donorEnds.get(term) ?? 0));
   const shared = Math.max(committedInBoth(log, donor), ...ofSameTerm);
   const isPrefix = shared >= (log.entries.at(-1)?.index ?? 0);
   if (!isPrefix) return shared;
-  // Entries of a later term than the donor's last may have been in the part that is lost.
+  // The lost part may have had entries of a later term than the donor's last entry.
   const isDonorCurrent = (donor.entries.at(-1)?.term ?? 0) >= (log.hardState?.term ?? Infinity);
   return isDonorCurrent ? Infinity : Math.max(shared, donor.hardState?.commit ?? 0);
 }
@@ -48,7 +59,7 @@ function committedInBoth(log: LogReading, donor: LogReading): number {
   return Math.min(log.hardState?.commit ?? 0, donor.hardState?.commit ?? 0);
 }
 
-/** The last index of each term. */
+/** Returns the last index of each term. */
 function endsOfTerms({ entries }: LogReading): Map<number, number> {
   return new Map(entries.map(({ term, index }) => [term, index]));
 }

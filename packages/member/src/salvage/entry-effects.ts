@@ -1,24 +1,27 @@
-/** Tells what an entry of the WAL reads and may write, without applying it. */
+/** Determines which keys a WAL entry reads and may write, without applying it. */
 import { DeleteRangeView, decodeTxnRequest, PutView, RaftOp, RaftRequestView } from "@quorate/api";
 import { isSingleKey, type PutInput, walkOps } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
 
-/** As in a request: an empty `rangeEnd` stands for the key alone, and one zero byte for all keys from it on. */
+/**
+ * A key range as in a request: an empty `rangeEnd` means the key alone, and a single zero byte means all keys from
+ * `key` on.
+ */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
 }
 
-/** All bytes are views of the entry's. */
+/** All byte arrays are views into the entry's data. */
 export interface EntryEffects {
-  /** RaftOp.None for a change of members, and for the empty entry that begins a term. */
+  /** RaftOp.None for a membership change, and for the empty entry that starts a term. */
   readonly op: RaftOp;
-  /** "" if nobody was logged in. */
+  /** Empty if the request was unauthenticated. */
   readonly user: string;
   readonly authRevision: number;
-  /** The keys that decide what it writes. */
+  /** The keys whose values determine what the entry writes. */
   readonly conditions: readonly KeyRange[];
-  /** Those of all branches of a transaction. */
+  /** The puts of all branches of a transaction. */
   readonly puts: readonly Omit<PutInput, "prevKv">[];
   readonly deletes: readonly KeyRange[];
 }
@@ -68,7 +71,7 @@ export function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
-/** Keys are latin1 text in a salvage, one character for each byte. */
+/** Converts a key to the latin1 string that salvage uses, one character per byte. */
 export function keyText(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }

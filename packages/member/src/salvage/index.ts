@@ -1,4 +1,7 @@
-/** Verifies the files of a stopped member, and salvages corrupt ones. A running member does not load this. Begin with salvage.ts. */
+/**
+ * Verifies the files of a stopped member, and salvages data from corrupt ones. A running member does not load this
+ * module. Start reading at salvage.ts.
+ */
 export { effectsOf } from "./entry-effects.ts";
 export { RECREATED_TTL_SECONDS } from "./lost-auth-and-leases.ts";
 export { type MemberFiles, readDatabaseFiles, readMemberFiles } from "./member-files.ts";

@@ -1,19 +1,23 @@
-/** Makes a salvaged state safe to serve when rows of its tables may be lost: nobody gains access, and no key outlives its lease for ever. */
+/**
+ * Makes a salvaged state safe to serve when rows of its auth or lease tables may be lost: no user gains access, and no
+ * key outlives its lease forever.
+ */
 import { type AuthStore, ROOT } from "@quorate/auth";
 import { RecordSpan, RecordView } from "@quorate/mvcc";
 import { assert, NO_BYTES } from "@quorate/platform";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 import { keyText } from "./entry-effects.ts";
 
-/** The TTL of a lease whose own is lost: time for its holder to come back, and for the operator to save its keys. */
+/** The TTL of a recreated lease: long enough for its holder to reconnect, and for the operator to save its keys. */
 export const RECREATED_TTL_SECONDS = 3600;
 
 /** The roles that each user had before {@link lockDown}. */
 export type RevokedRoles = ReadonlyMap<string, readonly string[]>;
 
 /**
- * Turns authentication on, gives root a new password, and takes all roles from the other users: a lost row may have turned it on,
- * changed a password, or taken a permission away. Users and roles stay, so that the operator can check them and grant the roles again.
+ * Enables authentication, sets a new root password, and revokes all roles from the other users, because a lost row may
+ * have enabled auth, changed a password or revoked a permission. Users and roles are kept, so that the operator can
+ * review them and grant the roles again.
  */
 export function lockDown(auth: AuthStore, rootPasswordHash: Uint8Array): RevokedRoles {
   auth.disable();
@@ -31,7 +35,7 @@ export function lockDown(auth: AuthStore, rootPasswordHash: Uint8Array): Revoked
   return revoked;
 }
 
-/** The keys that are attached to a lease which the state lacks, by that lease. */
+/** Returns the keys that are attached to a missing lease, grouped by lease ID. */
 export function keysWithoutLease({ store, lessor }: AppliedState): Map<bigint, string[]> {
   const { index } = store;
   const [span, view] = [new RecordSpan(), new RecordView()];

@@ -1,4 +1,7 @@
-/** Reads and verifies all files of a stopped member, and changes nothing: its database, its WAL and the checkpoint of its key index. */
+/**
+ * Reads and verifies all files of a stopped member without modifying them: the database, the WAL and the key index
+ * checkpoint.
+ */
 import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc/salvage";
 import { type Corruption, type Disk, silentLog } from "@quorate/platform";
 import { type LogReading, readLog } from "@quorate/wal/log-reading";
@@ -10,19 +13,19 @@ export interface MemberFiles {
   readonly database: DatabaseFiles;
   readonly log: LogReading;
   readonly checkpoint: ReturnType<typeof readIndexCheckpoint>;
-  /** The corruptions of all these files. */
+  /** The corruption found in any of these files. */
   readonly corruptions: readonly Corruption[];
 }
 
 export interface MemberPaths {
   readonly memberDirectory: string;
-  /** Must exist. */
+  /** This directory must exist. */
   readonly walDirectory: string;
 }
 
 /**
- * Throws StorageVersionError or WalVersionError for files of another release, DataDirectoryError for another member's WAL, and the disk's
- * error for what is no loss of bytes.
+ * Throws StorageVersionError or WalVersionError for files of another release, DataDirectoryError for another member's
+ * WAL, and any disk error that does not indicate lost data.
  */
 export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: MemberPaths): MemberFiles {
   const database = readDatabaseFiles(disk, memberDirectory);
@@ -55,7 +58,7 @@ export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: M
   return { database, log, checkpoint, corruptions };
 }
 
-/** The newest database that was built to its end. There are two after a crash while a snapshot was being installed. */
+/** Reads the newest complete database. There are two after a crash during a snapshot installation. */
 export function readDatabaseFiles(disk: Disk, memberDirectory: string): DatabaseFiles {
   return new DatabaseFiles(disk, builtDatabases(disk, memberDirectory).at(-1) ?? `${memberDirectory}/db`);
 }

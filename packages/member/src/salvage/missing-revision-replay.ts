@@ -1,13 +1,13 @@
 /**
- * Fills the holes of a database from the WAL where no commit of the manifest says which entries made them: the manifest keeps its old
- * commits only until it is rewritten.
+ * Rebuilds a database's missing revisions (holes) from the WAL when no manifest commit records which entries created
+ * them. The manifest keeps old commits only until it is rewritten.
  *
- *     records   … │ before │ hole │ hole │ behind │ …
- *     entries        └ an entry that could have made it ─▶ apply from there, until the revision behind the holes is made
+ *     records   … │ before │ hole │ hole │ after │ …
+ *     entries        └ an entry that could have created it ─▶ replay from there, up to the revision after the holes
  *
- * The records up to `before` are the keys as they were then, unless a compaction has passed. Leases and permissions of that time are
- * unknown, so no write is rejected for them. If the member did reject one, the revisions shift, the records behind the holes come out
- * differently, and the result is not used.
+ * The records up to `before` give the keys at that time, unless a compaction has removed some. The leases and
+ * permissions of that time are unknown, so they reject no write here. If the member did reject one, the revisions
+ * shift, the records after the holes do not match, and the result is discarded.
  */
 import { RaftOp } from "@quorate/api";
 import { revisionsOf, storedCompactions } from "@quorate/mvcc";
@@ -18,18 +18,21 @@ import type { ScratchState } from "./scratch-state.ts";
 import { TaintTrackingReplay } from "./taint-tracking-replay.ts";
 import { candidateEntries, contiguousEntriesAfter } from "./wal-alignment.ts";
 
-/** Each entry that could have made the revision before the holes costs a copy of the database. */
+/** The most candidate entries to try for the revision before the holes. Each costs a copy of the database. */
 const CANDIDATES_MAX = 4;
 const WRITING_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.LeaseRevoke];
 const NOTHING_LOST = { losses: new Map(), unnamed: [], isDoubtful: () => false } as const;
 
 export interface FilledHoles {
-  /** All keys as of a revision at or behind the last hole. It has no tables, and states no applied entry. */
+  /** All keys as of a revision at or after the last hole. The state has no tables and no applied index. */
   readonly state: DatabaseState;
   readonly replayedCount: number;
 }
 
-/** Null if the WAL does not reach back before the first hole, or if it is not certain which entries made the holes' records. */
+/**
+ * Returns null if the WAL does not reach back before the first hole, or if it is ambiguous which entries created the
+ * missing records.
+ */
 export function fillHoles(
   { database, log }: MemberFiles,
   scratchOf: (state: Pick<DatabaseState, "records" | "tables">) => ScratchState,
@@ -61,7 +64,8 @@ export function fillHoles(
       lastIndex = entry.index;
     }
     const state = scratch.close();
-    // Where the holes reach to the database's end, its applied entry and its revision take the place of the records behind them.
+    // If the holes extend to the end of the database, verify against its applied index and revision, since there are no
+    // later records.
     const isComplete =
       state.revision === Math.min(after, own.revision) && (after <= own.revision || lastIndex === own.appliedIndex);
     if (!isComplete || differ(state.records(), own.records()) !== null) return [];

@@ -1,20 +1,21 @@
 /**
- * Makes a snapshot of everything that can be had from the corrupt files of a stopped member, and says what it lacks. `cluster rescue`
- * begins a new cluster with the snapshot. The member's files are only read.
+ * Builds a snapshot from everything that can be recovered from the corrupt files of a stopped member, and reports what
+ * is lost. `cluster rescue` starts a new cluster from the snapshot. The member's files are only read.
  *
- *   1. A complete state, and the WAL from there on. The state is the database, the database at a commit before its first hole, a backup,
- *      or the empty one. If the WAL reaches from there to its end, nothing is lost.
- *   2. Otherwise each key gets its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts), the tables are brought to the same
- *      entry, and the rest of the WAL is applied to both (taint-tracking-replay.ts).
+ *   1. Replay the WAL onto a complete state: the database, the database at a commit before its first hole, a backup, or the empty
+ *      state. If the WAL has no gap from there to its end, nothing is lost.
+ *   2. Otherwise give each key its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts), bring the tables
+ *      to the same entry, and replay the rest of the WAL onto both (taint-tracking-replay.ts).
  *
- * Other members' corrupt files, the donors, add their entries to the WAL (donor-wal-merge.ts) and their records to step 2.
+ * The corrupt files of other members, the donors, contribute entries to the WAL (donor-wal-merge.ts) and records to
+ * step 2.
  *
  * As in every rescue, entries that the member did not know to be committed are applied too.
  *
  * Invariants:
- *  - a key that is not as the member's files would have made it is covered by the {@link Loss};
- *  - nobody has access to the result who would have had none to the member (lost-auth-and-leases.ts);
- *  - a backup or a donor is used only if nothing in the member's files contradicts it.
+ * - the {@link Loss} covers every key that differs from what intact files would have produced;
+ * - no user has access to the result that they did not have on the member (lost-auth-and-leases.ts);
+ * - a backup or a donor is used only if nothing in the member's files contradicts it.
  */
 import { RaftOp } from "@quorate/api";
 import { revisionsOf } from "@quorate/mvcc";
@@ -46,61 +47,64 @@ import { candidateEntries, contiguousEntriesAfter, contradicts, gapsAfter } from
 
 export interface SalvageOptions extends ScratchPlatform {
   readonly files: MemberFiles;
-  /** Snapshots in bbolt's form that may be of the same cluster. */
+  /** Snapshots in bbolt format that may belong to the same cluster. */
   readonly backupPaths: readonly string[];
-  /** The corrupt files of members that may be of the same cluster, by the paths of their data directories. Default: none. */
+  /** The corrupt files of members that may belong to the same cluster, keyed by data directory. Default: none. */
   readonly donors?: ReadonlyMap<string, MemberFiles>;
-  /** The cluster's members as far as they are known without the database, in hexadecimal. A backup must have one of them. */
+  /** The hexadecimal IDs of the members that are known without the database. A backup must contain one of them. */
   readonly memberIds: readonly string[];
-  /** An empty directory, which is the caller's to remove. */
+  /** An empty directory, which the caller removes afterwards. */
   readonly scratchDirectory: string;
-  /** The file to make. */
+  /** The path of the snapshot to create. */
   readonly snapshotPath: string;
-  /** Called if root needs a new password: the text of its bcrypt hash. */
+  /** Called if root needs a new password. Returns its bcrypt hash. */
   readonly newRootPasswordHash: () => Uint8Array;
 }
 
 export interface Salvage {
-  /** Null if the snapshot has everything. */
+  /** Null if nothing was lost. */
   readonly loss: Loss | null;
   readonly lastEntry: { readonly index: number; readonly term: number };
-  /** How many entries of the WAL were applied. */
+  /** The number of WAL entries that were replayed. */
   readonly replayedCount: number;
-  /** Those of `backupPaths` that the result builds on. */
+  /** The `backupPaths` that were used for the result. */
   readonly usedBackups: readonly string[];
-  /** The paths of those `donors` that are of the same history. */
+  /** The paths of the `donors` that share the member's history. */
   readonly usedDonors: readonly string[];
-  /** Those of `backupPaths` that are of another history. */
+  /** The `backupPaths` that belong to a different history. */
   readonly rejectedBackups: readonly string[];
 }
 
-/** Keys are latin1 text, one character for each byte. */
+/** Describes what a salvage could not recover. Keys are latin1 strings, one character per byte. */
 export interface Loss {
   readonly keys: ReadonlyMap<string, KeyLoss>;
-  /** Keys that a write in the WAL may have changed otherwise than in the snapshot. */
+  /** Keys that a write in the WAL may have changed differently than the snapshot shows. */
   readonly uncertainKeys: readonly string[];
-  /** Keys that are left out, because the value that is known of them is attached to a lease that has ended. */
+  /** Keys that are omitted, because their last known value is attached to a lease that no longer exists. */
   readonly expiredKeys: readonly string[];
   readonly unnamed: readonly UnnamedLoss[];
-  /** Entries that neither the WAL nor the database has. They may have changed any key. */
+  /** Entries missing from both the WAL and the database. They may have changed any key. */
   readonly entries: readonly LogGap[];
-  /** The manifest has lost commits, so a dictionary may lack its checksum, and nothing tells whether the newest file is there. */
+  /**
+   * True if the manifest has lost commits. A compression dictionary may then lack its checksum, and the newest file may
+   * be missing undetected.
+   */
   readonly isManifestIncomplete: boolean;
-  /** Changes of leases, users, roles or members may be lost. */
+  /** True if changes to leases, users, roles or members may be lost. */
   readonly areRowsLost: boolean;
-  /** Leases that keys are attached to and whose rows are lost. They were granted again (lost-auth-and-leases.ts). */
+  /** Leases that have attached keys but whose rows are lost. They were granted again (lost-auth-and-leases.ts). */
   readonly recreatedLeases: readonly bigint[];
-  /** Null unless the state was locked down (lost-auth-and-leases.ts). */
+  /** Null unless access was locked down (lost-auth-and-leases.ts). */
   readonly revokedRoles: RevokedRoles | null;
 }
 
-/** A complete state, and the backup that it stems from. */
+/** A complete state, and the backup that it came from, if any. */
 interface Source extends DatabaseState {
   readonly backupPath?: string | undefined;
 }
 
 const KEY_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.Compaction];
-/** Turning authentication on takes three calls, one after the other: add root, grant it its role, enable. */
+/** Enabling authentication takes three sequential calls: add root, grant its role, and enable. */
 const BATCHES_TO_ENABLE_AUTH = 3;
 
 /** Throws SnapshotCorruptError for a backup that is corrupt, and the disk's error. */
@@ -163,7 +167,10 @@ class Salvager {
     return { ...new DatabaseFiles(this.#options.disk, directory).state, backupPath };
   }
 
-  /** Clusters that were started with the same flags have the same ids, and a restore begins the entries again: so the contents decide. */
+  /**
+   * True if the backup shares the member's history. This compares contents, because clusters started with the same
+   * flags have the same IDs, and a restore resets the Raft index.
+   */
   #fits(backup: DatabaseState): boolean {
     const { database, log } = this.#files;
     const own = database.state;
@@ -181,7 +188,7 @@ class Salvager {
     );
   }
 
-  /** The farthest that the WAL takes any complete state; null if there is no such state. */
+  /** Replays the WAL onto the complete state from which it gets farthest. Returns null if there is no such state. */
   #replayCompleteState(backups: readonly Source[]): Source | null {
     const { database, log } = this.#files;
     const firstHole = database.holes[0]?.from.main ?? Infinity;
@@ -204,7 +211,7 @@ class Salvager {
     return null;
   }
 
-  /** Writes the snapshot from what is left of the database. Returns null if that turns out to be everything. */
+  /** Writes the snapshot from what remains of the database. Returns null if nothing turns out to be lost. */
   #merge(states: readonly DatabaseState[]): Loss | null {
     const { database, log, checkpoint } = this.#files;
     const isCovered = database.holes.every((hole) => states.some(({ revision }) => revision >= revisionsOf(hole).last));
@@ -217,7 +224,7 @@ class Salvager {
       database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
     const candidates = isAligned ? [] : candidateEntries(log, this.#lastRecords(keys));
     const flushedIndex = Math.max(base.appliedIndex, database.appliedIndex, isAligned ? 0 : (log.mark?.index ?? 0));
-    // If several entries could have made the last revision, applying some again is better than leaving some out.
+    // If several entries could have created the last revision, reapplying some is better than skipping some.
     const appliedIndex = Math.max(flushedIndex, candidates[0]?.index ?? 0);
     const rowGaps = gapsAfter(log, base.appliedIndex);
     const lacksRows = rowGaps.some(({ firstIndex }) => firstIndex <= appliedIndex);
@@ -227,7 +234,7 @@ class Salvager {
     const scratch = this.#scratch({ records: keys.records, tables });
     const replay = new TaintTrackingReplay(scratch, keys);
     if (lacksRows || (!isAligned && candidates.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
-    // A crash in the middle of a commit may have left a part of the last transaction.
+    // A crash in the middle of a commit may have left only part of the last transaction.
     for (const candidate of candidates)
       if (candidate.index > flushedIndex && effectsOf(candidate).op !== RaftOp.Put) replay.taint(candidate);
     let next = appliedIndex + 1;
@@ -273,7 +280,10 @@ class Salvager {
     return records;
   }
 
-  /** Applies what the entries behind `fromIndex`, up to `untilIndex`, do to the tables. Their keys are among the records already. */
+  /**
+   * Applies the table changes of the entries after `fromIndex`, up to `untilIndex`. Their key changes are already in
+   * the records.
+   */
   #tablesAt(tables: Tables, fromIndex: number, untilIndex: number): Tables {
     const entries = this.#files.log.entries.filter(({ index }) => index > fromIndex && index <= untilIndex);
     if (entries.length === 0) return tables;
@@ -282,7 +292,7 @@ class Salvager {
     return scratch.close().tables;
   }
 
-  /** Whether the entries in the gaps cannot have taken access away from anybody. */
+  /** True if the entries in the gaps cannot have revoked anyone's access. */
   #isAuthKnown(
     { state: { auth } }: ScratchState,
     gaps: readonly LogGap[],
@@ -291,14 +301,16 @@ class Salvager {
   ): boolean {
     const isLater = ({ index }: Entry): boolean => index > gaps.at(-1)!.lastIndex;
     if (auth.isEnabled) {
-      // Each change raises the auth revision, and each entry of a user states the revision at which it was proposed.
+      // Each auth change increments the auth revision, and each authenticated entry records the revision at which it
+      // was proposed.
       const later = this.#files.log.entries.filter(isLater);
       return (
         isRevisionCounted &&
         later.reduce((most, entry) => Math.max(most, effectsOf(entry).authRevision), 0) === auth.revision
       );
     }
-    // With authentication on, no write without a user makes a revision. But users that are lost could turn it on afterwards.
+    // With auth enabled, an unauthenticated write creates no revision, so such a revision proves that auth was off. But
+    // lost users could have enabled it afterwards.
     const isAnonymous = (entry: Entry): boolean =>
       isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
     const enablesAt =
@@ -317,15 +329,15 @@ class Salvager {
   }
 }
 
-/** Whether the revisions of the two states are in the order of their entries. */
+/** True if the revisions of the two states are in the same order as their applied indexes. */
 function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
   if (one.appliedIndex === other.appliedIndex) return one.revision === other.revision;
   return (other.appliedIndex - one.appliedIndex) * (other.revision - one.revision) >= 0;
 }
 
 /**
- * A donor whose WAL has lost its ids must have a member in common with `own`. Clusters that were started with the same flags have the same
- * ids, so each donor must also have a request or a record in common with `own`.
+ * True if the donor shares the history of `own`. If a WAL has lost its IDs, the two must have a member in common.
+ * Clusters started with the same flags have the same IDs, so the two must also have a request or a record in common.
  */
 function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
   const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);
@@ -349,7 +361,10 @@ function flushedOf(base: DatabaseState, database: DatabaseFiles): number {
   return Math.max(base.appliedIndex, database.appliedIndex);
 }
 
-/** If a commit behind a lost one has changed the auth revision, that number no longer shows what the other rows lack. */
+/**
+ * If a commit after a lost one has changed the auth revision, that number no longer reveals whether other auth rows are
+ * missing.
+ */
 function hasSameAuthRevision(one: Tables, other: Tables): boolean {
   const revisionIn = (tables: Tables): string =>
     Buffer.from(tables.get("auth", Buffer.from("authRevision")) ?? []).toString("hex");

@@ -1,4 +1,7 @@
-/** A state in a scratch directory, to which a salvage applies entries with the applier of a running member, synchronously. */
+/**
+ * A state in a scratch directory, to which salvage applies entries synchronously, using the same applier as a running
+ * member.
+ */
 import type { ErrorKind } from "@quorate/api";
 import { RevisionStorage, singleThreadPlatform } from "@quorate/mvcc";
 import { DatabaseFiles, type DatabaseState, type StoredRecord, type Tables, writeRecords } from "@quorate/mvcc/salvage";
@@ -13,9 +16,9 @@ export interface ScratchPlatform {
   readonly clock: Clock;
 }
 
-/** The new cluster has other members, so no addition of a learner needs to be rejected. */
+/** The new cluster gets different members, so there is no need to limit learners. */
 const LEARNERS_MAX = Number.MAX_SAFE_INTEGER;
-/** No lease expires here. These only give the least TTL of a lease, which is a member's default. */
+/** No lease expires here. These values only determine the minimum lease TTL, and match a member's defaults. */
 const TIMES = { electionTicks: 10, heartbeatMs: 100, leaseCheckpointMs: null } as const;
 
 export class ScratchState {
@@ -25,11 +28,11 @@ export class ScratchState {
   readonly #storage: RevisionStorage;
   readonly #applier: Applier;
   readonly #budget = new WorkBudget(0);
-  /** The storage's work that waits to be done. */
+  /** The queue of pending storage work. */
   readonly #steps: (() => void)[] = [];
   #error: ErrorKind | null = null;
 
-  /** `directory` must not exist. All methods throw the disk's or the storage's error. */
+  /** `directory` must not exist. All methods throw disk and storage errors. */
   constructor({ disk, clock }: ScratchPlatform, directory: string, records: Iterable<StoredRecord>, tables: Tables) {
     writeRecords(disk, directory, records, tables);
     this.#disk = disk;
@@ -53,7 +56,7 @@ export class ScratchState {
     });
   }
 
-  /** Returns the error that the entry's client would get; null if none. */
+  /** Applies an entry. Returns the error that its client would get, or null. */
   apply(entry: Entry): ErrorKind | null {
     this.#error = null;
     this.#budget.left = Number.MAX_SAFE_INTEGER;
@@ -62,14 +65,14 @@ export class ScratchState {
     return this.#error;
   }
 
-  /** Closes the state, and returns it as its files have it. */
+  /** Closes the state, and returns it as read back from its files. */
   close(): DatabaseState {
     this.#flush();
     this.#run((done) => this.#storage.close(done));
     return new DatabaseFiles(this.#disk, this.#directory).state;
   }
 
-  /** Closes the state after writing it to a new file in bbolt's form. */
+  /** Writes the state to a new bbolt file, then closes it. */
   closeInto(snapshotPath: string): void {
     this.#flush();
     this.#run((done) => this.#storage.writeSnapshot(snapshotPath, done, { lifetime: "process" }));

@@ -1,9 +1,10 @@
 /**
- * Applies the WAL's last entries to a state from which something is lost, and keeps track of the keys whose values that puts in doubt.
+ * Replays the WAL's last entries onto a state that has lost data, and tracks which keys are tainted, meaning that their
+ * values may be wrong.
  *
- * A plain put has the same effect whatever is lost. A transaction that compares a doubtful key may take the other branch than it did in
- * the member. From then on, and after any entry that may have made a revision there and none here, the revisions may differ too, so
- * that every later condition is in doubt.
+ * A plain put has the same effect whatever was lost. A transaction that compares a tainted key may take a different
+ * branch than it did on the member. From then on, and after any entry that may have created a revision on the member
+ * but not here, revision numbers may differ too, so every later condition is tainted.
  */
 import { RaftOp } from "@quorate/api";
 import { isSingleKey } from "@quorate/mvcc";
@@ -16,15 +17,15 @@ import type { ScratchState } from "./scratch-state.ts";
 type TaintedKeys = Pick<MergedKeys, "losses" | "unnamed" | "isDoubtful">;
 
 export class TaintTrackingReplay {
-  /** Those of the merged keys that no later entry has overwritten or deleted. */
+  /** The lost keys of the merge that no later entry has overwritten or deleted. */
   readonly losses: Map<string, KeyLoss>;
-  /** Keys that a conditional write may have changed otherwise than here. */
+  /** Keys that a conditional write may have changed differently on the member. */
   readonly uncertainKeys: Set<string> = new Set();
-  /** Keys that were written, or not, by permissions that may have been other ones. */
+  /** Keys whose writes were allowed or denied here by permissions that may differ from the member's. */
   readonly unauthorizedKeys: Set<string> = new Set();
-  /** Keys that a plain put or delete has given a known value. */
+  /** Keys whose value is certain because of a later plain put or delete. */
   readonly settledKeys: Set<string> = new Set();
-  /** Leases that were granted here, because a key or a put needs one whose grant may be lost. */
+  /** Leases that were granted again here, because a key or a put refers to them and their grant may be lost. */
   readonly recreatedLeases: Set<bigint> = new Set();
   readonly #scratch: ScratchState;
   readonly #keys: TaintedKeys;
@@ -37,12 +38,15 @@ export class TaintTrackingReplay {
     this.losses = new Map(keys.losses);
   }
 
-  /** From here on the state may differ from the member's in any key. With `areRowsLost` also in its leases and permissions. */
+  /**
+   * Records that any key may differ from the member's from this point on. With `areRowsLost`, leases and permissions
+   * may differ too.
+   */
   diverge({ areRowsLost }: { readonly areRowsLost: boolean }): void {
     this.#hasDiverged = true;
     if (!areRowsLost || this.#areRowsLost) return;
     this.#areRowsLost = true;
-    // Now, so that a later entry that revokes one of these leases deletes its keys.
+    // Recreate the missing leases now, so that a later entry that revokes one deletes its keys.
     const { state } = this.#scratch;
     for (const [lease, keys] of keysWithoutLease(state)) {
       this.#recreate(lease);
@@ -50,7 +54,10 @@ export class TaintTrackingReplay {
     }
   }
 
-  /** The entry is not applied here, but the state may have only a part of what it did. */
+  /**
+   * Taints the keys that this entry writes, without applying it. Used when the state may contain only part of its
+   * effects.
+   */
   taint(entry: Entry): void {
     for (const key of this.#writtenKeys(effectsOf(entry))) this.uncertainKeys.add(key);
   }
@@ -62,7 +69,7 @@ export class TaintTrackingReplay {
     const isDoubtful = (range: KeyRange): boolean => this.#isTainted(range);
     const lacksLease = this.#areRowsLost && this.#provideLeases(effects);
     const isConditionTainted = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
-    // Under authentication a put with a lease needs the permission for the lease's other keys.
+    // With auth enabled, a put with a lease needs permission for the lease's other keys.
     const isUncertain =
       isConditionTainted || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
     const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasTaintedKeys);
@@ -83,12 +90,12 @@ export class TaintTrackingReplay {
     return this.#keys.losses.size + this.#keys.unnamed.length > 0;
   }
 
-  /** A key that was overwritten since stays doubtful here: its version and its create revision may be wrong. */
+  /** A key that has been overwritten since stays tainted here, because its version and create revision may be wrong. */
   #isTainted({ key, rangeEnd }: KeyRange): boolean {
     return isSingleKey(rangeEnd) ? this.#keys.isDoubtful(keyText(key)) : this.#hasTaintedKeys;
   }
 
-  /** Returns whether a lease was missing. */
+  /** Recreates the missing leases of an entry's puts. Returns true if any was missing. */
   #provideLeases({ puts }: EntryEffects): boolean {
     const { lessor } = this.#scratch.state;
     const missing = new Set(puts.map(({ lease }) => lease).filter((lease) => lease !== 0n && !lessor.exists(lease)));

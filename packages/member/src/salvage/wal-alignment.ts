@@ -1,4 +1,4 @@
-/** Relates the entries of a WAL that may have gaps to the states of a database. */
+/** Matches the entries of a WAL, which may have gaps, against states of a database. */
 import { RaftOp } from "@quorate/api";
 import { RecordView } from "@quorate/mvcc";
 import type { DatabaseState, StoredRecord } from "@quorate/mvcc/salvage";
@@ -6,7 +6,7 @@ import type { Entry } from "@quorate/raft";
 import type { LogGap, LogReading } from "@quorate/wal/log-reading";
 import { covers, effectsOf } from "./entry-effects.ts";
 
-/** The entries behind `index` that the WAL lacks: lost ones, and those that it has released. Ascending. */
+/** Returns the ranges of entries after `index` that the WAL has lost or released, in ascending order. */
 export function gapsAfter(log: LogReading, index: number): LogGap[] {
   const gaps: LogGap[] = [];
   const add = (firstIndex: number, lastIndex: number): void => {
@@ -15,7 +15,7 @@ export function gapsAfter(log: LogReading, index: number): LogGap[] {
       firstIndex,
       lastIndex,
       batchCountMax:
-        // The first entry of a restored cluster stands for all that the backup had.
+        // The first entry of a restored cluster represents the entire contents of the backup.
         known === undefined || firstIndex === 1 ? Infinity : Math.min(lastIndex - firstIndex + 1, known.batchCountMax),
     });
   };
@@ -29,20 +29,23 @@ export function gapsAfter(log: LogReading, index: number): LogGap[] {
   return gaps;
 }
 
-/** The entries that follow `index` without a gap. */
+/** Returns the entries after `index`, up to the first gap. */
 export function contiguousEntriesAfter(log: LogReading, index: number): Entry[] {
   const end = gapsAfter(log, index)[0]?.firstIndex ?? Infinity;
   return log.entries.filter((entry) => entry.index > index && entry.index < end);
 }
 
-/** Whether the WAL shows that the state's last entry is of another history. */
+/** True if the terms in the WAL prove that the state's last entry belongs to a different history. */
 export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: DatabaseState): boolean {
   return log.entries.some(
     ({ index, term }) => (index >= appliedIndex && term < appliedTerm) || (index <= appliedIndex && term > appliedTerm),
   );
 }
 
-/** The entries that could have made these records, which are of one revision. Only the manifest tells for sure. */
+/**
+ * Returns the entries that could have created these records, which share one revision. Only the manifest can identify
+ * the entry for certain.
+ */
 export function candidateEntries(log: LogReading, records: readonly StoredRecord[]): Entry[] {
   const changes = records.map(({ main, sub, isTombstone, bytes }) => {
     const view = new RecordView();

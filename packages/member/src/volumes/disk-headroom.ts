@@ -1,60 +1,65 @@
 /**
- * Computes how much a member may still write before it has to raise the alarm NOSPACE. The rest of its volume is what it needs to
- * get out of that state again:
+ * Computes a member's headroom: how much it may still write before it must raise the NOSPACE alarm. The rest of the
+ * volume is what it needs to recover from the alarm:
  *
- *     │ other programs │ database │ WAL │ not flushed yet │ room │ WAL's growth │ rewriting one file │ slack │
- *                                                                 └─ up to three ┘└─ may be held by ──┘
- *                                                                    segments        the reserve file
+ *     │ other programs │ database │ WAL │ not flushed yet │ headroom │ WAL's growth │ rewriting one file │ slack │
+ *                                                                     └─ up to three ┘└─ may be held by ──┘
+ *                                                                        segments        the reserve file
  *
- * The WAL counts as three segments even while it is smaller, and the reserve file counts as free. So the room does not change when
- * either of them grows or shrinks, and the alarm does not flap.
+ * The WAL counts as three segments even while it is smaller, and the reserve file counts as free space. So the headroom
+ * does not change when either grows or shrinks, and the alarm does not flap.
  */
 import type { VolumeReport } from "@quorate/health";
 import type { VolumeSpace } from "@quorate/platform";
 
-/** What a member has on its volumes at one moment, in bytes. */
+/** A member's disk usage at one moment, in bytes. */
 export interface DiskUsage {
   readonly databaseBytes: number;
-  /** Applied, and not in the database's files yet. */
+  /** Applied, but not yet in the database files. */
   readonly unflushedBytes: number;
   readonly walBytes: number;
   readonly segmentBytes: number;
   readonly reserveFileBytes: number;
 }
 
-/** On a volume with little room the WAL has at most so many segments, prepared ones included. */
+/** The most WAL segments, including preallocated ones, on a volume that is low on space. */
 export const WAL_SEGMENTS = 3;
-/** Margins are multiples of this, or of less on a very small volume. */
+/** Safety margins are multiples of this unit, or of a smaller one on a very small volume. */
 const UNIT_BYTES = 4 * 1024 * 1024;
 const UNITS_PER_VOLUME_MIN = 32;
-/** A file of the database has a fifth of it at most, between 8 and 128 MiB (mvcc/src/storage/file-writer.ts). */
+/** One database file holds at most a fifth of the database, between 8 and 128 MiB (mvcc/src/storage/file-writer.ts). */
 const FILE_SHARE = 1 / 5;
 const FILE_UNITS_MIN = 2;
 const FILE_UNITS_MAX = 32;
-/** For deletes, the manifest, and entries that are under way. */
+/** The slack for deletes, the manifest, and entries in flight. */
 const SLACK_UNITS = 2;
-/** The alarm ends when there is this much room again. */
+/** The alarm is cleared once the headroom is back to this many units. */
 const DISARM_UNITS = 2;
-/** The alarm is raised with fewer inodes than this, and ends with twice as many. */
+/** The alarm is raised with fewer free inodes than this, and cleared with twice as many. */
 const INODES_MIN = 16;
 
 export function unitBytesOf({ totalBytes }: VolumeSpace, { segmentBytes }: Pick<DiskUsage, "segmentBytes">): number {
   return Math.min(UNIT_BYTES, segmentBytes, Math.floor(totalBytes / UNITS_PER_VOLUME_MIN));
 }
 
-/** The most that rewriting one file of the database needs, which is the size that the reserve file should have. */
+/** Returns the most space needed to rewrite one database file, which is the target size of the reserve file. */
 export function rewriteBytesOf(space: VolumeSpace, usage: DiskUsage): number {
   const unitBytes = unitBytesOf(space, usage);
   const fileBytes = Math.floor(usage.databaseBytes * FILE_SHARE);
   return Math.min(Math.max(fileBytes, FILE_UNITS_MIN * unitBytes), FILE_UNITS_MAX * unitBytes);
 }
 
-/** Bytes of entries that use this much room up: the margin for a rewrite grows with the database. */
+/**
+ * Returns the bytes of entries that use up this much headroom, given that the rewrite margin grows with the database.
+ */
 export function entryBytesIn(roomBytes: number): number {
   return roomBytes / (1 + FILE_SHARE);
 }
 
-/** `wal` is null if the WAL lies on the volume of the data directory. Figures are infinite for a volume without a size. */
+/**
+ * Returns a report for each volume. `wal` is null if the WAL is on the data directory's volume. Sizes are infinite for
+ * an unlimited volume.
+ */
 export function reportsOf(data: VolumeSpace, wal: VolumeSpace | null, usage: DiskUsage): VolumeReport[] {
   const walGrowthBytes = Math.max(0, WAL_SEGMENTS * usage.segmentBytes - usage.walBytes);
   const marginBytes = rewriteBytesOf(data, usage) + SLACK_UNITS * unitBytesOf(data, usage);

@@ -1,8 +1,9 @@
 /**
- * The file `reserve` in the directory of a member, which holds space that other programs cannot take. It has no meaning, and anybody may delete it. It is
- * given up a piece at a time, because a program that fills the volume takes whatever the member does not use at once.
+ * The ballast file `reserve` in the member directory, which holds disk space that other programs cannot take. Its
+ * contents are meaningless, and it is safe to delete. It is released in pieces, because a program that is filling the
+ * volume takes whatever the member does not use immediately.
  *
- * No failure here is more than a line in the log: the member only has less of a reserve.
+ * Failures are only logged: the member just has a smaller reserve.
  */
 import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken } from "@quorate/platform";
 
@@ -10,8 +11,9 @@ const SLICE_BYTES = 256 * 1024;
 const PIECE_SHARE = 1 / 4;
 
 /**
- * Gives up a piece of the reserve file if the volume has less free than that piece. Call before the databases and the WAL are opened: both write
- * their last bytes again, which needs space on a file system that copies on write. A failure is left to the opening to report.
+ * Releases a piece of the reserve file if the volume has less free space than that piece. Call before the databases and
+ * the WAL are opened: both rewrite their last bytes, which needs space on a copy-on-write file system. Failures are
+ * ignored here, and surface when the files are opened.
  */
 export function freeSpaceForStart(disk: Disk, memberDirectory: string, log: Log): void {
   const reserve = new ReserveFile(disk, memberDirectory, log);
@@ -30,7 +32,7 @@ export class ReserveFile {
   readonly #log: Log;
   #sizeBytes = 0;
   #wantedBytes = 0;
-  /** Open while a slice is being written. */
+  /** The open file, while a slice is being written. */
   #growing: DiskFile | null = null;
   #hasWarned = false;
 
@@ -45,7 +47,7 @@ export class ReserveFile {
     return this.#sizeBytes;
   }
 
-  /** Reads the size from the disk again: an operator may have deleted the file. */
+  /** Rereads the size from the disk, because an operator may have deleted the file. */
   refresh(): void {
     if (this.#growing !== null) return;
     this.#sizeBytes = 0;
@@ -55,7 +57,7 @@ export class ReserveFile {
     });
   }
 
-  /** Grows to this size in the background, unless a later call says otherwise. 0 only stops the growth. */
+  /** Grows the file to this size in the background, unless a later call overrides it. 0 only stops the growth. */
   growTo(sizeBytes: number): void {
     this.#wantedBytes = sizeBytes;
     if (this.#growing !== null || sizeBytes <= this.#sizeBytes) return;
@@ -66,7 +68,7 @@ export class ReserveFile {
     });
   }
 
-  /** Frees a quarter of the file, and at least `leastBytes`. False if there is nothing to give. */
+  /** Frees a quarter of the file, and at least `leastBytes`. Returns false if nothing was freed. */
   releasePiece(leastBytes: number): boolean {
     this.refresh();
     const before = this.#sizeBytes;
@@ -120,7 +122,7 @@ export class ReserveFile {
   }
 }
 
-/** Zeroes would take no space on a file system that compresses. */
+/** Returns pseudo-random bytes, because zeroes would take no space on a compressing file system. */
 function incompressible(sizeBytes: number): Uint8Array {
   const words = new Int32Array(Math.ceil(sizeBytes / 4));
   for (let i = 0, state = 1; i < words.length; i++) {

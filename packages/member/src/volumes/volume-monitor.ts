@@ -1,15 +1,16 @@
 /**
- * Watches the free space of the volumes that hold a member's database and WAL, and keeps the member running when it runs out. disk-headroom.ts
- * has the arithmetic. The alarm is raised by the leader (leader/disk-space-guard.ts) and by proposals/space-quota.ts, which also ends it.
+ * Monitors the free space on the volumes of a member's database and WAL, and keeps the member running when it runs out.
+ * disk-headroom.ts has the arithmetic. The alarm is raised by the leader (leader/disk-space-guard.ts) and by
+ * proposals/space-quota.ts, which also clears it.
  *
- *   room below 1 GiB     the leader is told of it, and the reserve file is made
- *   room below 512 MiB   the WAL is kept to three segments: entries enter it a window at a time, and are flushed and released early
- *   nearly no room       the space of compacted records is given back, even where that is otherwise not worth it
- *   no room              the alarm NOSPACE
- *   a commit is rejected the reserve file is given up piece by piece, then the WAL's spare segments; the state waits in memory
+ *   headroom below 1 GiB     the headroom is reported to the leader, and the reserve file is created
+ *   headroom below 512 MiB   the WAL is limited to three segments: entries enter one window at a time, and are flushed and released early
+ *   almost no headroom       the space of compacted records is reclaimed, even where that is normally not worthwhile
+ *   no headroom              the NOSPACE alarm
+ *   a commit is rejected     the reserve file is released piece by piece, then the WAL's spare segments; the state stays in memory
  *
- * A volume is measured twice a second, and when an eighth of the room was written since, never on the event loop. With more than
- * 1 GiB of room nothing else happens.
+ * A volume is measured off the event loop, twice a second and whenever an eighth of the headroom has been written. With
+ * more than 1 GiB of headroom, nothing else happens.
  */
 import type { VolumeReport } from "@quorate/health";
 import type { StorageFullError } from "@quorate/mvcc";
@@ -20,7 +21,7 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 import { type DiskUsage, entryBytesIn, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./disk-headroom.ts";
 import { ReserveFile } from "./reserve-file.ts";
 
-/** Where a member's files lie. */
+/** The locations of a member's files. */
 export interface VolumePaths {
   readonly disk: Disk;
   readonly memberDirectory: string;
@@ -34,25 +35,27 @@ export interface VolumeMonitorDeps extends VolumePaths {
   readonly measured: () => void;
 }
 
-/** What the member's state was when a measurement began. */
+/** The member's disk usage and position at the start of a measurement. */
 interface UsageSample extends DiskUsage {
   readonly appliedIndex: number;
   readonly walWrittenBytes: number;
 }
 
 export const LOW_HEADROOM_BYTES: number = 1024 ** 3;
-/** More than an unlimited WAL can take: entries that are not committed, those that are not flushed, and its spare segments. */
+/** More than an unrestricted WAL can use for uncommitted entries, unflushed entries and spare segments. */
 const SHORT_HEADROOM_BYTES = 512 * 1024 * 1024;
 const WINDOWS_PER_SEGMENT = 4;
 const MEASUREMENTS_PER_HEADROOM = 8;
-/** A defragmentation may rewrite the whole database, which is not worth it for a smaller share of it. */
+/** A defragmentation may rewrite the whole database, so it must reclaim at least this share of it. */
 const RECLAIMED_SHARE_MIN = 0.01;
 const RECLAIM_RETRY_MS = 10_000;
 
 export class VolumeMonitor {
-  /** Bytes of entries that may enter the WAL at a time. Infinite unless a volume has little room. */
+  /** The bytes of entries that may enter the WAL at a time. Infinite unless a volume is low on space. */
   windowBytes: number = Number.POSITIVE_INFINITY;
-  /** What the entries after {@link measuredIndex} may add before the alarm is due; negative if it is. */
+  /**
+   * The bytes that the entries after {@link measuredIndex} may add before the alarm is due; negative once it is due.
+   */
   headroomBytes: number = Number.POSITIVE_INFINITY;
   measuredIndex = 0;
   readonly #deps: VolumeMonitorDeps;
@@ -62,12 +65,17 @@ export class VolumeMonitor {
   #reports: readonly VolumeReport[] = [];
   #unitBytes = 0;
   #isWalSeparate = false;
-  /** The WAL's `writtenBytes` at which the next measurement is due, and at which its volume would be full. */
+  /**
+   * The values of the WAL's `writtenBytes` at which the next measurement is due, and at which its volume would be full.
+   */
   #dueAtBytes: number = Number.POSITIVE_INFINITY;
   #walFullAtBytes: number = Number.POSITIVE_INFINITY;
-  /** The part of the WAL's room that was free space at the last measurement, and not prepared in its segments. */
+  /** The free disk space that the WAL could grow into at the last measurement, excluding preallocated segments. */
   #walGrowthBytes = 0;
-  /** What the member's files took when a disk quota rejected a commit. No measurement shows such a quota. */
+  /**
+   * The size of the member's files when a file system quota rejected a commit. Measuring the volume does not reveal
+   * such a quota.
+   */
   #quotaBytes: number = Number.POSITIVE_INFINITY;
   #isMeasuring = false;
   #isReclaiming = false;
@@ -82,33 +90,38 @@ export class VolumeMonitor {
     this.#reserve = new ReserveFile(deps.disk, deps.memberDirectory, log);
   }
 
-  /** The volumes that have a size, as last measured. */
+  /** The last reports of the volumes that have a finite size. */
   get reports(): readonly VolumeReport[] {
     return this.#reports;
   }
 
-  /** So much is free that an alarm may end. */
+  /** True if enough space is free to clear an alarm. */
   get hasEnoughSpace(): boolean {
     return !this.#deps.state.isStorageFull && this.#reports.every(({ missingBytes }) => missingBytes === 0);
   }
 
-  /** Bytes that the WAL can still take at all. */
+  /** The most bytes that can still be written to the WAL. */
   get walFreeBytes(): number {
     if (this.#walFullAtBytes === Number.POSITIVE_INFINITY) return this.#walFullAtBytes;
     const { wal } = this.#deps;
-    // Spare segments may have been given to the database since the measurement.
+    // Spare segments may have been released for the database since the measurement.
     return Math.min(this.#walFullAtBytes - wal.writtenBytes, this.#walGrowthBytes + wal.preparedBytes);
   }
 
-  /** Measures once on the event loop, and makes room for the first entries if there is none. Call before the WAL is written, with its newest mark. */
+  /**
+   * Measures once synchronously, and frees space for the first entries if necessary. Call before the WAL is written,
+   * with the index of its newest snapshot marker.
+   */
   start(markerIndex: number): void {
     const { disk, memberDirectory, walDirectory, wal } = this.#deps;
     const measure = (): void => this.#take(this.#sample(), disk.spaceOf(memberDirectory), disk.spaceOf(walDirectory));
     try {
       measure();
-      // A crash may have come between a mark and the release of its segments, whose space may be all that the volume has.
+      // A crash may have occurred between a snapshot marker and the release of its segments, which may be the only
+      // space left to free.
       if (Number.isFinite(this.windowBytes) && wal.canRelease(markerIndex)) wal.release(index(markerIndex));
-      // A WAL that was opened does not know of its holes, so only free space is sure to take an entry.
+      // A reopened WAL does not know which parts of its files are sparse, so only free space is certain to hold an
+      // entry.
       const isFull =
         !this.#isWalSeparate && disk.spaceOf(walDirectory).writableBytes < this.#unitBytes / WINDOWS_PER_SEGMENT;
       if (isFull && this.#releaseSpace()) measure();
@@ -123,7 +136,7 @@ export class VolumeMonitor {
     this.#reserve.growTo(0);
   }
 
-  /** Hot: call after each turn. */
+  /** Call after each turn. Hot path. */
   turnEnded(): void {
     if (this.#deps.wal.writtenBytes >= this.#dueAtBytes) this.measure();
   }
@@ -148,7 +161,10 @@ export class VolumeMonitor {
     });
   }
 
-  /** Call when the database has rejected a commit. Returns true if space was freed, so that it is worth trying again at once. */
+  /**
+   * Call when a database commit failed for lack of space. Returns true if space was freed, so that an immediate retry
+   * is worthwhile.
+   */
   commitRejected(error: StorageFullError): boolean {
     if (error.code === "EDQUOT" && !Number.isFinite(this.#quotaBytes))
       this.#quotaBytes = this.#ownBytes(this.#sample());
@@ -158,7 +174,7 @@ export class VolumeMonitor {
     return isFreed;
   }
 
-  /** As Storage.defragment, with the space of the reserve file if that is needed. */
+  /** Like Storage.defragment, but releases space from the reserve file if necessary. */
   defragment(done: (error: Error | null) => void): void {
     const { storage } = this.#deps.state.backend;
     storage.defragment((error) => {
@@ -186,7 +202,7 @@ export class VolumeMonitor {
     return databaseBytes + reserveFileBytes + (this.#isWalSeparate ? 0 : walBytes);
   }
 
-  /** Takes the result of a measurement, and adapts the WAL and the reserve file to it. */
+  /** Processes a measurement, and adapts the WAL and the reserve file to it. */
   #take(sample: UsageSample, measured: VolumeSpace, measuredWal: VolumeSpace): void {
     this.#isWalSeparate = measuredWal.device !== measured.device;
     const data = this.#withinQuota(measured, sample);
@@ -203,7 +219,7 @@ export class VolumeMonitor {
     if (ofWal !== undefined) reports.push(ofWal);
     this.#reports = reports.filter(({ totalBytes }) => Number.isFinite(totalBytes));
     const leastBytes = Math.min(...reports.map(({ roomBytes }) => roomBytes));
-    // Entries use up the room of the database's volume only: the WAL stays within its segments.
+    // Entries consume headroom only on the database's volume, because the WAL stays within its segments.
     this.headroomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
     this.measuredIndex = sample.appliedIndex;
     this.#unitBytes = unitBytesOf(data, sample);
@@ -229,7 +245,7 @@ export class VolumeMonitor {
     } else if (wasShort) {
       wal.keepSpares(null);
     }
-    // The next commit takes its share first, and the WAL grows by whole segments.
+    // The next database commit gets its space first, and the WAL grows by whole segments.
     const leftBytes = writableBytes - (this.#isWalSeparate || state.isStorageFull ? 0 : state.backend.unflushedBytes);
     this.#walGrowthBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes;
     const headroomBytes = this.#walGrowthBytes + wal.preparedBytes;
@@ -243,12 +259,12 @@ export class VolumeMonitor {
     if (reserve.sizeBytes > 0 && !this.hasEnoughSpace) reserve.refresh();
     if (reserve.sizeBytes > 2 * wantedBytes) reserve.shrinkTo(wantedBytes);
     const mayGrow = headroomBytes < LOW_HEADROOM_BYTES && this.hasEnoughSpace && !this.#isReclaiming;
-    // It grows in steps, and not with every commit.
+    // The reserve grows in steps, not with every commit.
     if (!mayGrow) reserve.growTo(0);
     else if (wantedBytes - reserve.sizeBytes >= this.#unitBytes / 4) reserve.growTo(wantedBytes);
   }
 
-  /** Frees a piece of the reserve file, or else the WAL's spare segments. False if neither has anything. */
+  /** Frees a piece of the reserve file, or else the WAL's spare segments. Returns false if nothing was freed. */
   #releaseSpace(): boolean {
     if (this.#reserve.releasePiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) return true;
     if (this.#isWalSeparate) return false;
@@ -258,7 +274,7 @@ export class VolumeMonitor {
     return wal.sizeBytes < beforeBytes;
   }
 
-  /** Begins a defragmentation if space is missing and compacted records take some. */
+  /** Starts a defragmentation if space is short and compacted records occupy some. */
   #reclaim(): void {
     const { backend, store } = this.#deps.state;
     const isNeeded = this.#reports.some(({ holds, missingBytes }) => holds === "data" && missingBytes > 0);

@@ -1,4 +1,7 @@
-/** A lone member on a simulated disk whose files a test corrupts and salvages, with a record of what the member held. */
+/**
+ * A single member on a simulated disk, whose files a test corrupts and salvages, with a record of the expected
+ * contents.
+ */
 import * as messages from "@quorate/api/messages";
 import { BboltStorage, RecordSpan, RecordView, StorageVersionError } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
@@ -20,7 +23,7 @@ export interface Contents {
     { value: string; lease: bigint; modRevision: number; createRevision: number; version: number }
   >;
   readonly leases: bigint[];
-  /** `grants`: "user password: roles" of each user that has a role. */
+  /** `grants` has "user password: roles" for each user that has a role. */
   readonly auth: { readonly isEnabled: boolean; readonly grants: string[] };
 }
 
@@ -29,11 +32,14 @@ const bytesOf = (text: string): Buffer => Buffer.from(text);
 
 export class SalvageFixture {
   readonly simulated: SimulatedMember;
-  /** What the member held when it ended. */
+  /** The member's contents when it stopped or was killed. */
   expected!: Contents;
-  /** The revision of each key's last put or deletion. If that was its lease's end, also that of the put which attached the key. */
+  /**
+   * The revision of each key's last put or delete. If a lease revocation deleted the key, also the revision of the put
+   * that attached it.
+   */
   readonly changedAt: Map<string, number[]> = new Map();
-  /** The entry of that last change. */
+  /** The Raft index of each key's last change. */
   readonly changedByEntry: Map<string, number> = new Map();
   readonly backupPaths: string[] = [];
   readonly #sent = new Set<string>();
@@ -46,7 +52,10 @@ export class SalvageFixture {
     this.simulated = simulated;
   }
 
-  /** Segments are small, so that a few hundred writes release some. With a small `fileBytes` they also rewrite files and the manifest. */
+  /**
+   * WAL segments are small, so that a few hundred writes release some. With a small `fileBytes`, they also cause
+   * database files and the manifest to be rewritten.
+   */
   static async start(
     seed: number,
     settings: Partial<MachineSettings> = {},
@@ -64,7 +73,7 @@ export class SalvageFixture {
     this.call("KV/Put", messages.PutRequest, { key: bytesOf(key), value: bytesOf(value), lease });
   }
 
-  /** Sends a request as root and settles. It may be rejected. */
+  /** Sends a request as root and runs the member until it is idle. The request may be rejected. */
   call<Request extends object>(
     method: string,
     type: messages.MessageType<Request>,
@@ -82,7 +91,7 @@ export class SalvageFixture {
     return call.messages[0] ?? NO_BYTES;
   }
 
-  /** Lets enough time pass for the database to commit. */
+  /** Advances time until the database has committed. */
   flush(): void {
     this.simulated.advance(1100);
     this.#noteChanges();
@@ -131,7 +140,7 @@ export class SalvageFixture {
     this.simulated.settle();
   }
 
-  /** Leaves a checkpoint of the key index. */
+  /** Restarts the member, which leaves a key index checkpoint. */
   async restart(): Promise<void> {
     this.simulated.stop();
     await this.simulated.boot();
@@ -150,12 +159,15 @@ export class SalvageFixture {
     return this.#sent.has(`${key}=${value}`);
   }
 
-  /** The member's files. */
+  /** Returns the paths of the member's files. */
   paths(): string[] {
     return this.disk.paths().filter((path) => path.startsWith(MEMBER_DIRECTORY));
   }
 
-  /** Whether the place is in the last segment in use, within the last batch or behind it, while the database lacks entries. */
+  /**
+   * True if the position is in or after the last batch of the active WAL segment, and the database has not flushed all
+   * entries.
+   */
   isInUnflushedEnd(path: string, position: number): boolean {
     if (!path.endsWith(".wal")) return false;
     const { walDirectory } = this.simulated.settings;
@@ -168,7 +180,7 @@ export class SalvageFixture {
     );
   }
 
-  /** Runs `work` while the file is as `corrupt` makes it; null removes it. */
+  /** Runs `work` while the file has the contents that `corrupt` returns; null removes the file. */
   with<Result>(path: string, corrupt: (bytes: Uint8Array) => Uint8Array | null, work: () => Result): Result {
     const original = this.disk.contents(path);
     this.#write(path, corrupt(new Uint8Array(original)));
@@ -195,7 +207,7 @@ export class SalvageFixture {
     return readMemberFiles(this.disk, { memberDirectory, walDirectory });
   }
 
-  /** Throws if the salvage changes a file of the member, or leaves one open. */
+  /** Runs a salvage. Throws if it modifies one of the member's files or leaves a file open. */
   salvage(
     backupPaths: readonly string[] = this.backupPaths,
     others: Partial<Pick<SalvageOptions, "files" | "donors">> = {},
@@ -244,7 +256,9 @@ export class SalvageFixture {
     }
   }
 
-  /** Null if the corruption has turned the number of a format into that of a later release, whose files nobody touches. */
+  /**
+   * Returns null if the corruption has changed a format number to that of a later release, whose files salvage rejects.
+   */
   salvageUnlessNewer(): ReturnType<SalvageFixture["salvage"]> | null {
     try {
       return this.salvage();
