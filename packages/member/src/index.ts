@@ -1,6 +1,7 @@
 /**
- * One member of a cluster as a function of calls, messages and time. The server gives it a disk, a clock, timers and chance, lets
- * clients and other members in, and ends the process when it must. The simulator does the same with made-up ones.
+ * One cluster member, as a deterministic function of calls, messages and time. The server provides the disk, clock,
+ * timers and randomness, connects clients and peers, and exits the process when necessary. The simulator does the same
+ * with simulated ones.
  */
 
 export type { Consensus } from "./consensus/consensus.ts";

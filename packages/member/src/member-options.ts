@@ -1,67 +1,73 @@
-/** What a member needs to know: what its operator has decided, who its users are, and the world it runs in. */
+/** A member's options: the operator's settings, its authentication components, and the platform that it runs on. */
 import type { ErrorKind } from "@quorate/api";
 import type { Tokens } from "@quorate/auth";
 import type { Clock, Log, Random, Timers } from "@quorate/platform";
 import type { PasswordHasher } from "./services/auth/passwords.ts";
 import type { Traffic } from "./traffic/traffic-accounting.ts";
 
-/** The two modes that etcd has. */
+/** etcd's two automatic compaction modes. */
 export type EtcdCompaction =
   | { readonly mode: "periodic"; readonly retentionMs: number }
   | { readonly mode: "revision"; readonly retention: number };
 
-/** "recent": by the times of revisions, and sooner if space is short (leader/retention-compactor.ts). null: no automatic compaction. */
+/**
+ * "recent" compacts by revision timestamps, and sooner if space is short (leader/retention-compactor.ts). Null disables
+ * automatic compaction.
+ */
 export type AutoCompaction = EtcdCompaction | { readonly mode: "recent"; readonly retentionMs: number } | null;
 
-/** What an operator decides about a member. The server reads it from flags, which say more about most of it. */
+/** The operator's settings for a member. The server reads them from flags, whose help texts have more detail. */
 export interface MemberSettings {
   readonly name: string;
-  /** The URLs that clients are told to use. */
+  /** The URLs advertised to clients. */
   readonly advertiseClientUrls: readonly string[];
   readonly heartbeatMs: number;
   readonly electionTicks: number;
-  /** A member that starts among others does not wait the first election timeout out. */
+  /** True to shorten the first election timeout when starting in a multi-member cluster. */
   readonly advanceFirstElection: boolean;
   readonly preVote: boolean;
-  /** A first start makes an observer, and a learner serves the whole API. */
+  /** True if the first start creates an observer, and a learner serves the whole API. */
   readonly observes: boolean;
-  /** All members must allow the same number. */
+  /** Must be the same on all members. */
   readonly maxLearners: number;
-  /** The time between two records of a lease's remaining time; null: none are made. */
+  /** The interval between checkpoints of a lease's remaining TTL; null disables them. */
   readonly leaseCheckpointMs: number | null;
-  /** The limit of what is live. Negative: none. */
+  /** The limit on live data. Negative means unlimited. */
   readonly quotaBytes: number;
-  /** The limit of the history. Negative: none; 0: as the quota. */
+  /** The limit on the history. Negative means unlimited, and 0 means the same as the quota. */
   readonly historyLimitBytes: number;
-  /** The NOSPACE alarm ends when space is freed. */
+  /** True to clear the NOSPACE alarm automatically when space is freed. */
   readonly autoDisarmNoSpace: boolean;
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
-  /** Leases may be revoked at twice the load that has other writes refused. */
+  /** True to accept lease revocations up to twice the apply backlog at which other writes are rejected. */
   readonly prioritisesRevocations: boolean;
   readonly flushIntervalMs: number;
   readonly flushOperations: number;
-  /** After this many flushed entries the log gets a mark and is cut. */
+  /** The number of flushed entries after which a snapshot marker is written and the WAL is truncated. */
   readonly snapshotCount: number;
-  /** Flushed entries that stay in memory for slow followers. */
+  /** The number of flushed entries kept in memory for slow followers. */
   readonly snapshotCatchupEntries: number;
-  /** Records that a compaction visits in one slice while little is written. */
+  /** The number of records that a compaction visits per slice under light write load. */
   readonly compactionBatchLimit: number;
-  /** Pause between two such slices, while no other compaction waits. */
+  /** The pause between two such slices, if no other compaction is queued. */
   readonly compactionSleepMs: number;
-  /** An entry that takes longer to apply is logged. */
+  /** An entry that takes longer than this to apply is logged. */
   readonly slowApplyMs: number;
   readonly progressNotifyMs: number;
-  /** Watches end when their user may no longer see the keys. Those below /kv/ always do. */
+  /**
+   * True to cancel watches whose user has lost permission to read the keys. HTTP watches under /kv/ are always
+   * canceled.
+   */
   readonly reviewsWatches: boolean;
-  /** How often the leader asks whether a downgrade of the cluster is done; 0: never. */
+  /** The interval at which the leader checks whether a cluster downgrade is complete; 0 disables the check. */
   readonly downgradeCheckMs: number;
   readonly autoCompaction: AutoCompaction;
-  /** Changes of the membership that could cost the cluster its quorum are refused. */
+  /** True to reject membership changes that could cost the cluster its quorum. */
   readonly strictReconfigCheck: boolean;
-  /** A known lease is renewed without waiting until everything committed is applied. */
+  /** True to renew a known lease without waiting until all committed entries are applied. */
   readonly fastLeaseKeepAlive: boolean;
-  /** The health service says NOT_SERVING during a defragmentation that a client asked for. */
+  /** True if the gRPC health service reports NOT_SERVING during a client-requested defragmentation. */
   readonly stopsServingOnDefrag: boolean;
 }
 
@@ -70,48 +76,55 @@ export interface RecordMemory {
   readonly cacheBytes: number;
 }
 
-/** Each replaces a default that is made for megabytes of events and thousands of watchers. */
+/** Overrides for defaults that are sized for megabytes of events and thousands of watchers. */
 export interface WatchLimits {
-  /** Events that may wait for the clients of all streams together. */
+  /** The most bytes of events queued for the clients of all streams together. */
   readonly backlogBytes?: number;
-  /** Larger responses are cut into fragments for watchers that ask for that. */
+  /** Larger responses are split into fragments for watchers that request fragmentation. */
   readonly fragmentBytes?: number;
-  /** As in the hub's options. */
+  /** See the options of WatchHub. */
   readonly turnWork?: number;
   readonly replayRevisionCount?: number;
 }
 
-/** The sizes of the lines between members and observers. Both ends of a line need the same. */
+/**
+ * The flow control limits of the replication streams between members and observers. Both ends must use the same values.
+ */
 export interface ReplicationStreamLimits {
-  /** A source sends no more while so many bytes of entries are not stored. */
+  /** The upstream member stops sending while this many bytes of entries are unacknowledged. */
   readonly windowBytes: number;
-  /** An observer tells its source when it has stored so many. */
+  /** An observer sends an acknowledgement after storing this many bytes. */
   readonly confirmedBytes: number;
-  /** A frame has no more entries than fit into this, and at least one. */
+  /** The most bytes of entries in one frame. A frame always has at least one entry. */
   readonly frameBytes: number;
 }
 
 export interface MemberOptions extends MemberSettings {
-  /** The version of etcd that this member is like: "major.minor.patch". */
+  /** The etcd version that this member is compatible with, as "major.minor.patch". */
   readonly serverVersion: string;
-  /** Entries and keys applied in one turn. Default 4096, which takes 3 to 10 ms. */
+  /** The number of entries and keys applied per event-loop turn. Default 4096, which takes 3 to 10 ms. */
   readonly applyBudget?: number;
-  /** After a snapshot was sent, the log keeps the entries behind it for this long. Default 30 s, as in etcd. */
+  /** How long after sending a snapshot the Raft log retains the entries that follow it. Default 30 s, as in etcd. */
   readonly snapshotHoldMs?: number | undefined;
-  /** The memory for the newest records, and its pieces. Default: those of the backend. */
+  /** The size of the memory for the newest records, and of its chunks. Default: the backend's. */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
-  /** Default: LINE_LIMITS of observer/replication-stream.ts, which are made for megabytes. */
+  /** Default: STREAM_LIMITS in observer/replication-stream.ts, which are sized for megabytes. */
   readonly streamLimits?: ReplicationStreamLimits | undefined;
-  /** Counts what clients use. It comes from the server, which sees all their calls. Default: nothing is counted. */
+  /**
+   * Per-client traffic accounting. The server provides it, because it sees all calls. By default nothing is counted.
+   */
   readonly traffic?: Traffic;
-  /** What observers and members tell each other of themselves (lifecycle/src/identity). 0 stands for unknown. Default: both are. */
+  /**
+   * The IDs with which observers and members identify themselves to each other (lifecycle/src/identity). 0 means
+   * unknown, the default for both.
+   */
   readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
   readonly tokens: Tokens;
-  /** What a log-in is told that gets no token. */
+  /** The error for a login that cannot be issued a token. */
   readonly tokenIssueError: ErrorKind;
   readonly passwords: PasswordHasher;
-  /** A client without a token is the user that its verified certificate names. */
+  /** True to authenticate a client without a token as the user named in its verified certificate. */
   readonly trustsCertificateNames: boolean;
   readonly clock: Clock;
   readonly timers: Timers;

@@ -1,7 +1,7 @@
 /**
- * What services, metrics and the peer port may use of a member: the few parts that answer requests, each narrowed to what may
- * be asked of it. {@link Member} is the one implementation. A service names the parts it needs, `Pick<MemberView, "state" | "consensus">`,
- * so that its tests need no more.
+ * The interface of a member that services, metrics and the peer port may use: the components that serve requests, each
+ * narrowed to the methods that they may call. {@link Member} is the only implementation. A service declares what it
+ * needs, as in `Pick<MemberView, "state" | "consensus">`, so that its tests need provide no more.
  */
 import type { HeaderEncoder } from "@quorate/api";
 import type { SlicedTask } from "@quorate/platform";
@@ -32,21 +32,21 @@ import type { VolumeMonitor } from "./volumes/volume-monitor.ts";
 export interface MemberView {
   readonly id: bigint;
   readonly options: MemberOptions;
-  /** How long a request may wait for consensus: etcd's 5 s + 2 election timeouts. */
+  /** How long a request may wait for consensus: 5 s + 2 election timeouts, as in etcd. */
   readonly requestTimeoutMs: number;
-  /** Writes the header of every answer: cluster, member, revision and term. */
+  /** Encodes the header of every response: cluster ID, member ID, revision and term. */
   readonly responseHeader: HeaderEncoder;
   readonly ids: RequestIds;
   readonly counters: MemberCounters;
-  /** This member is a learner: it gets the log but has no vote yet. */
+  /** True if this member is a learner, which replicates the Raft log but does not vote. */
   readonly isLearner: boolean;
-  /** It only serves: it is none of the cluster's members, or a learner that was started as an observer. */
+  /** True for a read replica: either not a cluster member, or a learner that was started as an observer. */
   readonly isObserver: boolean;
   readonly isStopping: boolean;
 
   /**
-   * The applied state as it is at this moment. A snapshot from the leader replaces all of it, so nothing that outlives a turn
-   * of the loop may keep one of its parts.
+   * The current applied state. A snapshot from the leader replaces all of it, so do not keep references to its parts
+   * across event-loop turns.
    */
   readonly state: Pick<
     StateMachine,
@@ -66,7 +66,7 @@ export interface MemberView {
     | "whenCompacted"
     | "whenFlushed"
   >;
-  /** Who leads, how far the log is committed and applied, and the permission for linearizable reads. */
+  /** The Raft status (leader, commit index, applied index) and linearizable reads. */
   readonly consensus: Pick<
     Consensus,
     | "appliedIndex"
@@ -82,47 +82,48 @@ export interface MemberView {
     | "savingSinceMs"
     | "term"
   >;
-  /** Puts writes into the log and tells the caller what became of them. */
+  /** Proposes writes to Raft and reports their results. */
   readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
-  /** Says whether the database has room for a write, and how full it is. */
+  /** Checks whether a write fits the storage quota, and reports the usage. */
   readonly spaceQuota: Pick<SpaceQuota, "admitsWrite" | "hasEnoughSpace" | "usage">;
-  /** Knows the free space of the volumes, and defragments with the reserve if it has to. */
+  /** Reports the free disk space, and defragments using the reserve file if necessary. */
   readonly volumes: Pick<VolumeMonitor, "defragment" | "reports">;
-  /** Knows which prefix fills a database that is nearly full. */
+  /** Reports which key prefixes take up most of a nearly full database. */
   readonly largestPrefixes: Pick<LargestPrefixes, "found">;
-  /** Lets a caller wait until what is committed is applied here. */
+  /** Lets a caller wait until all committed entries are applied on this member. */
   readonly appliedIndexWaiters: Pick<AppliedIndexWaiters, "whenApplied" | "whenAppliedOrBlocked">;
-  /** Says how old the applied state may be, and lets calls wait until it is new enough. */
+  /** Reports how stale the applied state may be, and lets calls wait until it is fresh enough. */
   readonly staleness: Pick<StalenessTracker, "ageMs" | "ageWithin" | "keep" | "wait">;
-  /** Lets what requires a leader wait out an election. */
+  /** Lets calls that require a leader wait for an election to finish. */
   readonly leaderWaits: Pick<LeaderWaits, "hold" | "whenDecided">;
-  /** Says whether a leader still leads for certain. */
+  /** Confirms that this member is still the leader. */
   readonly leaderLease: Pick<LeaderLease, "confirm" | "mayRenew" | "confirmWithQuorum">;
-  /** Hands leadership over. */
+  /** Transfers leadership. */
   readonly leadership: Pick<Leadership, "transfer">;
-  /** Runs reads that take more than one turn of the loop. */
+  /** Runs reads that take more than one event-loop turn. */
   readonly longReads: LongReads;
-  /** Shares the loop's time for short reads among clients. */
+  /** Shares the event loop's time for short reads fairly among clients. */
   readonly requestScheduler: RequestScheduler;
-  /** Judges streams again when rights have changed. */
+  /** Re-authorizes open streams when permissions have changed. */
   readonly permissionRecheck: Pick<PermissionRecheck, "add" | "remove">;
   /**
-   * Lets the watch hub deliver the events that it could not deliver at once, until every watcher that can take more is up to date.
-   * Begins when there may be such events: many watchers saw a commit, a new watcher starts in the past, or a slow client has read.
+   * Lets the watch hub deliver deferred events in time slices, until every watcher that can accept more is up to date.
+   * Start it when such events may exist: a commit matched many watchers, a new watcher starts at a past revision, or a
+   * slow client has drained its queue.
    */
   readonly watchReplay: Pick<SlicedTask, "begin">;
   readonly clientSnapshots: Pick<ClientSnapshots, "open">;
   readonly outgoingSnapshots: Pick<OutgoingSnapshots, "open">;
   readonly walWriter: Pick<WalWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
-  /** The observers that have lines to this member. */
+  /** The replication streams from this member to its observers. */
   readonly replicationSender: Pick<ReplicationSender, "accept" | "disconnected" | "canAccept" | "observers">;
-  /** An observer's lines to the members; null at a member of the cluster. */
+  /** An observer's connections to the members; null on a cluster member. */
   readonly upstream: Pick<
     Upstream,
     "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "connections" | "sourceId"
   > | null;
 
-  /** Sends answers that were given outside a turn: by a timer, or because another member has answered. */
+  /** Flushes responses that were written outside a Consensus turn, such as from a timer or after a peer's response. */
   flush(): void;
 }

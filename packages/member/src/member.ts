@@ -1,24 +1,25 @@
 /**
- * One member of a cluster: makes the parts, gives each the others it works with, and drives them by its timers.
+ * One cluster member: constructs the components, wires them together, and drives them with its timers.
  *
- *   services ── write ──▶ Proposals ──▶ Consensus ── committed entries ──▶ StateMachine ── outcomes ──▶ Proposals ─▶ the callers
+ *   services ── write ──▶ Proposals ──▶ Consensus ── committed entries ──▶ StateMachine ── results ──▶ Proposals ─▶ the callers
  *            ── read ──────────────────▶   │  ▲ │                              │
  *                                          ▼  │ ▼                              ▼
- *                      OtherMembers: network  log  ◀────── release ─────── storage
+ *                       PeerManager: network  WAL  ◀────── release ─────── storage
  *
- *   LeaderCertainty, LeaderDuties             whether this member certainly leads; what it does while it leads
- *   Leadership, Succession                    who has led and since when; who leads next
- *   SnapshotInstallation, OutgoingSnapshots   whole states from the leader and to followers
- *   Feeds, Upstream                           a member's side of the lines to observers; an observer's network
- *   Volumes, SpaceGate                        the free space of this member, and of all voters while it leads
- *   Publisher                                 makes the member's name and client URLs known to the cluster
+ *   LeaderLease, LeaderTasks                  leadership confirmation; the leader's background tasks
+ *   Leadership, FastFailover                  leader changes and transfers; electing the next leader quickly
+ *   SnapshotInstallation, OutgoingSnapshots   snapshots from the leader and to followers
+ *   ReplicationSender, Upstream               the member's and the observer's side of the replication streams
+ *   VolumeMonitor, DiskSpaceGuard             the free disk space of this member, and on the leader that of all voters
+ *   Publisher                                 publishes the member's name and client URLs to the cluster
  *
- * Services use a member as a {@link MemberView}; only the process that runs it calls `start`, `prepareStop` and `stop`.
+ * Services use a member as a {@link MemberView}; only the hosting process calls `start`, `prepareStop` and `stop`.
  *
  * Invariants:
- *  - nothing is answered before its entry is applied, and nothing is applied before it is durable on a quorum;
- *  - the log gives up only entries whose effects storage has durably, and only after a mark in the log has said so;
- *  - after a failed write of log or storage the owner ends the process; nothing is answered in between.
+ * - no write is acknowledged before its entry is applied, and no entry is applied before it is durable on a quorum;
+ * - the WAL releases only entries whose effects are durable in storage, and only after a snapshot marker has recorded
+ *   that;
+ * - after a failed write to the WAL or storage the process exits, and sends no response in between.
  */
 import { HeaderEncoder, RaftOp } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldMessage } from "@quorate/membership";
@@ -61,41 +62,47 @@ import { StateMachine, type StateMachineCallbacks } from "./state-machine/state-
 import { VolumeMonitor } from "./volumes/volume-monitor.ts";
 
 export interface MemberCallbacks {
-  /** Sends the answers that were given since the last call. */
+  /** Sends the responses written since the last call. */
   flush(): void;
   /**
-   * The member cannot go on: end the process. After {@link MemberHalted}, EntriesForgotten, HistoryDiverged, ObserverDiverged or
-   * ObserverCloned it is enough to cut all connections at once and to stop the member.
+   * Called on a fatal error; the process must exit. After {@link MemberHalted}, EntriesForgotten, HistoryDiverged,
+   * ObserverDiverged or ObserverCloned, it is enough to close all connections immediately and stop the member.
    */
   failed(error: Error): void;
-  /** The database is damaged; the member goes on if it can (state-machine/corruption-tracker.ts). Must not call the member. Default: nothing. */
+  /**
+   * Called when the database is found to be corrupt; the member keeps running if it can
+   * (state-machine/corruption-tracker.ts). Must not call back into the member.
+   */
   corruptionFound?(error: StorageCorruptError): void;
-  /** The leader's snapshot has replaced the damaged database, or a compaction has repaired it. Must not call the member. Default: nothing. */
+  /**
+   * Called when the leader's snapshot has replaced the corrupt database, or a compaction has repaired it. Must not call
+   * back into the member.
+   */
   corruptionCleared?(): void;
-  /** The member knows a leader and has published its name: let clients in. */
+  /** Called when the member knows a leader and has published its name, so that clients can be served. */
   ready(): void;
-  /** The member was removed from the cluster: end the process, without haste. */
+  /** Called when the member was removed from the cluster. The process should shut down gracefully. */
   removed(): void;
-  /** Nothing has been written for a while: a good moment to release memory. */
+  /** Called when nothing has been written for a while, which is a good moment to release memory. */
   idle(): void;
 }
 
-/** How a member reaches the others. */
+/** The dependencies through which a member reaches its peers. */
 export interface PeerDeps {
-  /** Makes the network. The member is still being built then and may only be kept. */
+  /** Creates the network. `member` is still under construction during this call, so it may be stored but not used. */
   readonly network: (callbacks: PeerNetworkCallbacks, member: MemberView) => PeerNetwork;
   readonly fetchVersions: FetchVersions;
-  /** An observer has this in place of the network. */
+  /** An observer uses this instead of the network. */
   readonly upstream?: UpstreamLink | undefined;
 }
 
 const SWEEP_MS = 500;
-/** A watcher that starts at a compacted revision hears of it within this time. */
+/** A watcher that starts at a compacted revision is notified within this time. */
 const REPLAY_MS = 100;
-/** etcd's interval at which the leader asks whether the cluster should run at another version. */
+/** The interval at which the leader checks whether the cluster version should change, as in etcd. */
 const VERSION_CHECK_MS = 4000;
 const TOKEN_EXPIRY_MS = 1000;
-/** Ticks left of the first election timeout for a member that starts among others. */
+/** The ticks that remain of the first election timeout when starting in a multi-member cluster. */
 const FIRST_ELECTION_TICKS = 2;
 
 export class Member implements MemberView {
@@ -139,21 +146,22 @@ export class Member implements MemberView {
   readonly #intervals: Intervals;
   #lastLeader: NodeId = NO_NODE;
   /**
-   * The log had no entries at the start, and the cluster is not told that this member runs before it has some. So an empty log of a
-   * member that is known to have run is an old copy, and can be refused (lifecycle/src/bootstrap/discover-cluster.ts).
+   * True while a member that started with an empty WAL has no entries yet. It publishes itself only once it has some.
+   * So an empty WAL of a member that is known to have run must be an old copy, and can be rejected
+   * (lifecycle/src/bootstrap/discover-cluster.ts).
    */
   #isUnknown = false;
   #isPublished = false;
   #isReady = false;
   #isStopping = false;
-  /** The state in memory may hold a part of an entry, and is not written any more. */
+  /** True after corruption interrupted an entry. The in-memory state may be partially updated, and is never flushed. */
   #isHalted = false;
-  /** At the last sweep an entry was taking many turns to apply. */
+  /** True if a long-running entry was blocking the applier at the last sweep. */
   #wasApplyBlocked = false;
 
   /**
-   * Makes the parts in the order in which a write passes them from the log on, then those that reads, other members and a leader
-   * need. A part reaches those made after it through its owner's callbacks.
+   * Constructs the components of the write path in order, starting at the WAL, then those for reads, peers and
+   * leadership. A component reaches those constructed after it through its callbacks.
    */
   constructor(resources: MemberResources, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
     const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint } = resources;
@@ -173,7 +181,7 @@ export class Member implements MemberView {
     this.#initialPeers = resources.initialPeers;
     this.#intervals = new Intervals(timers);
 
-    // An entry is written into the log, committed, and applied to the state.
+    // The write path: an entry is written to the WAL, committed, and applied to the state.
     const walWriter = new WalWriter(wal, resources.markerIndex, (error) => callbacks.failed(error));
     this.walWriter = walWriter;
     const state = new StateMachine(
@@ -208,7 +216,7 @@ export class Member implements MemberView {
     );
     this.consensus = consensus;
 
-    // What is read, watched and downloaded takes turns with everything else.
+    // Reads, watches and snapshot downloads, which share the event loop with everything else.
     this.appliedIndexWaiters = new AppliedIndexWaiters(consensus, clock);
     this.staleness = new StalenessTracker({ consensus, state, counters, flush }, options);
     this.leaderWaits = new LeaderWaits(consensus, options, flush);
@@ -217,7 +225,7 @@ export class Member implements MemberView {
     this.permissionRecheck = new PermissionRecheck(timers, flush);
     this.watchReplay = new SlicedTask(timers, () => {
       const isMore = state.hub.step();
-      // A compaction waits for watchers that have yet to be told of what it removes.
+      // A compaction waits for watchers that have not yet received the events that it would remove.
       state.resumeCompaction();
       flush();
       return isMore;
@@ -232,7 +240,7 @@ export class Member implements MemberView {
       options,
     );
 
-    // The other members get entries, or a snapshot where the log does not reach back far enough.
+    // Replication: peers get entries, or a snapshot if the Raft log does not reach back far enough.
     this.outgoingSnapshots = new OutgoingSnapshots(state, {
       databases,
       clock,
@@ -286,7 +294,7 @@ export class Member implements MemberView {
     this.network = this.#peers.network;
     this.upstream = this.network instanceof Upstream ? this.network : null;
 
-    // One member leads. The others know who, and take over.
+    // Leadership: tracking, confirmation and failover.
     this.leadership = new Leadership(consensus, options);
     this.leaderLease = new LeaderLease(consensus, options);
     this.#failover = new FastFailover(
@@ -294,12 +302,13 @@ export class Member implements MemberView {
       options,
     );
 
-    // What clients and this member itself propose.
+    // Proposals from clients and from this member itself.
     const timeoutOf = (startedMs: number): TimeoutReason =>
       this.leadership.timeoutOf(startedMs, this.#peers.connectivity);
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
-    // An observer must not stop the cluster's writes by an alarm. The member that passes its writes on applies its own limits.
+    // An observer must not block the cluster's writes with an alarm. The member that relays its writes applies its own
+    // limits.
     const limits = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, limits);
     this.replicationSender = new ReplicationSender(
@@ -349,7 +358,7 @@ export class Member implements MemberView {
     return this.upstream !== null || (this.options.observes && this.isLearner);
   }
 
-  /** The member has started and knows a leader, but has not applied the entry yet that says so to the cluster. */
+  /** True if the member knows a leader but has not yet applied the entry that publishes its name and client URLs. */
   get isCatchingUp(): boolean {
     return !this.#isPublished && !this.#isStopping && this.consensus.leader !== NO_NODE;
   }
@@ -362,7 +371,7 @@ export class Member implements MemberView {
     this.#callbacks.flush();
   }
 
-  /** Starts the timers. A member that is alone stands for election at once. */
+  /** Starts the timers. A sole voter campaigns immediately. */
   start(): void {
     const { heartbeatMs, electionTicks, advanceFirstElection, downgradeCheckMs, tokens } = this.options;
     this.volumes.start(this.walWriter.markerIndex);
@@ -377,12 +386,13 @@ export class Member implements MemberView {
     });
     if (downgradeCheckMs > 0) this.#intervals.every(downgradeCheckMs, () => this.#leaderTasks.checkDowngrade());
     this.#intervals.every(TOKEN_EXPIRY_MS, () => tokens.expire());
-    // What the log says is committed is applied first: for a new member that is the configuration itself.
+    // First apply the entries that the WAL records as committed. For a new member, those are the initial configuration.
     this.consensus.begin();
     if (this.#isHalted) return;
     const { voters } = this.state.confState;
     if (voters.length === 1 && voters[0] === this.id) this.consensus.campaign();
-    // A leader sends a heartbeat well within the ticks that are left, and while there is one the others refuse their votes.
+    // An existing leader sends a heartbeat well within the remaining ticks, and its followers would reject the vote
+    // request anyway.
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
     if (this.consensus.appliedIndex > 0) this.#announce();
     else this.#isUnknown = true;
@@ -393,8 +403,8 @@ export class Member implements MemberView {
   }
 
   /**
-   * Lets a leader hand over to the voter it has been connected with for longest, if that takes no longer than `limitMs`.
-   * An observer says goodbye. Calls back in any case; {@link stop} follows.
+   * Prepares a graceful shutdown. A leader transfers leadership to its longest-connected voter, waiting at most
+   * `limitMs`, and an observer notifies the members. Always calls back; call {@link stop} next.
    */
   prepareStop(limitMs: number, done: () => void): void {
     this.upstream?.announceShutdown();
@@ -402,10 +412,10 @@ export class Member implements MemberView {
     else this.#failover.handOver(limitMs, done);
   }
 
-  /** Fails what waits, writes what was applied into storage, closes everything and calls back. */
+  /** Fails pending requests, flushes the applied state, closes everything and calls back. */
   stop(done: (error: Error | null) => void): void {
     this.#stopWork();
-    // A snapshot that is being installed replaces the state first, and the new state is the one to close.
+    // A snapshot installation in progress replaces the state first, and the new state is the one to close.
     this.walWriter.whenIdle(() => (this.#isHalted ? this.state.drop(done) : this.state.close(done)));
   }
 
@@ -436,13 +446,16 @@ export class Member implements MemberView {
     this.#callbacks.flush();
   }
 
-  /** From this call on the member sends no vote, acknowledgement or answer. */
+  /** Stops the member on a fatal error. It sends no further vote, acknowledgement or response. */
   #withdraw(error: Error): void {
     this.#stopWork();
     this.#callbacks.failed(error);
   }
 
-  /** As {@link StateMachine.apply}. An entry that needs a damaged record can be neither completed nor taken back. */
+  /**
+   * Calls {@link StateMachine.apply}, and halts the member if an entry needs a corrupt record: such an entry can be
+   * neither completed nor rolled back.
+   */
   #apply(entries: readonly Entry[], first: number): number {
     try {
       return this.state.apply(entries, first);
@@ -482,7 +495,7 @@ export class Member implements MemberView {
         this.staleness.release();
         this.leaderWaits.release();
         this.options.tokens.applied(this.consensus.appliedIndex);
-        // There may have been no time to deliver all events of the entries that were applied.
+        // The turn may have had no time to deliver all watch events of the applied entries.
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
         this.#retentionCompactor?.checkSpace();
@@ -545,12 +558,12 @@ export class Member implements MemberView {
     this.#leaderTasks.deposed();
   }
 
-  /** An installed snapshot has replaced the state: whoever keeps something of the old one hears of it here. */
+  /** Notifies the components that hold parts of the old state, after an installed snapshot has replaced it. */
   #stateReplaced(old: Membership): void {
     const { membership } = this.state;
     this.proposals.stateReplaced();
     this.#peers.replaced(old);
-    // The entries that the snapshot stands for may have dropped any user's credentials.
+    // The entries that the snapshot covers may have invalidated any user's credentials.
     this.#dropCredentials(null);
     this.#permissionsChanged();
     if (membership.clusterVersion !== null) this.#clusterVersionSet(membership.clusterVersion);
@@ -567,7 +580,7 @@ export class Member implements MemberView {
     }
   }
 
-  /** While authentication is off, no change takes anything from anybody. */
+  /** Re-authorizes open streams. With authentication disabled, no change can revoke access. */
   #permissionsChanged(): void {
     if (this.state.auth.isEnabled) this.permissionRecheck.changed();
   }
@@ -578,12 +591,15 @@ export class Member implements MemberView {
       this.#callbacks.failed(new Error(tooOld));
       return;
     }
-    // Not now: an entry is being applied.
+    // Deferred, because an entry is being applied.
     this.options.timers.nextTurn(() => this.state.followClusterVersion());
     this.#becomeReady();
   }
 
-  /** An observer has nothing to tell the cluster. A linearizable read shows just as well that it has caught up. */
+  /**
+   * Publishes this member to the cluster. An observer has nothing to publish, and uses a linearizable read to show that
+   * it has caught up.
+   */
   #announce(): void {
     if (this.upstream === null) return this.#publisher.begin();
     if (!this.#isStopping)
@@ -595,7 +611,7 @@ export class Member implements MemberView {
     this.#becomeReady();
   }
 
-  /** Tools ask for the cluster's version first of all, so clients are let in only once it is decided. */
+  /** Tools request the cluster version first, so clients are admitted only once it is decided. */
   #becomeReady(): void {
     if (this.#isReady || !this.#isPublished || this.state.membership.clusterVersion === null) return;
     this.#isReady = true;
@@ -613,7 +629,7 @@ export class Member implements MemberView {
     this.leaderLease.tick();
     const { lastTickMs } = consensus;
     consensus.tick();
-    // The followers have heard nothing since the last tick.
+    // A late tick means that the followers have had no heartbeat since the previous one.
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
@@ -623,19 +639,21 @@ export class Member implements MemberView {
     this.staleness.tick();
     this.leaderWaits.tick();
     if (!this.#peers.isRemoved) return;
-    // No entry arrives here any more. Clients are sent to the others now, not when the process ends.
+    // A removed member receives no more entries. Fail client requests now instead of at exit, so that clients move to
+    // other members.
     this.proposals.stop();
     this.#callbacks.flush();
   }
 
   #sweep(): void {
     const nowMs = this.options.clock.monotonicMs();
-    // A proposal that waits for an entry which takes many turns, or behind one, is answered when that is applied, perhaps just now.
+    // Proposals blocked by a long-running entry do not time out. They get their response once it is applied, which may
+    // have just happened.
     const { isApplyBlocked } = this.consensus;
     if (!isApplyBlocked && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
     this.#wasApplyBlocked = isApplyBlocked;
     this.#leaderTasks.expireLeases();
-    // In this order, so that the leader has heard of the room by which an alarm ends.
+    // In this order, so that the leader already knows the new headroom when an alarm is cleared.
     this.spaceQuota.check();
     this.volumes.measure();
     this.largestPrefixes.check();

@@ -1,18 +1,19 @@
 /**
- * Keeps this member in touch with the others. As the membership changes it tells the network whom to talk to; it passes what
- * arrives from other members on to consensus; and it knows which entries of the log they still need. It also finds out when
- * this member itself has been removed: from its own removal in the log, from a snapshot, or because most of the others say so. What they
- * and clients have to know of this member is told by {@link Publisher}.
+ * Manages this member's peers. It updates the network's peers as the membership changes, passes incoming messages to
+ * Consensus, and tracks which entries the followers still need. It also detects this member's own removal: from the
+ * Raft log, from a snapshot, or because most other voters report it. {@link Publisher} publishes this member's name and
+ * client URLs.
  *
- *   applied changes, snapshots ─▶ changed, replaced ─▶ PeerNetwork ~~~ other members
+ *   applied changes, snapshots ─▶ changed, replaced ─▶ PeerNetwork ~~~ peers
  *   Consensus, SnapshotInstallation, OutgoingSnapshots ◀── step, receive, open ──┘
  *
  * Invariants:
- *  - no message from a removed member reaches raft: it could depose a leader it was never told of;
- *  - the network knows every member of the applied membership. Until the log has named the members, it knows those that this
- *    one was told of when it started;
- *  - of two voters, the one that stays needs the other's vote until it knows for good that the removal is committed. So the removed
- *    one ends only when it is told of its removal, and a member tells another that only when its database has the removal.
+ * - no message from a removed member reaches Raft, because it could depose a leader that it never learned of;
+ * - the network knows every member of the applied membership. Until the Raft log lists the members, it uses the initial
+ *   peers;
+ * - when one of two voters is removed, the remaining voter needs its vote until the commit of the removal is durable.
+ *   So the removed voter exits only when a peer reports its removal, and a member reports that only once the removal is
+ *   flushed to its database.
  */
 
 import { ERRORS, RaftOp } from "@quorate/api";
@@ -45,26 +46,29 @@ interface PeerManagerDeps {
   >;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
-  /** Makes the network that connects this member with the others. */
+  /** Creates the network that connects this member with its peers. */
   readonly network: (callbacks: PeerNetworkCallbacks) => PeerNetwork;
 }
 
 type PeerManagerOptions = Pick<MemberOptions, "log" | "timers">;
 
 interface PeerManagerCallbacks {
-  /** Another member's process has ended, or it was removed from the cluster. */
+  /** Called when a peer's process has exited, or the peer was removed from the cluster. */
   gone(id: NodeId, why: "has exited" | "was removed"): void;
-  /** A message to this member did not arrive. */
+  /** Called when a message to this peer was not delivered. */
   unreachable(id: NodeId): void;
-  /** The snapshot that a follower needs could not be written. */
+  /** Called when a snapshot for a follower could not be written. */
   snapshotFailed(): void;
-  /** A leader's message has shown that this member's log is not the cluster's. The member must take no further part. */
+  /**
+   * Called when a leader's message proves that this member's Raft log differs from the cluster's. The member must stop
+   * participating.
+   */
   logDiverged(error: EntriesForgotten | HistoryDiverged): void;
-  /** This member was removed from the cluster, a second ago: its process should end. */
+  /** Called one second after this member learned of its removal. The process should exit. */
   removed(): void;
 }
 
-/** etcd's wait between learning of its own removal and ending. */
+/** The delay between learning of the removal and exiting, as in etcd. */
 const REMOVED_STOP_MS = 1000;
 
 export class PeerManager {
@@ -72,11 +76,11 @@ export class PeerManager {
   readonly #deps: PeerManagerDeps;
   readonly #options: PeerManagerOptions;
   readonly #callbacks: PeerManagerCallbacks;
-  /** Those that say this member was removed. */
+  /** The peers that have reported that this member was removed. */
   readonly #removers: Set<NodeId> = new Set();
-  /** Removed members whose removal a crash could still make this one forget. */
+  /** Removed members whose removal is not yet flushed, and could be forgotten in a crash. */
   readonly #leaving: Set<NodeId> = new Set();
-  /** This member was a learner before the change that is being applied. */
+  /** True if this member was a learner before the change that is being applied. */
   #wasLearner = false;
   #isRemoved = false;
   #isExiting = false;
@@ -89,12 +93,14 @@ export class PeerManager {
     this.network = deps.network(this.#networkCallbacks());
   }
 
-  /** This member was removed from the cluster, and takes no more part in it than the others need. */
+  /**
+   * True once this member was removed from the cluster. It then participates only as far as its peers still need it.
+   */
   get isRemoved(): boolean {
     return this.#isRemoved;
   }
 
-  /** Which members are connected, so that a timed-out request can say whether the connection was the cause. */
+  /** Describes which peers are connected, so that a timed-out request can report a lost connection as the cause. */
   get connectivity(): Connectivity {
     const { memberId, state } = this.#deps;
     return {
@@ -104,7 +110,7 @@ export class PeerManager {
     };
   }
 
-  /** A connected follower still needs the entries after this index; Infinity if none needs any. */
+  /** The index after which a connected follower still needs entries; Infinity if none does. */
   get neededIndex(): number {
     const { memberId, consensus, outgoing } = this.#deps;
     let needed = outgoing.heldIndex;
@@ -116,13 +122,13 @@ export class PeerManager {
     return needed;
   }
 
-  /** This member leads, and has not heard from some other since raft last checked its quorum. */
+  /** True if this member is the leader and some follower has not responded since Raft's last quorum check. */
   get isFollowerInactive(): boolean {
     const { memberId, consensus } = this.#deps;
     return consensus.progress.some(({ id, recentActive }) => id !== memberId && !recentActive);
   }
 
-  /** Connects to the members of the applied state and to `first`, those that the configuration names. */
+  /** Connects to the members in the applied state, and to `first`, the initial peers from the configuration. */
   begin(first: readonly ClusterMember[]): void {
     for (const peer of first) this.#addPeer(peer);
     const { memberId, state } = this.#deps;
@@ -131,7 +137,7 @@ export class PeerManager {
     this.#noteRole();
   }
 
-  /** Call when a change of the membership was applied. */
+  /** Call when a membership change was applied. */
   changed(change: MembershipChange): void {
     const { memberId, state } = this.#deps;
     switch (change.kind) {
@@ -155,7 +161,8 @@ export class PeerManager {
         return;
       case "remove":
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
-        // Nobody needs a learner's vote. Only the log shows that for sure: a snapshot may hide a promotion.
+        // A learner can exit right away, because its vote is never needed. Only the Raft log proves that it was one: a
+        // snapshot may hide a promotion.
         if (change.id === memberId) return this.#wasLearner ? this.#removed() : this.#removalApplied();
         this.#disconnectRemoved(change.id);
         this.#callbacks.gone(change.id, "was removed");
@@ -165,7 +172,7 @@ export class PeerManager {
     }
   }
 
-  /** Call when an installed snapshot has brought another membership; `old` is the one before. */
+  /** Call when an installed snapshot has replaced the membership. `old` is the previous one. */
   replaced(old: Membership): void {
     const { memberId, state } = this.#deps;
     for (const { id } of old.members()) {
@@ -225,12 +232,14 @@ export class PeerManager {
     if (id !== this.#deps.memberId && peerUrls.length > 0) this.network.addPeer(id, peerUrls);
   }
 
-  /** Cuts a removed member off: at once if a majority is left without it, otherwise when the database has its removal. */
+  /**
+   * Disconnects a removed member: immediately if a quorum remains without it, otherwise once its removal is flushed.
+   */
   #disconnectRemoved(id: NodeId): void {
     const { state } = this.#deps;
     if (state.membership.voters().length > 1) return this.network.removePeer(id);
     this.#leaving.add(id);
-    // Not now: the entry is still being applied.
+    // Deferred, because the entry is still being applied.
     this.#options.timers.nextTurn(() => {
       if (this.#isStopped) return;
       state.whenFlushed(() => {
@@ -240,7 +249,7 @@ export class PeerManager {
     });
   }
 
-  /** The applied state has this member's own removal. */
+  /** Called when the applied state contains this member's own removal. */
   #removalApplied(): void {
     const { state, consensus } = this.#deps;
     const [last, ...more] = state.membership.voters();
@@ -253,8 +262,8 @@ export class PeerManager {
   }
 
   /**
-   * One that --force-new-cluster has made a cluster of its own says so too, to members that may have the newest data. It is believed when
-   * most of the other voters agree.
+   * Handles a peer's report that this member was removed. A peer started with --force-new-cluster reports the same to
+   * members that may have the newest data, so the report is trusted only when most other voters agree.
    */
   #removalReported(by: NodeId): void {
     if (this.#isExiting) return;
@@ -263,8 +272,8 @@ export class PeerManager {
     const members = state.membership.members();
     const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
     const agreeing = voters.filter(({ id }) => this.#removers.has(id));
-    // Without members the log has not told anything yet, so that there is nothing to lose. The only voter is never outvoted: a learner
-    // that was forced into a cluster of its own may lack what was acknowledged here.
+    // Without members, the Raft log is still empty and there is nothing to lose. A sole voter is never outvoted: a
+    // learner that was forced into its own cluster may lack writes that were acknowledged here.
     if (members.length === 0 || agreeing.length > voters.length / 2) return this.#removed();
     this.#options.log.warn(
       "a peer reports that this member was removed from the cluster; this member keeps running until most other voters agree. A peer that " +
@@ -278,7 +287,7 @@ export class PeerManager {
     );
   }
 
-  /** The process ends a second later, so that the others get our acknowledgement and waiting clients their answers. */
+  /** Exits after a second, so that peers get the last acknowledgements and waiting clients their responses. */
   #removed(): void {
     if (this.#isExiting || this.#isStopped) return;
     this.#isExiting = true;
@@ -304,14 +313,14 @@ type PublisherOptions = Pick<MemberOptions, "advertiseClientUrls" | "log" | "nam
 
 interface PublisherCallbacks {
   propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void;
-  /** A lost proposal is made again as long as this holds. */
+  /** A lost proposal is retried as long as this returns true. */
   mayPropose(): boolean;
   published(): void;
 }
 
 /**
- * What a started member tells the cluster: its name and client URLs, again until it is applied. Until then others count it
- * as not started, and clients may not come.
+ * Publishes a started member's name and client URLs through Raft, retrying until the entry is applied. Until then, its
+ * peers list it as unstarted, and it does not serve clients.
  */
 export class Publisher {
   readonly #options: PublisherOptions;
@@ -323,7 +332,7 @@ export class Publisher {
     this.#callbacks = callbacks;
   }
 
-  /** Once. Without a leader the proposal waits for one. */
+  /** Call once. Without a leader, the proposal waits for one. */
   begin(): void {
     const { memberId, name, advertiseClientUrls: clientUrls } = this.#options;
     const bytes = ClusterMemberAttrSetRequest.encode({ memberID: memberId, memberAttributes: { name, clientUrls } });
@@ -331,8 +340,8 @@ export class Publisher {
   }
 
   /**
-   * A snapshot has taken the place of entries that were never applied here, ours perhaps among them, of which nothing more
-   * would be heard. `own`: what the cluster now knows of this member.
+   * Call when a snapshot was installed. It may cover the publish entry, which would then never be applied here. `own`
+   * is this member's record in the new membership.
    */
   replaced(own: ClusterMember | undefined): void {
     const { name, advertiseClientUrls: clientUrls } = this.#options;

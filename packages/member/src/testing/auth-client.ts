@@ -1,4 +1,4 @@
-/** Users, roles and tokens on a simulated member, for tests of what they may do. */
+/** Manages users, roles and tokens on a simulated member, for authorization tests. */
 import type { MessageType } from "@quorate/api/messages";
 import {
   AuthEnableRequest,
@@ -17,7 +17,10 @@ import {
 } from "@quorate/api/messages";
 import { FakeCall } from "./fake-call.ts";
 
-/** A simulated member that takes calls: a SimulatedMember, or a machine of a SimulatedCluster that settles with the others. */
+/**
+ * A simulated member that accepts calls: a SimulatedMember, or a machine of a SimulatedCluster whose `settle` runs the
+ * whole cluster.
+ */
 export interface Callable {
   send<Request extends object>(
     path: string,
@@ -39,7 +42,7 @@ export interface Grant {
 /** A client of one member's Auth service. Methods throw an Error with the message if a call fails. */
 export class AuthClient {
   readonly #member: Callable;
-  /** The token that goes with each call; null: none. */
+  /** The token sent with each call, or null for none. */
   token: string | null;
 
   constructor(member: Callable, token: string | null = null) {
@@ -47,7 +50,7 @@ export class AuthClient {
     this.token = token;
   }
 
-  /** Adds root, turns authentication on, and makes further calls as root. */
+  /** Adds root, enables authentication, and makes further calls as root. */
   enable(): void {
     this.add("root");
     this.grant("root", "root");
@@ -92,7 +95,7 @@ export class AuthClient {
   }
 }
 
-/** A call with this token; null: without one. */
+/** Creates a call with this auth token, or without one if it is null. */
 export function callWith(path: string, token: string | null): FakeCall {
   return new FakeCall(path, token === null ? {} : { token });
 }

@@ -1,6 +1,6 @@
 /**
- * A client's call without a connection. It keeps the service's answers, and reads them as slowly as the test wants. It obeys the
- * contract of ServerCall (rpc/src/server/method.ts), with the same limits as a connection.
+ * A fake client call without a connection. It records the service's responses, and reads them as slowly as the test
+ * wants. It follows the contract of ServerCall (rpc/src/server/method.ts), with the same limits as a real connection.
  */
 import { PassThrough } from "node:stream";
 import { assert } from "@quorate/platform";
@@ -8,12 +8,12 @@ import { type BodySource, type CallOwner, Inbox, type ServerCall, type ServerPee
 
 /** `send` returns false from this queue length on, as on a connection with default limits. */
 const HIGH_WATER_BYTES = 256 * 1024;
-/** Stands for the sockets of all these calls; nothing is read from it or written to it. */
+/** A placeholder socket for all fake calls. It is never read or written. */
 const NO_SOCKET = new PassThrough();
 
 export class FakeCall implements ServerCall {
   readonly path: string;
-  /** It is about that of gRPC's calls, so that services take the same ways. */
+  /** About the same as for gRPC calls, so that services take the same code paths. */
   readonly sharedTailBytesMin = 4096;
   /** The test may set `peerCommonName`, the name in the client's certificate. */
   readonly connection: ServerPeer & { peerCommonName: string | null } = {
@@ -29,26 +29,26 @@ export class FakeCall implements ServerCall {
   usage: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
-  /** Takes the client's messages if the method is a stream. */
+  /** Receives the client's messages if the method is a stream. */
   readonly inbox: Inbox = new Inbox(this, null);
-  /** Whole messages, in order. */
+  /** The complete response messages, in order. */
   readonly messages: Buffer[] = [];
-  /** What the service has sent by `sendHeader`. */
+  /** The headers that the service has sent with `sendHeader`. */
   readonly headers: Record<string, string> = {};
-  /** How the call ended; code 0 means success. null: it is still open. */
+  /** The call's final status, where code 0 means success; null while the call is open. */
   status: { readonly code: number; readonly message: string } | null = null;
-  /** The server has reset the call in the middle of its answer. */
+  /** True if the server reset the call in the middle of its response. */
   wasReset = false;
-  /** The client reads everything at once. If false, answers stay queued until {@link take}. */
+  /** True if the client reads everything immediately. If false, responses stay queued until {@link take}. */
   isReading = true;
-  /** Called after each whole message. */
+  /** Called after each complete message. */
   onMessage: (() => void) | null = null;
-  /** Called once, when the server has ended the call and its whole answer has come. */
+  /** Called once, when the server has finished the call and the whole response has arrived. */
   onEnd: (() => void) | null = null;
   #queuedBytes = 0;
   #isOwnerWaiting = false;
   #isGone = false;
-  /** What {@link pull} still wants of a large answer that had no more data for now. */
+  /** The unmet part of the last {@link pull}, when a large response had no more data available. */
   #wanted = { count: 0, maxBytes: 0 };
   #source: { readonly body: BodySource; left: number; readonly pieces: Buffer[] } | null = null;
   readonly #metadata: Readonly<Record<string, string>>;
@@ -114,7 +114,7 @@ export class FakeCall implements ServerCall {
     this.pull(count, maxBytes);
   }
 
-  /** The client reads up to `count` pieces of a large answer, at most `maxBytes` each, including pieces that come later. */
+  /** Reads up to `count` chunks of a large response, at most `maxBytes` each, including chunks that arrive later. */
   pull(count: number, maxBytes: number = 16 * 1024): void {
     for (let i = 0; i < count && this.#source !== null; i++) {
       const source = this.#source;
@@ -175,7 +175,7 @@ export class FakeCall implements ServerCall {
 
   releaseSlot(): void {}
 
-  /** The client reads the queue except for `leftBytes`. The call's owner is told, if it was waiting for that. */
+  /** Drains the queue down to `leftBytes`, and notifies the call's owner if it was waiting for a drain. */
   take(leftBytes = 0): void {
     this.#queuedBytes = Math.min(this.#queuedBytes, leftBytes);
     if (!this.#isOwnerWaiting) return;
@@ -183,7 +183,7 @@ export class FakeCall implements ServerCall {
     if (this.isOpen) this.owner?.drained?.(this);
   }
 
-  /** The client is gone. */
+  /** Simulates a client that cancels the call or disconnects. */
   cancel(reason: "cancelled" | "deadline" | "connection" = "cancelled"): void {
     if (this.#isGone) return;
     const wasOpen = this.isOpen;

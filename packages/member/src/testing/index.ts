@@ -1,4 +1,7 @@
-/** For tests of other rooms and the simulator: a simulated machine with a member, and calls without a connection. */
+/**
+ * For the tests of other packages and for the simulator: a simulated machine with a member, and fake calls without a
+ * connection.
+ */
 
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 export type { Member } from "../member.ts";

@@ -1,12 +1,18 @@
-/** The two ends of a line between an observer and a member (observer/replication-stream.ts), for tests and the simulator. */
+/**
+ * An in-memory replication stream between an observer and a member (observer/replication-stream.ts), for tests and the
+ * simulator.
+ */
 import type { Timers } from "@quorate/platform";
 import type { ReplicationStream, ReplicationStreamListener } from "../observer/replication-stream.ts";
 
-/** Calls `arrive` later, after those that it was given before, or from some moment on never. `sizeBytes` have to travel. */
+/**
+ * Simulates the network: calls `arrive` later and in order, or never once the connection is broken. `sizeBytes` is the
+ * size of the transmitted data.
+ */
 export type Deliver = (arrive: () => void, sizeBytes: number) => void;
 
 export class MemoryReplicationStream implements ReplicationStream {
-  /** Null until the member has taken the line, and once this end is closed. */
+  /** Null until the member has accepted the stream, and after this end is closed. */
   owner: ReplicationStreamListener | null = null;
   waitingBytes = 0;
   readonly #deliver: Deliver;
@@ -18,7 +24,7 @@ export class MemoryReplicationStream implements ReplicationStream {
     this.#deliver = deliver;
   }
 
-  /** `there` carries what the observer sends, `back` what the member sends. */
+  /** Creates both ends of a stream. `there` delivers what the observer sends, and `back` what the member sends. */
   static pair(
     there: Deliver,
     back: Deliver,
@@ -63,7 +69,7 @@ export class MemoryReplicationStream implements ReplicationStream {
 
 const STEP_MS = 100;
 
-/** Passes on to `deliver` so many bytes in a second, and calls `arriving` whenever some have come. */
+/** Limits `deliver` to this many bytes per second, and calls `arriving` whenever some bytes have arrived. */
 export function throttled(deliver: Deliver, bytesPerSecond: number, timers: Timers, arriving: () => void): Deliver {
   const waiting: { readonly arrive: () => void; leftBytes: number }[] = [];
   const step = (): void => {

@@ -1,6 +1,7 @@
 /**
- * Several simulated members on one clock, driven by hand, for tests of services that involve several members. The network
- * delivers messages in the next turn, and none to or from a member that is cut off. Random faults are for packages/sim.
+ * Several simulated members on one clock, driven by the test, for services that involve several members. The network
+ * delivers messages in the next event-loop turn, except to or from a partitioned member. For random faults, see
+ * packages/sim.
  *
  *   machine ── send ──▶ next turn ──▶ another machine        leader link ──▶ next turn ──▶ peerRequestsOf(leader)
  */
@@ -28,22 +29,22 @@ import {
   SimulatedMachine,
 } from "./simulated-machine.ts";
 
-/** A machine of the cluster, and how it is connected. */
+/** A machine of the cluster, and the state of its network. */
 export class ClusterMachine extends SimulatedMachine {
   networkCallbacks: PeerNetworkCallbacks | null = null;
   requests: PeerRequests | null = null;
   isPartitioned = false;
-  /** The version that the member tells the leader. */
+  /** The version that the member reports to the leader. */
   serverVersion = "3.7.1";
-  /** Since when the others can reach it. */
+  /** The time since which its peers can reach it. */
   connectedSinceMs = 0;
-  /** An observer's lines to these members carry nothing. */
+  /** For an observer: the members that its replication streams cannot reach. */
   readonly unreached: Set<ClusterMachine> = new Set();
-  /** Its next lines as an observer bring it no more than this, each. */
+  /** For an observer: the bandwidth limit of each replication stream that it opens from now on. */
   streamBytesPerSecond: number = Number.POSITIVE_INFINITY;
-  /** As {@link UpstreamLink.seeds}. */
+  /** See {@link UpstreamLink.seeds}. */
   seeds: readonly string[] = [];
-  /** How many databases it has fetched as an observer. */
+  /** For an observer: the number of databases that it has fetched. */
   fetchCount = 0;
 
   get id(): bigint {
@@ -54,17 +55,20 @@ export class ClusterMachine extends SimulatedMachine {
 export class SimulatedCluster {
   readonly platform: ManualPlatform = new ManualPlatform();
   readonly machines: ClusterMachine[] = [];
-  /** The longest time that a message of raft takes; each takes a random part of it. 0: until the next turn. */
+  /**
+   * The maximum latency of a Raft message; each message gets a random delay up to this. With 0, it arrives in the next
+   * turn.
+   */
   latencyMs = 0;
-  /** How long an observer that starts from here on takes to open a database that it has fetched. */
+  /** How long observers started from now on take to load a fetched database. */
   readingMs = 0;
-  /** Which of raft's messages are lost. Their sender learns of it, as when a connection breaks. */
+  /** Selects the Raft messages to drop. Their sender is notified, as when a connection breaks. */
   isLost: (message: Message) => boolean = () => false;
   readonly #latency = new SeededRandom(99);
   readonly #settings: Partial<MachineSettings>;
   readonly #memberOptions: Partial<MemberOptions>;
 
-  /** As in SimulatedMachineOptions. */
+  /** See SimulatedMachineOptions. */
   #sizes: MachineSizes = {};
 
   private constructor(settings: Partial<MachineSettings>, memberOptions: Partial<MemberOptions>) {
@@ -72,7 +76,10 @@ export class SimulatedCluster {
     this.#memberOptions = memberOptions;
   }
 
-  /** A new cluster of m1, m2, …, all of which serve. `memberOptions` replace those that follow from `settings`. */
+  /**
+   * Creates a cluster of m1, m2, … and runs it until all are ready. `memberOptions` override the options derived from
+   * `settings`.
+   */
   static async serving(
     count: number,
     settings: Partial<MachineSettings> = {},
@@ -108,7 +115,7 @@ export class SimulatedCluster {
     return this.#boot(name, identity);
   }
 
-  /** Starts an observer, which serves when a little time has passed. */
+  /** Starts an observer, which becomes ready after a little simulated time. */
   observe(name: string, settings: Partial<MachineSettings> = {}): Promise<ClusterMachine> {
     const { membership } = this.leader.member.state;
     const memberId = memberIdOf([peerUrlOf(name)], "");
@@ -120,7 +127,7 @@ export class SimulatedCluster {
     );
   }
 
-  /** The leader, among machines that are not cut off. */
+  /** The leader among the machines that are not partitioned. */
   get leader(): ClusterMachine {
     const leader = this.machines.find((each) => !each.isPartitioned && each.member.consensus.isLeader);
     assert(leader !== undefined, "the cluster has a leader");
@@ -140,7 +147,10 @@ export class SimulatedCluster {
     machine.connectedSinceMs = this.platform.nowMs;
   }
 
-  /** Calls a method, settles, and decodes its one answer. Throws "code: text" if the call failed, or if it still waits. */
+  /**
+   * Calls a unary method, runs until idle, and decodes the response. Throws "code: text" if the call failed, and also
+   * throws if it is still pending.
+   */
   call<Request extends object, Response extends object>(
     machine: ClusterMachine,
     path: string,
@@ -155,7 +165,7 @@ export class SimulatedCluster {
     return responseType.decode(call.messages[0]!, 0, call.messages[0]!.length);
   }
 
-  /** Runs everything that needs no time to pass, on all machines. */
+  /** Runs all machines until they are idle, without advancing time. */
   settle(): void {
     for (let i = 0; i < 100_000; i++) {
       let isBusy = this.platform.runTurn();
@@ -171,14 +181,14 @@ export class SimulatedCluster {
     throw new Error("the cluster does not become idle");
   }
 
-  /** Lets time pass, and settles after each timer. */
+  /** Advances time, running until idle after each timer. */
   advance(ms: number): void {
     const untilMs = this.platform.nowMs + ms;
     while (this.platform.fireNext(untilMs)) this.settle();
     this.settle();
   }
 
-  /** How the corruption checks of a machine ask the others. */
+  /** Returns the function with which a machine's corruption checks fetch the peers' hashes. */
   hashFetcherOf(machine: ClusterMachine): FetchHash {
     return ({ id }, _clusterId, revision, done) =>
       this.platform.nextTurn(() => {
@@ -247,7 +257,10 @@ export class SimulatedCluster {
     };
   }
 
-  /** A line that has lost a frame carries nothing more, and neither end is told. */
+  /**
+   * Creates an observer's link to the members. A stream that has lost a frame delivers nothing more, and neither end is
+   * notified.
+   */
   #upstreamOf(observer: ClusterMachine): UpstreamLink {
     const reachedAt = (urls: readonly string[]): ClusterMachine | null => {
       const member = this.machines.find((each) => urls.includes(peerUrlOf(each.settings.name)));
@@ -296,7 +309,7 @@ export class SimulatedCluster {
     };
   }
 
-  /** Returns the path of the copy. */
+  /** Copies a snapshot file to another machine, and returns the path of the copy. */
   #copy(snapshot: OutgoingSnapshot, from: ClusterMachine, to: ClusterMachine): string {
     const path = `${MEMBER_DIRECTORY}/incoming-${snapshot.message.snapshot!.metadata.index}.db`;
     const bytes = from.disk.contents(snapshot.path);
@@ -363,7 +376,7 @@ export class SimulatedCluster {
     };
   }
 
-  /** null if there is no such machine, or one of the two is cut off. */
+  /** Returns the machine with this ID, or null if there is none or either machine is partitioned. */
   #reached(from: ClusterMachine, id: bigint): ClusterMachine | null {
     const other = this.machines.find((each) => each.id === id);
     return other === undefined || other.isPartitioned || from.isPartitioned ? null : other;

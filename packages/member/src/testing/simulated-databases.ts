@@ -1,6 +1,7 @@
 /**
- * The databases of a simulated machine, in place of server/src/data-directory/database-directories.ts: the real storage in the real
- * directories, on the simulated disk that also has the log. Its threads' work is done in steps, when the owner says.
+ * The databases of a simulated machine, replacing the server's DatabaseDirectories. It runs the real storage engine
+ * with the real directory layout, on the simulated disk that also holds the WAL. The work of its threads runs in steps
+ * that the caller triggers.
  */
 import {
   type Storage,
@@ -20,16 +21,16 @@ type Schedule = (run: () => void) => void;
 export class SimulatedDatabases implements Databases {
   /** The free space that the disk reports to the member. */
   reportedFreeBytes: number = Number.POSITIVE_INFINITY;
-  /** The records of these revisions cannot be read from the databases that were opened at the start; null: all can. */
+  /** The revisions whose records are unreadable in the databases opened at startup; null if there are none. */
   corruptRevisions: { readonly first: number; readonly last: number } | null = null;
-  /** By the directory of a database, how often its writer has been asked for a step of giving space back. */
+  /** The number of space reclamation steps requested from each database's writer, by directory. */
   readonly reclaimSteps: Map<string, number> = new Map();
   readonly #disk: SimDisk;
   readonly #directory: string;
   readonly #fileBytes: number;
-  /** Those of the running process. */
+  /** The databases of the running process. */
   #set: DatabaseSet | null = null;
-  /** By their directories, what the writers are busy with. */
+  /** The current activity of each database's writer, by directory. */
   readonly #work = new Map<string, "commit" | "tidying">();
   /** Work that waits for {@link step}. */
   #steps: (() => void)[] = [];
@@ -37,7 +38,7 @@ export class SimulatedDatabases implements Databases {
   #found: (storage: Storage, error: StorageCorruptError) => void = () => {};
   #outgoingCount = 0;
 
-  /** `fileBytes` is the size at which the storage seals a file, and that of its cache. */
+  /** `fileBytes` is the size at which storage seals a file, and also the size of its cache. */
   constructor(disk: SimDisk, directory: string, fileBytes: number) {
     this.#disk = disk;
     this.#directory = directory;
@@ -49,7 +50,7 @@ export class SimulatedDatabases implements Databases {
     return databasesIn(this.#disk, this.#directory);
   }
 
-  /** Called when a process starts: opens each complete database. Without `schedule`, work waits for {@link step}. */
+  /** Call at process start. Opens each complete database. Without `schedule`, work waits for {@link step}. */
   open(schedule?: Schedule): Storage[] {
     this.crash();
     const steps = this.#steps;
@@ -63,7 +64,7 @@ export class SimulatedDatabases implements Databases {
     return storages;
   }
 
-  /** Keeps databases in any directory of the disk, as a mending does. */
+  /** Creates a database set in any directory of the disk, as a repair does. */
   setAt(directory: string, schedule: Schedule): DatabaseSet {
     const sizes = { fileBytes: this.#fileBytes, cacheBytes: this.#fileBytes };
     return new DatabaseSet({ platform: this.#machine(schedule), directory, log: silentLog, ...sizes });
@@ -121,20 +122,26 @@ export class SimulatedDatabases implements Databases {
     return Math.min(this.reportedFreeBytes, this.#disk.freeBytes);
   }
 
-  /** What the writer of the database with this path is busy with; null if with nothing, or if the path is in none. */
+  /**
+   * Returns the activity of the writer whose database contains this path; null if it is idle, or if no database
+   * contains the path.
+   */
   workAt(path: string): "commit" | "tidying" | null {
     for (const [directory, work] of this.#work) if (`${path}/`.startsWith(`${directory}/`)) return work;
     return null;
   }
 
-  /** Does the oldest work that waits, or tells its outcome: a commit takes two steps. False if there is none. */
+  /**
+   * Runs the oldest pending step, which does work or reports its result: a commit takes two steps. Returns false if
+   * none is pending.
+   */
   step(): boolean {
     const run = this.#steps.shift();
     run?.();
     return run !== undefined;
   }
 
-  /** Called when the process ends: nothing under way is completed. */
+  /** Call when the process exits. Work in progress never completes. */
   crash(): void {
     this.#set = null;
     this.#work.clear();
@@ -144,7 +151,7 @@ export class SimulatedDatabases implements Databases {
 
   #machine(schedule: Schedule): StoragePlatform {
     const machine = singleThreadPlatform({ disk: this.#disk, schedule, freeBytes: () => this.#disk.freeBytes });
-    /** The directories of which a snapshot is being written. */
+    /** The database directories from which a snapshot is being written. */
     const copied = new Set<string>();
     const startTask: StoragePlatform["startTask"] = (task, done) => {
       if (task.kind === "write") copied.add(task.directory);
@@ -160,7 +167,8 @@ export class SimulatedDatabases implements Databases {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
           const steps = this.reclaimSteps.get(setup.directory) ?? 0;
           if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
-          // A task is one step here. In a thread it reads for long, and tidying would take its files away.
+          // A task is a single step here. In a real thread it reads for a long time, and space reclamation would delete
+          // its files.
           assert(
             request.kind === "commit" || !copied.has(setup.directory),
             "no space is reclaimed while a snapshot is written",
@@ -176,7 +184,7 @@ export class SimulatedDatabases implements Databases {
     return { ...machine, startTask, startWriter };
   }
 
-  /** Has the storage throw for the revisions that are {@link corruptRevisions} at the time of a read. */
+  /** Makes storage throw for the revisions that are in {@link corruptRevisions} at the time of a read. */
   #injectCorruption(storage: Storage): void {
     const check = (main: number): void => {
       const { corruptRevisions } = this;
@@ -201,7 +209,7 @@ export class SimulatedDatabases implements Databases {
   }
 }
 
-/** A closed storage may still answer from its memory, which would hide that a member asks it. */
+/** A closed storage may still serve reads from memory, which would hide a use after close. */
 function forbidReads(storage: Storage): void {
   const refuse = (): void => assert(false, "a closed database is not read");
   Object.assign(storage, { get: refuse, scan: refuse, readRecord: refuse, scanRecords: refuse });

@@ -1,7 +1,7 @@
 /**
- * A simulated machine with a disk and databases that survive its process. `openOver` starts a whole member on them, with the
- * real code from the services down to the log and the store. The caller drives time, disk and storage: by hand
- * (simulated-member.ts), or for a whole cluster from one seed (packages/sim).
+ * A simulated machine with a disk and databases that survive its process. `openOver` starts a complete member on them,
+ * with the real code from the services down to the WAL and the store. The caller drives time, disk and storage:
+ * manually (simulated-member.ts), or for a whole cluster from one seed (packages/sim).
  *
  *   send() ──▶ services ──▶ Member ──┬─▶ Wal ──▶ SimDisk ──▶ defer
  *                                    └─▶ Backend ──▶ RevisionStorage ──▶ schedule ──▶ the same SimDisk
@@ -46,51 +46,51 @@ const TOKEN_TTL_MS = 300_000;
 
 export interface SimulatedMachineOptions {
   readonly random: Random;
-  /** Replace {@link DEFAULT_SETTINGS}. */
+  /** Overrides {@link DEFAULT_SETTINGS}. */
   readonly settings?: Partial<MachineSettings>;
-  /** The members of a new cluster: their peer URLs by name. Default: the machine's member alone. */
+  /** The peer URLs of a new cluster's members, by name. Default: only this machine's member. */
   readonly cluster?: Readonly<Record<string, string>>;
-  /** Default 2 MiB: an entry may take half of one. */
+  /** The WAL segment size. Default 2 MiB; an entry may take up half a segment. */
   readonly segmentBytes?: number;
-  /** Default: those of a real member. */
+  /** Default: the limits of a real member. */
   readonly raftLimits?: Partial<RaftLimits>;
-  /** The size at which the storage seals a file. Default 64 KiB, so that tests meet many files. */
+  /** The size at which storage seals a file. Default 64 KiB, so that tests cover many files. */
   readonly fileBytes?: number;
-  /** Default: that of a real member. */
+  /** Default: the same as for a real member. */
   readonly recordMemory?: RecordMemory;
-  /** Default: that of a real member. */
+  /** Default: the same as for a real member. */
   readonly checkpointSchedule?: Platform["checkpointSchedule"];
-  /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
+  /** Called with the function that completes each durable write. By default, `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
 
 export type MachineSizes = Pick<SimulatedMachineOptions, "fileBytes" | "recordMemory" | "segmentBytes">;
 
-/** The surroundings of one run of the process. */
+/** The dependencies of one run of the simulated process. */
 export interface ProcessPlatform {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Default: silent. */
   readonly log?: Log;
-  /** Gets each step of the storage's work. Default: `databases.step` takes them. */
+  /** Called with each step of storage work. By default, `databases.step` runs them. */
   readonly schedule?: (complete: () => void) => void;
-  /** Gets the parts before the member is built from them. */
+  /** Called with the opened resources, before the member is constructed from them. */
   readonly opened?: (resources: MemberResources) => void;
-  /** Hears when corruption is found in the database, and when it is gone. */
+  /** Notified when corruption is found in the database, and when it is cleared. */
   readonly callbacks?: Pick<MemberCallbacks, "corruptionFound" | "corruptionCleared">;
-  /** The identity of a member without a log. Default: a member of the new cluster that the settings describe. */
+  /** The identity of a member without a WAL. Default: a member of the new cluster that the settings describe. */
   readonly identity?: Bootstrap;
-  /** Finds the identity out instead. `stored` is what a log without entries says; null if there is no log. */
+  /** Discovers the identity instead. `stored` is the identity in a WAL without entries, or null if there is no WAL. */
   readonly discover?: (stored: WalIdentity | null) => Promise<Bootstrap>;
-  /** How services reach the leader. Default: not at all. */
+  /** How services reach the leader. By default, every request fails. */
   readonly leaderLink?: LeaderLink;
-  /** Replace options that follow from the settings. */
+  /** Overrides the options derived from the settings. */
   readonly memberOptions?: Partial<MemberOptions>;
   /** The members that --force-new-cluster finds running. Default: none. */
   readonly survivors?: readonly Survivor[];
-  /** Called before --force-new-cluster changes the log. Default: nothing. */
+  /** Called before --force-new-cluster changes the WAL. */
   readonly onForcing?: (forcing: ForceNewClusterPlan) => void;
-  /** How the member reaches others. Default: there are none. */
+  /** How the member reaches its peers. By default it has none. */
   readonly peerDeps?: Partial<PeerDeps>;
 }
 
@@ -98,22 +98,22 @@ export class SimulatedMachine {
   readonly disk: SimDisk;
   readonly databases: SimulatedDatabases;
   settings: MachineSettings;
-  /** The member of a new cluster that it is by default. */
+  /** The default identity, as a member of a new cluster. */
   readonly identity: Bootstrap;
   readonly #random: Random;
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
   readonly #sizes: Pick<Platform, "checkpointSchedule" | "recordMemory">;
-  /** What the latest run of the process has opened; null until the first one. */
+  /** What the latest run of the process has opened; null before the first run. */
   #opened: { readonly member: Member; readonly resources: MemberResources } | null = null;
-  /** The error for which the member wants the process to end. */
+  /** The fatal error that the member has reported, if any. */
   failure: Error | null = null;
   isReady = false;
-  /** The member has learnt that it was removed from the cluster. */
+  /** True once the member has learned that it was removed from the cluster. */
   isRemoved = false;
   /** Counts the runs of the process, so that late callbacks of an earlier run can be ignored. */
   #run = 0;
-  /** The member's methods by their path. */
+  /** The member's RPC methods by path. */
   methods: ReadonlyMap<string, Method> = new Map();
 
   constructor(options: SimulatedMachineOptions) {
@@ -141,7 +141,7 @@ export class SimulatedMachine {
     return this.#opened.member;
   }
 
-  /** The parts that {@link member} is built from. */
+  /** The resources from which {@link member} was constructed. */
   get resources(): MemberResources {
     assert(this.#opened !== null, "the machine's member has been opened");
     return this.#opened.resources;
@@ -168,8 +168,8 @@ export class SimulatedMachine {
   }
 
   /**
-   * Opens a member on the machine's disk and databases, and creates its log first if there is none. Resolves with null if the
-   * process has ended meanwhile, and never if that cut off a write that the opening waits for.
+   * Opens a member on the machine's disk and databases, first creating its WAL if there is none. Resolves with null if
+   * the process exited meanwhile, and never resolves if that interrupted a write that startup was waiting for.
    */
   async openOver(process: ProcessPlatform): Promise<Member | null> {
     const run = ++this.#run;
@@ -236,21 +236,21 @@ export class SimulatedMachine {
     return member;
   }
 
-  /** A power failure: the disk forgets what was not synced. */
+  /** Simulates a power failure: the disk loses everything that was not fsynced. */
   crash(): void {
     this.#run++;
     this.disk.crash();
     this.databases.crash();
   }
 
-  /** kill -9: the disk keeps everything that was written. */
+  /** Simulates kill -9: the disk keeps everything that was written. */
   kill(): void {
     this.#run++;
     this.disk.kill();
     this.databases.crash();
   }
 
-  /** Calls a method of the member. The call may still wait for its answer when this returns. */
+  /** Calls a method of the member. The call may still be pending when this returns. */
   send<Request extends object>(
     path: string,
     type: MessageType<Request>,
@@ -263,7 +263,7 @@ export class SimulatedMachine {
   sendBytes(path: string, bytes: Uint8Array, call: FakeCall = new FakeCall(path)): FakeCall {
     const method = this.methods.get(path)!;
     assert(method !== undefined && method.kind !== "stream", "the method takes one message");
-    // Services borrow the buffer until they return. A connection overwrites it afterwards, and so do we.
+    // Services only borrow the buffer until they return. Overwrite it afterwards, as a real connection does.
     const borrowed = Buffer.from(bytes);
     method.handle(call, borrowed, 0, borrowed.length);
     borrowed.fill(0xee);
@@ -304,7 +304,7 @@ export class FakeStream {
     this.#handler.halfClosed(this.call);
   }
 
-  /** The messages that have come since the last call of this method. */
+  /** Returns the messages received since the last call of this method. */
   received<Response extends object>(type: MessageType<Response>): Response[] {
     const messages = this.call.messages.slice(this.#taken);
     this.#taken = this.call.messages.length;
@@ -312,7 +312,7 @@ export class FakeStream {
   }
 }
 
-/** The identity of a member of a new cluster, whose peer URLs are given by name. */
+/** Returns the identity of a member of a new cluster. `cluster` maps member names to peer URLs. */
 export function identityOf(name: string, cluster: Readonly<Record<string, string>>, token: string = TOKEN): Bootstrap {
   const members = Object.entries(cluster).map(([each, url]) => {
     return { id: memberIdOf([url], token), peerUrls: [url], isLearner: false, name: each, clientUrls: [] };
@@ -323,7 +323,7 @@ export function identityOf(name: string, cluster: Readonly<Record<string, string
   return { kind: "new", memberId: own.id, clusterId, members, token };
 }
 
-/** A member without others. */
+/** The dependencies of a member without peers. */
 const NO_PEERS: PeerDeps = {
   network: (): PeerNetwork => ({
     send: () => {},
@@ -338,7 +338,7 @@ const NO_PEERS: PeerDeps = {
 };
 
 /**
- * The settings of simulated members: etcd's defaults, which the server's flags have as well
+ * The settings of simulated members. The defaults are etcd's, like those of the server's flags
  * (server/src/config/config.test.ts compares them).
  */
 export type MachineSettings = MemberSettings &
@@ -367,7 +367,7 @@ export const DEFAULT_SETTINGS: MachineSettings = {
   maxTxnOps: 128,
   maxRequestBytes: 1.5 * 1024 * 1024,
   prioritisesRevocations: false,
-  // More often than by default, so that a short run meets many commits of the database.
+  // Shorter than the default, so that a short run covers many database commits.
   flushIntervalMs: 100,
   flushOperations: 10_000,
   snapshotCount: 10_000,

@@ -1,10 +1,11 @@
 /**
- * A simulated machine with one member that the test drives by hand. Nothing happens, and no time passes, until the test says so.
+ * A simulated machine with one member that the test drives manually. Nothing runs, and no time passes, until the test
+ * triggers it.
  *
- *   put() ──▶ services ──▶ Member ──┬─▶ Wal ──▶ SimDisk ─ ─ ─ runPending      (happen: one of these)
+ *   put() ──▶ services ──▶ Member ──┬─▶ Wal ──▶ SimDisk ─ ─ ─ runPending      (runOneEvent: one of these)
  *                                   └─▶ Backend ──▶ RevisionStorage ─ ─ step
  *
- * `settle` runs everything that needs no time to pass; the other methods run parts of it.
+ * `settle` runs until idle without advancing time; the other methods run parts of that work.
  */
 import type { Init, MessageType } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
@@ -17,9 +18,9 @@ export { FakeStream, MEMBER_DIRECTORY } from "./simulated-machine.ts";
 
 export interface SimulatedMemberOptions extends MachineSizes {
   readonly seed?: number;
-  /** Replace {@link DEFAULT_SETTINGS}. */
+  /** Overrides {@link DEFAULT_SETTINGS}. */
   readonly settings?: Partial<MachineSettings>;
-  /** The members of a new cluster: their peer URLs by name. Default: the machine's member alone. */
+  /** The peer URLs of a new cluster's members, by name. Default: only this machine's member. */
   readonly cluster?: Readonly<Record<string, string>>;
 }
 
@@ -30,7 +31,7 @@ export class SimulatedMember extends SimulatedMachine {
     super({ ...options, random: new SeededRandom(options.seed ?? 1) });
   }
 
-  /** Opens and starts a member, which serves when this resolves. */
+  /** Opens and starts a member, which is ready when this resolves. */
   static async serving(options: SimulatedMemberOptions = {}): Promise<SimulatedMember> {
     const simulated = new SimulatedMember(options);
     await simulated.boot();
@@ -41,7 +42,7 @@ export class SimulatedMember extends SimulatedMachine {
     return this.platformOf({ clock: this.platform, timers: this.platform });
   }
 
-  /** Opens the member as {@link openOver} does. `memberOptions` replace those that follow from the settings. */
+  /** Opens the member as {@link openOver} does. `memberOptions` override the options derived from the settings. */
   async open(memberOptions: Partial<MemberOptions> = {}): Promise<void> {
     const opening = this.openOver({ clock: this.platform, timers: this.platform, memberOptions });
     let isOpen = false;
@@ -56,7 +57,7 @@ export class SimulatedMember extends SimulatedMachine {
     await opened;
   }
 
-  /** Opens and starts the member, and settles. It serves then. */
+  /** Opens and starts the member, and runs it until it is ready. */
   async boot(memberOptions: Partial<MemberOptions> = {}): Promise<void> {
     await this.open(memberOptions);
     this.member.start();
@@ -78,7 +79,7 @@ export class SimulatedMember extends SimulatedMachine {
     throw new Error("the member does not become idle");
   }
 
-  /** Completes the log's writes and runs the turns that follow, but completes nothing in storage. */
+  /** Completes pending WAL writes and runs the resulting turns, but completes no storage work. */
   saveLog(): void {
     this.runTurns();
     while (this.disk.pendingCount > 0) {
@@ -89,11 +90,11 @@ export class SimulatedMember extends SimulatedMachine {
 
   runTurns(): void {
     while (this.platform.runTurn()) {
-      // Work that a turn puts off runs in the next one.
+      // Work that a turn defers runs in the next one.
     }
   }
 
-  /** Lets one thing happen, by `choice`: a turn, the end of a write, a step of the storage, or a timer. */
+  /** Runs one event, selected by `choice`: a turn, a write completion, a storage step, or a timer. */
   runOneEvent(choice: number): void {
     switch (choice % 4) {
       case 0:
@@ -110,20 +111,20 @@ export class SimulatedMember extends SimulatedMachine {
     }
   }
 
-  /** Lets time pass, and settles after each timer. */
+  /** Advances time, running until idle after each timer. */
   advance(ms: number): void {
     const untilMs = this.platform.nowMs + ms;
     while (this.platform.fireNext(untilMs)) this.settle();
     this.settle();
   }
 
-  /** Lets time pass, but completes no work of disk and storage. */
+  /** Advances time, but completes no disk or storage work. */
   advanceStalled(ms: number): void {
     const untilMs = this.platform.nowMs + ms;
     while (this.platform.fireNext(untilMs)) this.runTurns();
   }
 
-  /** {@link boot} starts the member again. */
+  /** Simulates a power failure. {@link boot} restarts the member. */
   override crash(): void {
     super.crash();
     this.platform.forget();
@@ -134,7 +135,7 @@ export class SimulatedMember extends SimulatedMachine {
     this.platform.forget();
   }
 
-  /** Stops the member in order. Returns its error; null: none. */
+  /** Stops the member gracefully. Returns its error, or null. */
   stop(): Error | null {
     let ended: { readonly error: Error | null } | null = null;
     this.member.stop((error) => {
@@ -147,7 +148,7 @@ export class SimulatedMember extends SimulatedMachine {
     return result.error;
   }
 
-  /** Calls a method, settles, and decodes its one answer. Throws if the call failed or still waits. */
+  /** Calls a unary method, runs until idle, and decodes the response. Throws if the call failed or is still pending. */
   call<Request extends object, Response extends object>(
     path: string,
     requestType: MessageType<Request>,
