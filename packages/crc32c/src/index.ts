@@ -1,15 +1,15 @@
 /**
- * CRC-32C (the Castagnoli polynomial, reflected): the checksum of etcd's HashKV, log and snapshots. Node's `zlib.crc32`
- * uses another polynomial.
+ * CRC-32C (the Castagnoli polynomial, reflected), the checksum of etcd's HashKV, WAL and snapshots. Node's `zlib.crc32`
+ * uses a different polynomial.
  */
 
 /**
- * Sixteen tables of 256, which take in sixteen bytes a step ("slicing by 16"). The first call fills them, because most members never
- * need them.
+ * Sixteen lookup tables of 256 entries, for processing sixteen bytes per step ("slicing by 16"). They are filled at the
+ * first call, because most members never need them.
  */
 const TABLES = new Int32Array(16 * 256);
 
-/** From this many bytes on it pays to make a view that reads them by words. */
+/** From this length on, creating a DataView to read 32-bit words pays off. */
 const WORDS_BYTES_MIN = 128;
 
 /**
@@ -38,7 +38,7 @@ export function crc32c(bytes: Uint8Array, crc = 0, start = 0, end: number = byte
   return ~c >>> 0;
 }
 
-/** What four bytes add to the checksum, by the four tables that begin at `first`. */
+/** Returns the contribution of four bytes to the checksum, using the four tables that start at `first`. */
 function ofWord(word: number, first: number): number {
   const t = TABLES;
   return (

@@ -1,13 +1,13 @@
 /**
- * Exponential backoff. The caller counts the failures, so one policy can be shared, and can be used by a pure state machine. A caller
- * that counts time in ticks may give and take all durations in ticks.
+ * Exponential backoff. The caller counts the failures, so one policy can be shared, and can be used by a pure state
+ * machine. A caller that measures time in ticks may treat all durations as ticks.
  */
 import { assert } from "./errors.ts";
 
 export interface BackoffOptions {
   /** The delay after the first failure. */
   readonly minMs: number;
-  /** No delay is longer. */
+  /** The maximum delay. */
   readonly maxMs: number;
   /** Each further failure multiplies the delay by this. Default 2. */
   readonly factor?: number;
@@ -21,7 +21,7 @@ export class Backoff {
     this.#options = { minMs, maxMs, factor };
   }
 
-  /** The delay in milliseconds after this many failures in a row; 0 after none. */
+  /** Returns the delay in milliseconds after this many consecutive failures; 0 after none. */
   delayMs(failureCount: number): number {
     const { minMs, maxMs, factor } = this.#options;
     return failureCount === 0 ? 0 : Math.min(minMs * factor ** (failureCount - 1), maxMs);

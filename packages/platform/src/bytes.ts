@@ -1,29 +1,31 @@
-/**
- * What every room does with bytes: it has none, copies some, or compares them.
- */
+/** Byte array helpers that all packages use: the empty array, copying and comparing. */
 
-/** The empty value that all fields and messages without bytes share. */
+/** The shared empty buffer, for all empty fields and messages. */
 export const NO_BYTES: Buffer = Buffer.alloc(0);
 
-/** From this many bytes on, a call into the engine is faster than a loop. */
+/** From this length on, a native copy is faster than a JavaScript loop. */
 const NATIVE_BYTES_MIN = 48;
 /**
- * From this many on, Buffer's fill() copies, with the source as its pattern. set(), and copy() in older Nodes, go byte by byte if
- * either side is shared memory, as the record log is, and take ten times as long for 12 kB.
+ * From this length on, bytes are copied with Buffer's fill(), using the source as the pattern. set(), and copy() in
+ * older Node versions, copy byte by byte if either side is shared memory, as the record log is, and take ten times as
+ * long for 12 kB.
  */
 const LONG_BYTES_MIN = 512;
 
-/** Both work on any Uint8Array. They are taken once, because the global `Buffer` is a getter. */
+/** Both work on any Uint8Array. They are looked up once, because the global `Buffer` is a getter. */
 const { copy, fill } = Buffer.prototype;
 
-/** Copies `from[start, end)` to `into[at, …)`; returns the position after it. The caller makes sure that there is room. */
+/**
+ * Copies `from[start, end)` to `into[at, …)`, and returns the position after the copy. The caller must ensure that it
+ * fits.
+ */
 export function copyBytes(from: Uint8Array, start: number, end: number, into: Uint8Array, at: number): number {
   const length = end - start;
-  // fill() does not allow for an overlap.
+  // fill() does not support overlapping buffers.
   if (length >= LONG_BYTES_MIN && end <= from.length && from.buffer !== into.buffer) {
     fill.call(into, from.subarray(start, end), at, at + length);
   } else if (length >= NATIVE_BYTES_MIN) {
-    // Unlike set(), copy() needs no view of the source. But it would cut off what does not fit.
+    // Unlike set(), copy() needs no subarray of the source. But it would silently truncate what does not fit.
     if (at + length > into.length) throw new RangeError("the target is too small for the bytes to be copied");
     copy.call(from, into, at, start, end);
   } else for (let i = 0; i < length; i++) into[at + i] = from[start + i]!;
@@ -31,8 +33,9 @@ export function copyBytes(from: Uint8Array, start: number, end: number, into: Ui
 }
 
 /**
- * The order of keys and names, by their unsigned bytes, a prefix first, as in etcd. Compares a[aStart, aEnd) with b[bStart, bEnd): below 0 if a comes first, 0 if they are equal, above 0 if b comes first. A
- * plain loop, since keys are short.
+ * Compares a[aStart, aEnd) with b[bStart, bEnd) lexicographically by unsigned bytes, which is etcd's order of keys and
+ * names. Returns a negative number if a sorts first, 0 if they are equal, and a positive number if b sorts first. A
+ * plain loop is used because keys are short.
  */
 export function compareBytes(
   a: Uint8Array,

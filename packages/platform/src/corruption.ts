@@ -1,13 +1,14 @@
 /**
- * What the readers of corrupt files share (wal/src/log-reading.ts, mvcc/src/salvage): how they describe what they find, and the two
- * ways in which they get past it. A running member uses none of this: it rejects whatever fails its checksum.
+ * Helpers for the offline readers of corrupt files (wal, mvcc/src/salvage): a description of what they find, and two
+ * ways to read past it, by correcting a flipped bit and by zero-filling unreadable pages. A running member uses none of
+ * this, and rejects anything that fails its checksum.
  */
 import type { DiskFile } from "./io-interfaces.ts";
 
-/** A part of a file that is not as it was written. */
+/** A corrupt part of a file. */
 export interface Corruption {
   readonly path: string;
-  /** In bytes from the start of the file. */
+  /** The offset from the start of the file, in bytes. */
   readonly offset: number;
   readonly detail: string;
   /**
@@ -18,8 +19,8 @@ export interface Corruption {
 }
 
 /**
- * The most bytes under one checksum in which a flipped bit is looked for. Corruption of many bits passes for that of one with the
- * probability bits / 2^32: 1 in 130,000 for a block of 4 KiB, and 1 in 32 at this size.
+ * The largest checksummed block in which a flipped bit is searched for. A multi-bit corruption is mistaken for a single
+ * flip with probability bits / 2^32: 1 in 130,000 for a block of 4 KiB, and 1 in 32 at this size.
  */
 const CORRECTED_BYTES_MAX = 16 * 1024 * 1024;
 const CRC32_POLYNOMIAL = 0xedb8_8320;
@@ -44,18 +45,21 @@ export function findFlippedBit(difference: number, messageBytes: number): number
   return -1;
 }
 
-/** `bit` is byte × 8 + bit. */
+/** Flips one bit, where `bit` is byte × 8 + bit. */
 export function flipBit(bytes: Uint8Array, bit: number): void {
   bytes[bit >>> 3]! ^= 1 << (bit & 7);
 }
 
-/** The {@link Corruption.detail} for a bit that {@link findFlippedBit} has found in `what`, with the odds that this is a mistake. */
+/**
+ * Returns the {@link Corruption.detail} for a bit that {@link findFlippedBit} has found in `what`, with the odds of a
+ * false match.
+ */
 export function flippedBitText(what: string, messageBytes: number): string {
   const odds = Math.floor(2 ** 32 / (messageBytes * 8 + 32));
   return `one bit of ${what} is flipped, and the checksum tells which (1 in ${odds} wider corruptions would look the same)`;
 }
 
-/** Whether a disk or a file system says by this error that it has lost bytes. */
+/** True if this error means that the disk or the file system has lost data. */
 export function isLostBytesError(error: unknown): boolean {
   return ["EIO", "EBADMSG", "EUCLEAN"].includes((error as { code?: string } | null)?.code ?? "");
 }

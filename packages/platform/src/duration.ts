@@ -1,6 +1,6 @@
 /**
- * Reads and writes Go's duration syntax ("1h30m", "300ms", "-1.5h", "0"), which etcd's flags, ETCD_* variables and log lines
- * use. Configuration files have integer nanoseconds instead.
+ * Parses and formats Go's duration syntax ("1h30m", "300ms", "-1.5h", "0"), which etcd uses in flags, ETCD_*
+ * environment variables and log lines. Configuration files use integer nanoseconds instead.
  */
 const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   ns: 1,
@@ -13,7 +13,7 @@ const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   h: 3600e9,
 };
 
-/** The units of spans of time in Quorate's own flags, which unlike Go's have days and weeks. */
+/** The duration units of Quorate's own flags, which unlike Go's include days and weeks. */
 export const SPAN_UNIT_MS: Readonly<Record<string, number>> = {
   s: 1000,
   m: 60_000,
@@ -23,8 +23,8 @@ export const SPAN_UNIT_MS: Readonly<Record<string, number>> = {
 };
 
 /**
- * Whether a duration has the unit "M", which other programs take for months, and no hours or seconds beside it that make it minutes.
- * Parsers that ignore case ask this first, and reject the text with {@link MONTHS_OR_MINUTES}.
+ * True if a duration has the unit "M", which other programs read as months, without hours or seconds that would show it
+ * means minutes. Case-insensitive parsers check this first, and reject the text with {@link MONTHS_OR_MINUTES}.
  */
 export function mayMeanMonths(text: string): boolean {
   return /\d\s*M(?![A-Za-z])/.test(text) && !/\d\s*[hs]/i.test(text);
@@ -32,7 +32,7 @@ export function mayMeanMonths(text: string): boolean {
 
 export const MONTHS_OR_MINUTES = "M may mean months or minutes: write m for minutes, and 30d for a month";
 
-/** Milliseconds, possibly fractional; null if the text is not a Go duration. */
+/** Returns the duration in milliseconds, possibly fractional; null if the text is not a Go duration. */
 export function parseDurationMs(text: string): number | null {
   const sign = text.startsWith("-") ? -1 : 1;
   const body = text.startsWith("-") || text.startsWith("+") ? text.slice(1) : text;
@@ -42,11 +42,11 @@ export function parseDurationMs(text: string): number | null {
   for (const [, amount, unit] of body.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|\u00b5s|\u03bcs|ms|s|m|h)/gu)) {
     nanoseconds += Number(amount) * UNIT_NANOSECONDS[unit!]!;
   }
-  // Go's Duration is an int64 of nanoseconds and refuses what does not fit.
+  // Go's Duration is an int64 of nanoseconds, and Go rejects values that overflow it.
   return nanoseconds <= 2 ** 63 ? (sign * nanoseconds) / 1e6 : null;
 }
 
-/** The way Go prints a duration: "1m30s", "7s", "250ms", "1.5µs", "0s". */
+/** Formats a duration as Go does: "1m30s", "7s", "250ms", "1.5µs", "0s". */
 export function formatDuration(ms: number): string {
   if (ms === 0) return "0s";
   const sign = ms < 0 ? "-" : "";

@@ -1,24 +1,25 @@
-/** Two kinds of errors that mean opposite things: a broken invariant ends the process, a refusal answers a request. */
+/** Two opposite kinds of errors: a broken invariant crashes the process, and a rejection only fails one request. */
 
 /**
- * Checks a claim about the program's own state, also in production. A false claim is a bug, never bad input. Nothing
- * may catch the error and carry on: the process ends, because a member whose state is in doubt must not answer.
+ * Checks an invariant of the program's own state, also in production. A failure is a bug, never bad input. No code may
+ * catch the error and continue: the process exits, because a member with a possibly inconsistent state must not serve
+ * requests.
  *
- * `claim` is a constant text, so that an assertion that holds builds no string.
+ * `claim` must be a constant, so that a passing assertion builds no string.
  */
 export function assert(condition: boolean, claim: string): asserts condition {
   if (!condition) throw new BrokenInvariant(claim);
 }
 
 /**
- * Call this first in a `catch` that takes any error and goes on, such as one of the disk: it throws a broken invariant on, after
- * which nothing may go on.
+ * Rethrows a broken invariant. Call it first in any `catch` that handles arbitrary errors, such as disk errors, and
+ * then continues.
  */
 export function throwIfBroken(error: unknown): void {
   if (error instanceof BrokenInvariant) throw error;
 }
 
-/** Thrown by {@link assert}. Only the handler that ends the process may catch it. */
+/** Thrown by {@link assert}. Only the handler that exits the process may catch it. */
 export class BrokenInvariant extends Error {
   readonly kind = "BrokenInvariant";
   constructor(claim: string) {
@@ -28,8 +29,8 @@ export class BrokenInvariant extends Error {
 }
 
 /**
- * An error for a refused request, which has no stack trace. Clients can cause any number of refusals, and the message says
- * what was wrong; recording the stack would take four times as long as the rest of the refusal.
+ * The base class for errors that reject a request. It has no stack trace: clients can cause any number of rejections,
+ * the message explains them, and capturing the stack would take four times as long as the rest of the rejection.
  */
 export abstract class Rejection extends Error {
   constructor(message: string, options?: ErrorOptions) {
@@ -40,13 +41,15 @@ export abstract class Rejection extends Error {
   }
 }
 
-/** Whether the system has rejected a call because the volume is full, has no inodes left, or the user's disk quota is used up. */
+/**
+ * True if a system call failed because the volume is full, has no inodes left, or the user's disk quota is exhausted.
+ */
 export function isNoSpace(error: unknown): boolean {
   if (!(error instanceof Error) || !("code" in error)) return false;
   return error.code === "ENOSPC" || error.code === "EDQUOT";
 }
 
-/** Whether {@link isNoSpace} holds for the error or for one of its causes. */
+/** True if {@link isNoSpace} holds for the error or for one of its causes. */
 export function lacksSpace(error: unknown): boolean {
   return error instanceof Error && (isNoSpace(error) || lacksSpace(error.cause));
 }

@@ -1,15 +1,16 @@
 /**
- * Says who has to make room when a limit is reached. A limit is for all clients together, and one client may have everything
- * that nobody else wants. When another one comes, room is made by whoever holds the most.
+ * Fair-share eviction: decides whose items to drop when a limit is reached. A limit applies to all clients together,
+ * and one client may use all capacity that no other client needs. When another client needs some, it is taken from the
+ * heaviest holder.
  */
 
-/** What two items have in common if the same client holds them, such as its connection. */
+/** Returns the key that identifies the holder of an item, such as its user or connection. */
 export type HolderOf<Item> = (item: Item) => unknown;
 
 /**
- * The items of whoever holds the most. With several kinds of holders the first counts most: by user and connection, these are
- * the items on the connection with the most, among those of the user with the most. If several hold as much, it is the items of
- * all of them. They stay in their order, and there are none only if `items` has none.
+ * Returns the items of the heaviest holder. Several `holders` narrow the result in order: by user and connection, it is
+ * the items of the heaviest user's heaviest connection. On a tie, the items of all tied holders are returned. Their
+ * order is preserved, and the result is empty only if `items` is.
  */
 export function itemsOfHeaviestHolder<Item>(
   items: Iterable<Item>,
@@ -29,9 +30,12 @@ function heaviestOf<Item>(items: readonly Item[], holderOf: HolderOf<Item>, weig
   return items.filter((item) => weights.get(holderOf(item)) === most);
 }
 
-/** Knows who holds the most without looking at every item, for limits that strangers reach thousands of times in a second. */
+/**
+ * Keeps running totals per holder, to find the heaviest without scanning all items. For limits that untrusted clients
+ * can hit thousands of times per second.
+ */
 export class UsageTally {
-  /** Those who hold anything, in the order in which they came. */
+  /** The nonzero totals by holder, in order of arrival. */
   readonly #held = new Map<unknown, number>();
 
   change(holder: unknown, by: number): void {
@@ -40,12 +44,12 @@ export class UsageTally {
     else this.#held.set(holder, held);
   }
 
-  /** What this one holds. */
+  /** Returns this holder's total. */
   of(holder: unknown): number {
     return this.#held.get(holder) ?? 0;
   }
 
-  /** Whoever holds the most; of several the one who came first. Undefined if nobody holds anything. */
+  /** Returns the holder with the largest total, the earliest on a tie; undefined if there is none. */
   heaviestHolder(): unknown {
     let first: unknown;
     let heaviestHolder = 0;

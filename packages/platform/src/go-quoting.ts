@@ -1,4 +1,4 @@
-/** Bytes as text with Go's escapes. etcd's log lines and etcdctl's output have them, and tools take those apart. */
+/** Quotes bytes with Go's escape sequences, as etcd's log lines and etcdctl's output do. Tools parse that format. */
 import { isUtf8 } from "node:buffer";
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -13,15 +13,18 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\\\",
 };
 
-/** `%q`: in double quotes, with escapes for what cannot be printed. Bytes that are no UTF-8 become \xNN. */
+/**
+ * Formats like Go's `%q`: in double quotes, with unprintable characters escaped. Bytes that are not valid UTF-8 become
+ * \xNN.
+ */
 export function quoted(bytes: Uint8Array | string): string {
   const text = typeof bytes === "string" ? bytes : losslessText(bytes);
-  // Compiled with the first call: with the file it would take every command 0.6 ms.
+  // Compiled at the first call, because compiling it at module load would add 0.6 ms to every command.
   const unprintable = /["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
   return `"${text.replace(unprintable, (character) => ESCAPES[character] ?? escaped(character))}"`;
 }
 
-/** A character's escape, or that of a byte that `losslessText` has kept. */
+/** Returns the escape sequence of a character, or of an invalid byte that `losslessText` has preserved. */
 export function escaped(character: string): string {
   const code = character.codePointAt(0)!;
   if (code >= 0xdc80 && code <= 0xdcff) return `\\x${(code - 0xdc00).toString(16)}`;
@@ -29,7 +32,7 @@ export function escaped(character: string): string {
   return code < 0x1_0000 ? `\\u${code.toString(16).padStart(4, "0")}` : `\\U${code.toString(16).padStart(8, "0")}`;
 }
 
-/** Bytes as text. A byte that is no UTF-8 is kept as a lone surrogate, U+DC80 to U+DCFF. */
+/** Decodes UTF-8, preserving each invalid byte as a lone surrogate, U+DC80 to U+DCFF. */
 export function losslessText(bytes: Uint8Array): string {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   if (isUtf8(buffer)) return buffer.toString();

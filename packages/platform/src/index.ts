@@ -1,7 +1,8 @@
 /**
- * What every package may use: the interfaces through which code reaches clock, timers, random numbers, disk and log;
- * `assert`; durations as people write them; and a few data structures. Packages below the server get these interfaces as
- * constructor arguments, so that the simulator can run the real code in a simulated world. This package imports no other.
+ * The base package that all others may import: the interfaces for clock, timers, random numbers, disk and logging;
+ * `assert`; duration parsing; and a few data structures. Packages below the server receive these interfaces as
+ * constructor arguments, so that the simulator can run the real code on a simulated platform. This package imports no
+ * other.
  */
 
 export { Backoff } from "./backoff.ts";

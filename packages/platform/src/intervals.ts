@@ -1,4 +1,4 @@
-/** Runs work again and again. Each interval begins when the work of the last one has returned, so that runs never pile up. */
+/** Runs tasks periodically. Each interval starts when the previous run has returned, so runs never pile up. */
 import type { Timer, Timers } from "./io-interfaces.ts";
 
 export class Intervals {

@@ -1,17 +1,20 @@
 /**
- * The outside as interfaces: clock, timers, random numbers, disk and log. The server passes the machine's, the simulator its
- * own, run by a seed.
+ * The I/O interfaces: clock, timers, random numbers, disk and logging. The server passes real implementations, and the
+ * simulator deterministic ones driven by a seed.
  */
 
 export interface Clock {
-  /** Milliseconds since an arbitrary start, never going back. May be fractional. */
+  /** Returns the milliseconds since an arbitrary start, possibly fractional. The value never decreases. */
   monotonicMs(): number;
-  /** Milliseconds since the Unix epoch; for people and for etcd's id seeds, never for ordering or expiry. */
+  /**
+   * Returns the milliseconds since the Unix epoch. For display and for seeding IDs as etcd does, never for ordering or
+   * expiry.
+   */
   wallMs(): number;
   /**
-   * Milliseconds of CPU time that this thread has used, since an arbitrary start: unlike `monotonicMs` it stands still
-   * while other processes have the CPU. For sharing a thread's time fairly. A call takes ten times as long as one of
-   * `monotonicMs`, which is used instead if this is missing.
+   * Returns this thread's CPU time in milliseconds, since an arbitrary start. Unlike `monotonicMs`, it does not advance
+   * while other processes have the CPU. Used to share the thread's time fairly. It is ten times slower than
+   * `monotonicMs`, which is the fallback if this method is missing.
    */
   cpuTimeMs?(): number;
 }
@@ -30,44 +33,48 @@ export interface Timer {
 
 /** A source of random numbers. */
 export interface Random {
-  /** Uniform in [0, bound), bound in [1, 2^32]. */
+  /** Returns a uniformly distributed integer in [0, bound), for a bound in [1, 2^32]. */
   below(bound: number): number;
 }
 
 /**
- * The disk, for code that must know what is durable. The server's implementation uses `node:fs`; the simulator's loses
- * everything that was not synced. Paths are absolute or relative to the working directory, joined with `/`.
+ * A file system interface with explicit durability. The server's implementation uses `node:fs`; the simulator's loses
+ * everything that was not fsynced in a crash. Paths are absolute or relative to the working directory, with `/` as the
+ * separator.
  *
- * Every failure throws (or reports) the operating system's error unchanged, with `code` ("ENOSPC", "EIO", ...). The caller
- * decides what a failure means; after a failed sync it must end the process.
+ * Every failure throws, or passes to the callback, the operating system's error unchanged, with its `code` ("ENOSPC",
+ * "EIO", ...). The caller decides how to handle it, but must exit the process after a failed fsync.
  */
 export interface Disk {
   makeDirectory(path: string): void;
-  /** Names in the directory, sorted. */
+  /** Returns the names in the directory, sorted. */
   readDirectory(path: string): string[];
   exists(path: string): boolean;
   rename(from: string, to: string): void;
   remove(path: string): void;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): void;
-  /** Like `syncDirectory`, but the caller goes on meanwhile. Never calls `done` synchronously. */
+  /** Like `syncDirectory`, but asynchronous. Never calls `done` synchronously. */
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void;
-  /** "read" fails if absent; "create" fails if present; "write" opens an existing file for reading and writing. */
+  /**
+   * Opens a file. "read" fails if it is missing, "create" fails if it exists, and "write" opens an existing file for
+   * reading and writing.
+   */
   open(path: string, mode: "read" | "write" | "create"): DiskFile;
   /** Measures the volume that holds this directory. */
   spaceOf(directory: string): VolumeSpace;
-  /** Like `spaceOf`, but the caller goes on meanwhile. A disk that takes no time for it calls `done` synchronously. */
+  /** Like `spaceOf`, but without blocking. An implementation that needs no I/O may call `done` synchronously. */
   spaceInBackground(directory: string, done: (error: Error | null, space: VolumeSpace | null) => void): void;
 }
 
-/** How much room a file system has. Figures are infinite where it has no limit or states none. */
+/** The size and free space of a file system. Values are infinite if it has no limit or reports none. */
 export interface VolumeSpace {
   /** Equal for directories of the same file system. */
   readonly device: number;
   readonly totalBytes: number;
-  /** What any user may still write: the column "Available" of `df`. */
+  /** The space available to unprivileged users: the column "Available" of `df`. */
   readonly freeBytes: number;
-  /** The most that this process can still write. For root it includes the blocks that the file system keeps back. */
+  /** The space available to this process. For root it includes the file system's reserved blocks. */
   readonly writableBytes: number;
   readonly freeInodes: number;
 }
@@ -90,7 +97,8 @@ export interface DiskFile {
   sync(): void;
   /**
    * Writes all of `from[start, end)` and calls `done` when it is durable (O_DSYNC or fdatasync). The buffer is borrowed
-   * until `done`. Never calls `done` synchronously. Writes to one file are not queued here: one at a time.
+   * until `done`, which is never called synchronously. Writes are not queued: the caller must issue one at a time per
+   * file.
    */
   writeDurably(
     from: Uint8Array,
@@ -99,13 +107,13 @@ export interface DiskFile {
     position: number,
     done: (error: Error | null) => void,
   ): void;
-  /** Sets the length; growing fills with zeroes that need not be allocated. */
+  /** Sets the file's length. Growing fills it with zeroes, which may be sparse. */
   truncate(sizeBytes: number): void;
   close(): void;
 }
 
 /**
- * Receives log lines. Messages are constant texts, since tools wait for some of them; everything that varies goes into
+ * A structured logger. Messages are constant strings, because tools wait for some of them; all variable data goes into
  * fields. Logging never throws. Build expensive fields only if `isEnabled`.
  */
 export interface Log {
@@ -121,10 +129,10 @@ export type LogLevel = "debug" | "info" | "warn" | "error";
 /** Field names are kebab-case, as etcd's are. An Error is rendered as its message. bigint is rendered in decimal. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Makes the fields, and is called only if the line is written: for lines so frequent that most are left out. */
+/** Builds the fields lazily, only if the line is written. For lines so frequent that most are suppressed. */
 export type FieldsOf = () => LogFields;
 
-/** Drops everything; for tests, and for callers that want no log lines. */
+/** A logger that discards everything, for tests and for callers that want no log output. */
 export const silentLog: Log = {
   isEnabled: () => false,
   debug: () => {},
@@ -138,11 +146,12 @@ export function sleep(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve));
 }
 
-/** Stands for what is hidden. */
+/** The placeholder for a redacted value. */
 export const HIDDEN = "(hidden)";
 
 /**
- * Hides the passwords of URLs (https://user:password@host) in what is shown. They stand in settings, and in errors about these.
+ * Redacts the passwords of URLs (https://user:password@host) in text for display. They occur in settings, and in errors
+ * about settings.
  */
 export function withoutUrlPasswords(text: string): string {
   return text.replace(/(:\/\/[^\s/"@:]*):[^\s/"@]*@/g, `$1:${HIDDEN}@`);

@@ -1,6 +1,9 @@
-/** One form of a caller's IP address, for stamps, logs, metrics and the checks of certificates alike. */
+/**
+ * Normalizes a client's IP address, so that revision metadata, log output, metrics and certificate checks all use the
+ * same form.
+ */
 
-/** The address without the prefix "::ffff:", which IPv4 addresses have on a socket for both versions. */
+/** Strips the prefix "::ffff:", which IPv4 addresses have on a dual-stack socket. */
 export function plainAddress(address: string): string {
   return address.startsWith("::ffff:") && address.includes(".") ? address.slice("::ffff:".length) : address;
 }

@@ -1,7 +1,7 @@
 /**
- * A map for millions of entries. JavaScript's own Map grows by moving all its entries at once, which holds up the event
- * loop for more than a tenth of a second at a million entries. So from {@link SHARDING_THRESHOLD} entries on this is 256 maps,
- * and a hash of the key decides which of them an entry is in.
+ * A map for millions of entries. JavaScript's Map grows by rehashing all its entries at once, which blocks the event
+ * loop for more than a tenth of a second at a million entries. So from {@link SHARDING_THRESHOLD} entries on, this map
+ * is split into 256 shards by a hash of the key.
  */
 
 /** Moving this many entries takes a few milliseconds. */
@@ -33,7 +33,7 @@ export class ShardedMap<Key extends bigint | string, Value> {
     if (this.#size === SHARDING_THRESHOLD && this.#maps.length === 1) this.#shard();
   }
 
-  /** Removes the entry. False if there was none. */
+  /** Removes the entry. Returns false if there was none. */
   delete(key: Key): boolean {
     const isDeleted = this.#mapOf(key).delete(key);
     if (isDeleted) this.#size--;
@@ -46,14 +46,14 @@ export class ShardedMap<Key extends bigint | string, Value> {
   }
 
   /**
-   * All values; from {@link SHARDING_THRESHOLD} entries on they are in no particular order. Entries that are added or removed
-   * before the caller has read all values may be among them or not.
+   * Yields all values, in no particular order once the map is sharded. Entries added or removed during the iteration
+   * may or may not be included.
    */
   *values(): Generator<Value, void> {
     for (const map of this.#maps) yield* map.values();
   }
 
-  /** The number of entries in the fullest of the maps. */
+  /** The number of entries in the largest shard. */
   get largestShardSize(): number {
     return Math.max(...this.#maps.map((map) => map.size));
   }
@@ -63,7 +63,9 @@ export class ShardedMap<Key extends bigint | string, Value> {
     return this.#maps[typeof key === "bigint" ? shardOfNumber(key) : shardOfText(key)]!;
   }
 
-  /** Moves the entries from the one map into 256. The old map stays as it is, since a caller may be reading its values. */
+  /**
+   * Distributes the entries over 256 shards. The old map is left unchanged, because a caller may be iterating over it.
+   */
   #shard(): void {
     const all = this.#maps[0]!;
     this.#maps = Array.from({ length: 1 << MAP_COUNT_BITS }, () => new Map<Key, Value>());
@@ -71,14 +73,17 @@ export class ShardedMap<Key extends bigint | string, Value> {
   }
 }
 
-/** Uses all bits of an id: members count ids up and clients choose their own, so any of the bits may always be the same. */
+/**
+ * Hashes all bits of an ID. Members assign IDs sequentially and clients choose their own, so any subset of the bits may
+ * be constant.
+ */
 function shardOfNumber(id: bigint): number {
   const low = Number(BigInt.asUintN(32, id));
   const high = Number(BigInt.asUintN(32, id >> 32n));
   return shardOf(low ^ Math.imul(high, 0x9e3779b1));
 }
 
-/** Hashes a text by FNV-1a. */
+/** Hashes a string with FNV-1a. */
 function shardOfText(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
@@ -86,8 +91,8 @@ function shardOfText(text: string): number {
 }
 
 /**
- * Scatters neighbouring hashes with the last steps of MurmurHash3. Without that, consecutive ids would fill all maps
- * evenly, and all of them would grow in the same turn.
+ * Scatters adjacent hashes with MurmurHash3's finalizer. Without it, consecutive IDs would fill all shards evenly, and
+ * all would rehash in the same event-loop turn.
  */
 function shardOf(hash: number): number {
   let mixed = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

@@ -1,6 +1,6 @@
-/** Commands that are printed as advice must work when they are pasted. */
+/** Shell quoting, so that suggested commands work when they are pasted. */
 
-/** Quoted as one word of a shell command, if it needs quotes. */
+/** Quotes the text as a single shell word, if it needs quoting. */
 export function shellQuote(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,6 +1,6 @@
 /**
- * Time that its owner moves, and random numbers that a seed repeats: the world of tests, of the simulator, and of the members that a
- * start runs in memory to get their code compiled.
+ * A manually advanced clock and a seeded PRNG: the platform of tests, of the simulator, and of the in-memory members
+ * that the JIT warm-up runs at startup.
  */
 import type { Clock, Random, Timer, Timers } from "./io-interfaces.ts";
 
@@ -11,8 +11,8 @@ interface SetTimer extends Timer {
 }
 
 /**
- * A clock, timers and turns of the event loop that move only when their owner says so. Timers fire in order of their time, at
- * equal times in the order they were set.
+ * A clock, timers and event-loop turns that advance only when the caller drives them. Timers fire in order of their due
+ * time, and on a tie in the order in which they were set.
  */
 export class ManualPlatform implements Clock, Timers {
   nowMs = 1000;
@@ -52,7 +52,10 @@ export class ManualPlatform implements Clock, Timers {
     return this.#timers.size;
   }
 
-  /** Runs everything that was put off to the next turn. Work that this puts off waits for another call. False if there was none. */
+  /**
+   * Runs all callbacks deferred to the next turn. Callbacks that they defer wait for another call. Returns false if
+   * there were none.
+   */
   runTurn(): boolean {
     const turns = this.#turns;
     this.#turns = [];
@@ -60,12 +63,12 @@ export class ManualPlatform implements Clock, Timers {
     return turns.length > 0;
   }
 
-  /** Runs turns until nothing is put off any more. */
+  /** Runs turns until no deferred callbacks remain. */
   turn(): void {
     while (this.runTurn()) {}
   }
 
-  /** Lets `ms` pass: fires the timers that are due, in order, with all turns after each. */
+  /** Advances time by `ms`, firing the due timers in order and running all turns after each. */
   pass(ms: number): void {
     const untilMs = this.nowMs + ms;
     this.turn();
@@ -73,8 +76,8 @@ export class ManualPlatform implements Clock, Timers {
   }
 
   /**
-   * Moves time on to the next timer due by `untilMs` and fires it. Without one, moves time to `untilMs` and returns
-   * false.
+   * Advances time to the next timer due by `untilMs` and fires it. If there is none, advances time to `untilMs` and
+   * returns false.
    */
   fireNext(untilMs: number): boolean {
     let next: SetTimer | null = null;
@@ -93,7 +96,7 @@ export class ManualPlatform implements Clock, Timers {
     return true;
   }
 
-  /** Drops all timers and everything put off to the next turn, as the end of a process does. */
+  /** Drops all timers and deferred callbacks, as a process exit does. */
   forget(): void {
     this.#timers.clear();
     this.#turns = [];
@@ -112,12 +115,12 @@ export class SeededRandom implements Random {
     return Math.floor((this.#next() / 4_294_967_296) * bound);
   }
 
-  /** True once in `times`. */
+  /** Returns true with probability 1 / `times`. */
   oneIn(times: number): boolean {
     return this.below(times) === 0;
   }
 
-  /** One element; the list is not empty. */
+  /** Returns a random element. The list must not be empty. */
   pick<T>(list: readonly T[]): T {
     return list[this.below(list.length)]!;
   }

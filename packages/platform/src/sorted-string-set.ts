@@ -1,26 +1,26 @@
 /**
- * An ordered set of millions of texts. They are keys and names as strings of one character per byte, so their order is
- * the order of bytes. JavaScript's own Set grows by moving all its elements at once, which takes most of a second at
- * eight million, and has no order. Here no change moves more than one leaf:
+ * A sorted set for millions of strings. They are keys and names with one character per byte, so they sort in byte
+ * order. JavaScript's Set is unsorted, and grows by moving all its elements at once, which takes most of a second at
+ * eight million. Here no change moves more than one leaf:
  *
- *     leaves   [a c e …] [g h k …] [m …] …      ascending, none empty, at most LEAF_TEXTS each
+ *     leaves   [a c e …] [g h k …] [m …] …      ascending, none empty, at most LEAF_CAPACITY each
  *
- * A view, which a caller may read over many turns, keeps the leaves of its time: a leaf is copied before it changes if
- * a view may still read it.
+ * A view is a copy-on-write snapshot, which a caller may read over many event-loop turns: a leaf is copied before it
+ * changes if a view may still read it.
  */
 
-/** The most texts that an addition or deletion moves: 4 KB, a few hundred nanoseconds. */
+/** The most strings that an insertion or deletion moves: 4 KB, a few hundred nanoseconds. */
 export const LEAF_CAPACITY = 512;
 
-/** A collection whose texts can be read in ascending order. */
+/** A collection whose strings can be read in ascending order. */
 export interface Ascending {
-  /** The first text that is `text` or comes after it; undefined if there is none. */
+  /** Returns the first string that is greater than or equal to `text`, or undefined if there is none. */
   atOrAfter(text: string): string | undefined;
 }
 
 interface Leaf {
   readonly texts: string[];
-  /** The number of views begun before this leaf was made. A view begun since may still read it. */
+  /** The number of views created before this leaf. Any later view may still read it. */
   readonly views: number;
 }
 
@@ -33,7 +33,7 @@ export class SortedStringSet implements Ascending {
     return this.#size;
   }
 
-  /** Adds the text. False if it is there already. */
+  /** Adds the string. Returns false if it is already present. */
   add(text: string): boolean {
     const leaves = this.#leaves;
     if (leaves.length === 0) leaves.push(this.#leaf([]));
@@ -45,7 +45,7 @@ export class SortedStringSet implements Ascending {
     if (texts.length < LEAF_CAPACITY) {
       this.#writableLeaf(at).splice(position, 0, text);
     } else if (position === LEAF_CAPACITY) {
-      // When texts are added in ascending order, full leaves stay full instead of being split.
+      // When strings are added in ascending order, full leaves stay full instead of being split.
       leaves.splice(at + 1, 0, this.#leaf([text]));
     } else {
       const both = texts.toSpliced(position, 0, text);
@@ -55,7 +55,7 @@ export class SortedStringSet implements Ascending {
     return true;
   }
 
-  /** Removes the text. False if it is not there. */
+  /** Removes the string. Returns false if it is not present. */
   delete(text: string): boolean {
     const at = this.#leafOf(text);
     const texts = this.#leaves[at]?.texts;
@@ -75,15 +75,15 @@ export class SortedStringSet implements Ascending {
     return texts[lowerBound(texts, text)] ?? this.#leaves[at + 1]?.texts[0];
   }
 
-  /** The present texts in ascending order. Later additions and deletions do not show, however long the caller takes. */
+  /** Returns a snapshot of the strings in ascending order. Later insertions and deletions do not affect it. */
   view(): Iterable<string> {
     this.#views++;
     return textsIn(this.#leaves.slice());
   }
 
   /**
-   * The position of the only leaf that can hold the text: the last one whose first text is not after it, or else the
-   * first.
+   * Returns the index of the only leaf that can hold the string: the last leaf whose first string is not greater, or
+   * else the first leaf.
    */
   #leafOf(text: string): number {
     const leaves = this.#leaves;
@@ -101,7 +101,7 @@ export class SortedStringSet implements Ascending {
     return { texts, views: this.#views };
   }
 
-  /** The texts of the leaf, to be changed: a copy, which replaces it, if a view may read the old ones. */
+  /** Returns the leaf's strings for modification, first replacing the leaf with a copy if a view may read it. */
   #writableLeaf(at: number): string[] {
     const leaf = this.#leaves[at]!;
     if (leaf.views === this.#views) return leaf.texts;
@@ -115,7 +115,7 @@ function* textsIn(leaves: readonly Leaf[]): Generator<string, void> {
   for (const { texts } of leaves) yield* texts;
 }
 
-/** The position of the first text that is `text` or comes after it. */
+/** Returns the index of the first string that is greater than or equal to `text`. */
 function lowerBound(texts: readonly string[], text: string): number {
   let low = 0;
   let high = texts.length;

@@ -1,17 +1,18 @@
 /**
- * Long work in slices, so that no request holds up the event loop for all others. Work that may touch millions of keys is a
- * generator that yields whenever its pace is used up; its driver calls it again in a later turn.
+ * Splits long work into time slices, so that no request blocks the event loop. Work that may touch millions of keys is
+ * a generator that yields whenever its budget is spent; its driver resumes it in a later event-loop turn.
  *
- *     pace.left = 4096 ─▶ work.next() ─▶ … ─▶ yield        others get their turn
- *     pace.left = 4096 ─▶ work.next() ─▶ … ─▶ return       done
+ *     budget.left = 4096 ─▶ work.next() ─▶ … ─▶ yield        other work runs
+ *     budget.left = 4096 ─▶ work.next() ─▶ … ─▶ return       done
  *
- * A pace is counted in keys, not in time, so that the same work pauses at the same places on every run, which the simulator
- * needs. Work subtracts what it has done and yields only between two steps, so a pace may fall a little below zero.
+ * A budget is counted in keys, not in time, so that the same work yields at the same points in every run, which the
+ * simulator needs. The work subtracts what it has done and yields only between steps, so a budget may drop slightly
+ * below zero.
  */
 import type { Timers } from "./io-interfaces.ts";
 
 export class WorkBudget {
-  /** Keys that may still be touched before the next pause. Set by the driver before each `next`, above zero. */
+  /** The number of keys that may still be touched before yielding. The driver sets it above zero before each `next`. */
   left: number;
 
   constructor(left: number) {
@@ -19,29 +20,31 @@ export class WorkBudget {
   }
 }
 
-/** Work that yields whenever its pace is used up. Any `next` may throw; the function that makes it says what. */
+/**
+ * Work that yields whenever its budget is spent. Any `next` may throw the errors that the creating function documents.
+ */
 export type SlicedWork<Result> = Generator<undefined, Result, undefined>;
 
-/** Does all the work at once. `budget` is the one that the work was made with. */
+/** Runs the work to completion synchronously. `budget` must be the one that the work was created with. */
 export function runToCompletion<Result>(work: SlicedWork<Result>, budget: WorkBudget): Result {
   for (;;) {
-    // Set before each step, because work may set a number of its own.
+    // Reset before each step, because the work may overwrite the budget.
     budget.left = Number.POSITIVE_INFINITY;
     const step = work.next();
     if (step.done === true) return step.value;
   }
 }
 
-/** A new pace for work that is done at once, by {@link runToCompletion} or in one step. */
+/** Returns an unlimited budget, for work that runs synchronously, through {@link runToCompletion} or in one step. */
 export function unlimitedBudget(): WorkBudget {
   return new WorkBudget(Number.POSITIVE_INFINITY);
 }
 
 /**
- * Work that is done a slice in each turn of the loop, from the turn after {@link begin} on until nothing is left:
+ * A task that runs one time slice per event-loop turn, from the turn after {@link begin} until no work is left:
  *
  *     begin ─▶ next turn: slice ─┬─ true: there is more ─▶ next turn: slice …
- *                                └─ false: it rests until `begin` is called again
+ *                                └─ false: idle until `begin` is called again
  */
 export class SlicedTask {
   readonly #timers: Timers;
@@ -54,19 +57,19 @@ export class SlicedTask {
     this.#slice = slice;
   }
 
-  /** A slice will be done in the next turn. */
+  /** True if a slice is scheduled for the next turn. */
   get isDue(): boolean {
     return this.#isDue;
   }
 
-  /** Call when there may be something to do, however often. */
+  /** Call whenever there may be work. Repeated calls are harmless. */
   begin(): void {
     if (this.#isDue || this.#isStopped) return;
     this.#isDue = true;
     this.#timers.nextTurn(this.#next);
   }
 
-  /** No slice is done any more. */
+  /** Stops the task permanently. */
   stop(): void {
     this.#isStopped = true;
   }

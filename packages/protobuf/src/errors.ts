@@ -1,6 +1,6 @@
 /**
- * The errors of reading and writing protobuf. Bytes come from sockets and files, so none of these is a failed assertion: the
- * caller refuses what it was given, or ends the process if the bytes are a committed log entry's.
+ * The errors of decoding and encoding protobuf. The bytes come from sockets and files, so these are not assertion
+ * failures: the caller rejects the input, or exits the process if the bytes belong to a committed Raft entry.
  */
 import { Rejection } from "@quorate/platform";
 
@@ -8,7 +8,7 @@ import { Rejection } from "@quorate/platform";
 export class MalformedMessage extends Error {
   readonly kind = "MalformedMessage";
   readonly reason: string;
-  /** Where in the buffer (not in the message) reading stopped. */
+  /** The offset at which decoding stopped, relative to the buffer and not to the message. */
   readonly offset: number;
   constructor(reason: string, offset: number) {
     super(`malformed message: ${reason} at byte ${offset}`);
@@ -27,7 +27,7 @@ export class TooManyValues extends Rejection {
   }
 }
 
-/** A whole number that must be exact lies outside ±(2^53 - 1), the numbers JavaScript counts without gaps. */
+/** An integer that must be exact is outside ±(2^53 - 1), JavaScript's safe integer range. */
 export class InexactInteger extends Error {
   readonly kind = "InexactInteger";
   constructor(operation: "read" | "write", value: bigint | number, offset: number) {

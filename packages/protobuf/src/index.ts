@@ -1,6 +1,6 @@
 /**
- * Protobuf's wire format: varints, tags and lengths. etcd's API, consensus and the records on disk are written in it; what the
- * messages mean is not known here. gRPC, which carries them, has its status codes here, because both errors and calls need them.
+ * Protobuf's wire format: varints, tags and lengths. etcd's API, Raft messages and the records on disk use it; this
+ * package knows no schemas. gRPC's status codes are also here, because both the API errors and the RPC layer need them.
  */
 export { InexactInteger, MalformedMessage, MessageTooLarge, TooManyValues } from "./errors.ts";
 export { DEPTH_MAX, Reader, WireType } from "./reader.ts";

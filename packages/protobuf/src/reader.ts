@@ -26,7 +26,7 @@ import { assert, NO_BYTES } from "@quorate/platform";
 import { InexactInteger, MalformedMessage, TooManyValues } from "./errors.ts";
 import { BOUND_MAX, int64FromHalves, uint64FromHalves } from "./varint.ts";
 
-/** The most messages inside each other, the outermost included; also the most groups inside a group. */
+/** The maximum nesting depth of messages, including the outermost, and also of groups. */
 export const DEPTH_MAX = 10_000;
 
 export const WireType = { Varint: 0, Fixed64: 1, LengthDelimited: 2, GroupStart: 3, GroupEnd: 4, Fixed32: 5 } as const;
@@ -43,8 +43,8 @@ export class Reader {
   end = 0;
   isCanonical = true;
   /**
-   * How often {@link countValue} may be called before it throws {@link TooManyValues}; `reset` removes the limit. Without
-   * one, a message of two million bytes could hold a million empty values, each of which would become an object.
+   * The most calls of {@link countValue} before it throws {@link TooManyValues}; `reset` removes the limit. Without a
+   * limit, a message of two million bytes could hold a million empty values, each of which would become an object.
    */
   valuesMax: number = Number.MAX_SAFE_INTEGER;
   #values = 0;
@@ -53,7 +53,7 @@ export class Reader {
   #low = 0;
   #high = 0;
 
-  /** Starts over on `buffer[start, end)`, borrowed for as long as the caller reads. */
+  /** Starts reading `buffer[start, end)`, which is borrowed for as long as the caller reads. */
   reset(buffer: Uint8Array, start: number, end: number): void {
     assert(start >= 0 && start <= end && end <= buffer.length, "a message lies within its buffer");
     this.buffer = buffer;
@@ -70,19 +70,19 @@ export class Reader {
     if (++this.#values > this.valuesMax) throw new TooManyValues(this.valuesMax);
   }
 
-  /** How deep the current message is nested: 1 for the outermost. */
+  /** The nesting depth of the current message; 1 for the outermost. */
   get depth(): number {
     return this.#depth;
   }
 
-  /** Goes back to a message that was skipped: its bytes are `[start, end)`, its {@link depth} was `depth`. */
+  /** Returns to a skipped message, whose bytes are `[start, end)` and whose {@link depth} was `depth`. */
   moveTo(start: number, end: number, depth: number): void {
     this.position = start;
     this.end = end;
     this.#depth = depth;
   }
 
-  /** The next field's (number << 3 | wire type), as an unsigned 32-bit number. */
+  /** Reads the next tag, (field number << 3 | wire type), as an unsigned 32-bit number. */
   tag(): number {
     const at = this.position;
     if (at < this.end) {
@@ -129,7 +129,7 @@ export class Reader {
 
   /** Skips the rest of a group whose start was read. */
   #skipGroup(number: number): void {
-    // The numbers of the groups that are open, the innermost last.
+    // The field numbers of the open groups, innermost last.
     const open = [number];
     while (open.length > 0) {
       const at = this.position;
@@ -148,7 +148,10 @@ export class Reader {
     }
   }
 
-  /** The length of a string, bytes or message, whose first byte is then at `position`. It ends at `end` or before. */
+  /**
+   * Reads the length prefix of a string, bytes or message field, and leaves `position` at its first byte. The field is
+   * checked to fit before `end`.
+   */
   length(): number {
     const at = this.position;
     this.#load();
@@ -158,7 +161,7 @@ export class Reader {
     return this.#low;
   }
 
-  /** A view of the bytes, borrowed from the buffer. */
+  /** Reads a bytes field as a view that is borrowed from the buffer. */
   bytes(): Uint8Array {
     const length = this.length();
     const start = this.position;
@@ -190,7 +193,7 @@ export class Reader {
     return true;
   }
 
-  /** An enum or int32: the low 32 bits, signed. Enum numbers without a name are returned as they are. */
+  /** Reads an enum or int32: the low 32 bits, signed. Unknown enum values are returned unchanged. */
   int32(): number {
     this.#load();
     const value = this.#low | 0;
@@ -204,7 +207,7 @@ export class Reader {
     return this.#low;
   }
 
-  /** An int64. Throws {@link InexactInteger} outside ±(2^53 - 1). */
+  /** Reads an int64. Throws {@link InexactInteger} outside ±(2^53 - 1). */
   int64(): number {
     const at = this.position;
     this.#load();
@@ -215,7 +218,7 @@ export class Reader {
     return value;
   }
 
-  /** A uint64. Throws {@link InexactInteger} beyond 2^53 - 1. */
+  /** Reads a uint64. Throws {@link InexactInteger} beyond 2^53 - 1. */
   uint64(): number {
     const at = this.position;
     this.#load();
@@ -227,8 +230,9 @@ export class Reader {
   }
 
   /**
-   * An int64 that is only compared with revisions, counts or times. These never exceed BOUND_MAX (2^53 - 1), so anything beyond
-   * ±BOUND_MAX is read as ±BOUND_MAX. Clients do send max-int64: etcd's STM as `mod_revision <`, its proxy as a watch's start.
+   * Reads an int64 with saturation, for values that are only compared with revisions, counts or times. Those never
+   * exceed BOUND_MAX (2^53 - 1), so anything beyond ±BOUND_MAX is clamped. Clients do send max-int64: etcd's STM in
+   * `mod_revision <`, and its proxy as a watch's start revision.
    */
   bound(): number {
     this.#load();
@@ -237,30 +241,32 @@ export class Reader {
     return Math.max(value, -BOUND_MAX);
   }
 
-  /** An int64 with all its 64 bits, for ids that others choose. */
+  /** Reads an int64 with all 64 bits, for externally chosen IDs. */
   int64Big(): bigint {
     this.#load();
     return int64FromHalves(this.#high, this.#low);
   }
 
-  /** A uint64 with all its 64 bits, for ids that others choose. */
+  /** Reads a uint64 with all 64 bits, for externally chosen IDs. */
   uint64Big(): bigint {
     this.#load();
     return uint64FromHalves(this.#high, this.#low);
   }
 
-  /** Reads a 64-bit id without making a bigint: returns its low half; {@link upperHalf} has the other. */
+  /** Reads a 64-bit ID without allocating a bigint. Returns its low half; {@link upperHalf} returns the other. */
   lowerHalf(): number {
     this.#load();
     return this.#low;
   }
 
-  /** The high half of the varint read last. */
+  /** Returns the high half of the last varint read. */
   upperHalf(): number {
     return this.#high;
   }
 
-  /** Hot: packages/api/bench/codec.ts. Most varints have one byte, so that is tested before anything else is set up. */
+  /**
+   * Reads a varint. Hot path (packages/api/bench/codec.ts): most varints have one byte, so that case is tested first.
+   */
   #load(): void {
     const at = this.position;
     if (at < this.end) {
@@ -297,7 +303,7 @@ export class Reader {
       }
       if (byte < 0x80) break;
     }
-    // The tenth byte holds bit 63 alone.
+    // The tenth byte may hold only bit 63.
     if (byte >= 0x80 || (at - start === 10 && byte > 1))
       throw new MalformedMessage("number of more than 64 bits", start);
     if (byte === 0 && at - start > 1) this.isCanonical = false;

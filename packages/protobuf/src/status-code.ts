@@ -1,4 +1,4 @@
-/** The codes with which gRPC ends a call, by the names that Go gives them: metrics and error texts show these. */
+/** gRPC status codes, with Go's names for them, which appear in metrics and error messages. */
 export const StatusCode = {
   Ok: 0,
   Canceled: 1,

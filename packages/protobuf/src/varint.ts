@@ -1,28 +1,29 @@
 /**
- * Varints over (buffer, position): seven bits a byte, lowest first, the top bit set on all but the last byte.
+ * Varint encoding over (buffer, position): seven bits per byte, lowest first, with the top bit set on all but the last
+ * byte.
  *
- * The {@link Writer} and the hot encoders call these; they sum up sizes first and then write without checking for room. Every
- * write function returns the position after what it wrote, and relies on the caller for room (at most 10 bytes).
+ * The {@link Writer} and the hot-path encoders call these functions after computing the sizes. Every write function
+ * returns the position after the varint, and relies on the caller to provide enough space (at most 10 bytes).
  *
  * 64-bit values come in three forms:
- *  - `number`, exact up to ±(2^53 - 1); a negative takes ten bytes, as int64's two's complement does;
- *  - `bigint`, for opaque ids; its low 64 bits are written, so int64 and uint64 share one function;
- *  - two 32-bit halves, for request ids that hot code must not turn into a bigint.
+ * - `number`, exact up to ±(2^53 - 1); a negative value takes ten bytes, as int64's two's complement does;
+ * - `bigint`, for opaque IDs; its low 64 bits are written, so int64 and uint64 share one function;
+ * - two 32-bit halves, for request IDs that hot paths must not convert to a bigint.
  */
 
 import { InexactInteger } from "./errors.ts";
 
-/** The largest bound; greater ones are read as this: see {@link Reader.bound}. */
+/** The value at which {@link Reader.bound} saturates. */
 export const BOUND_MAX: number = Number.MAX_SAFE_INTEGER;
 
 export const VARINT_SIZE_MAX = 10;
 
 const TWO_32 = 0x1_0000_0000;
 
-// A 64-bit cell to split a bigint without allocating. Each call fills it before it reads it.
+// A 64-bit scratch buffer for splitting a bigint without allocating. Each call writes it before reading it.
 const cell = new DataView(new ArrayBuffer(8));
 
-/** How many bytes `value` takes as a varint. It must be an integer in ±(2^53 - 1), which is not checked. */
+/** Returns the varint size of `value` in bytes. It must be an integer in ±(2^53 - 1), which is not checked. */
 export function varintSize(value: number): number {
   if (value < 0x80) return value >= 0 ? 1 : VARINT_SIZE_MAX;
   if (value < 0x4000) return 2;
@@ -36,7 +37,7 @@ export function varintSize(value: number): number {
 
 /** Writes an integer in ±(2^53 - 1). Throws {@link InexactInteger} for any other number, fractions included. */
 export function writeVarint(into: Uint8Array, at: number, value: number): number {
-  // Almost every number has 31 bits or fewer; this part is small enough to be compiled into its callers.
+  // Almost every number has 31 bits or fewer. This fast path is small enough to be inlined into its callers.
   let rest = value | 0;
   if (rest !== value || rest < 0) return writeLongVarint(into, at, value);
   let position = at;
@@ -53,7 +54,7 @@ function writeLongVarint(into: Uint8Array, at: number, value: number): number {
   return writeVarintHalves(into, at, Math.floor(value / TWO_32) >>> 0, value >>> 0);
 }
 
-/** How many bytes the low 64 bits of `value` take. */
+/** Returns the varint size of the low 64 bits of `value`, in bytes. */
 export function varintSizeBig(value: bigint): number {
   cell.setBigInt64(0, value, true);
   return varintSizeHalves(cell.getUint32(4, true), cell.getUint32(0, true));
@@ -65,7 +66,7 @@ export function writeVarintBig(into: Uint8Array, at: number, value: bigint): num
   return writeVarintHalves(into, at, cell.getUint32(4, true), cell.getUint32(0, true));
 }
 
-/** How many bytes the 64-bit number high·2^32 + low takes. Both halves are unsigned. */
+/** Returns the varint size of the 64-bit number high·2^32 + low, in bytes. Both halves are unsigned. */
 export function varintSizeHalves(high: number, low: number): number {
   if (high === 0) return varintSize(low);
   return high >= 0x8000_0000 ? VARINT_SIZE_MAX : high >= 0x100_0000 ? 9 : varintSize(high * TWO_32 + low);
@@ -105,7 +106,7 @@ export function int64FromHalves(high: number, low: number): bigint {
   return cell.getBigInt64(0, true);
 }
 
-/** Writes a bound; one at or beyond ±BOUND_MAX is written as the largest or smallest int64. */
+/** Writes a saturating int64: a value at or beyond ±BOUND_MAX is written as the largest or smallest int64. */
 export function writeBound(into: Uint8Array, at: number, value: number): number {
   if (value >= BOUND_MAX) return writeVarintHalves(into, at, 0x7fff_ffff, 0xffff_ffff);
   if (value <= -BOUND_MAX) return writeVarintHalves(into, at, 0x8000_0000, 0);

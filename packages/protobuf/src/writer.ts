@@ -1,36 +1,36 @@
 /**
- * Writes protobuf into a buffer that grows.
+ * Writes protobuf into a growable buffer.
  *
- * A Writer is meant to be reused: the server keeps one and calls `reset` for each answer, so in the long run nothing is
- * allocated. `bytes()` is valid until the next call on the Writer; `copy()` belongs to the caller.
+ * A Writer is meant to be reused: the server keeps one and calls `reset` for each response, so in steady state nothing
+ * is allocated. `bytes()` is valid until the next call on the Writer; the result of `copy()` belongs to the caller.
  *
- * A message inside a message is written without knowing its length first: `begin` leaves one byte for it, `finish`
- * fills it in and, when the length needs more than one byte, moves the message up to make room.
+ * An embedded message is written without knowing its length first: `begin` reserves one byte for the length, and
+ * `finish` fills it in, shifting the message if the length needs more than one byte.
  *
  *     const start = writer.begin(tag);      tag │ ? │
  *     ... the message's fields ...          tag │ ? │ fields
  *     writer.finish(start);                 tag │ length │ fields
  *
- * Fields are written in the order of the calls, zero or not: the encoders decide on the order and leave out zero values.
+ * Fields are written in call order, even if zero: the encoders choose the order and omit zero values.
  */
 
 import { copyBytes } from "@quorate/platform";
 import { MessageTooLarge } from "./errors.ts";
 import { VARINT_SIZE_MAX, varintSize, writeBound, writeVarint, writeVarintBig } from "./varint.ts";
 
-/** gRPC frames state their length in 32 bits and etcd sends at most this much in one. */
+/** The largest message that etcd sends in one gRPC frame, whose length field has 32 bits. */
 export const MESSAGE_SIZE_MAX = 0x7fff_ffff;
 
 export class Writer {
   buffer: Buffer;
-  /** Where the next byte goes, which is also how many bytes were written. */
+  /** The offset of the next byte, which equals the number of bytes written. */
   position = 0;
 
   constructor(initialSizeBytes = 512) {
     this.buffer = Buffer.allocUnsafe(initialSizeBytes);
   }
 
-  /** Starts over in the same buffer. */
+  /** Discards the written bytes and keeps the buffer. */
   reset(): void {
     this.position = 0;
   }
@@ -47,12 +47,12 @@ export class Writer {
     return out;
   }
 
-  /** Makes room for `sizeBytes` more. Throws {@link MessageTooLarge} past 2^31 - 1 bytes in all. */
+  /** Ensures capacity for `sizeBytes` more. Throws {@link MessageTooLarge} if the total would exceed 2^31 - 1 bytes. */
   ensure(sizeBytes: number): void {
     if (this.position + sizeBytes > this.buffer.length) this.#grow(sizeBytes);
   }
 
-  /** One byte, or any tag that is a single byte (field numbers up to 15). */
+  /** Writes one byte, such as a single-byte tag (field numbers up to 15). */
   byte(value: number): void {
     this.ensure(1);
     this.buffer[this.position++] = value;
@@ -73,13 +73,13 @@ export class Writer {
     this.position = writeVarintBig(this.buffer, this.position, value);
   }
 
-  /** The bytes themselves, without tag or length. */
+  /** Writes the bytes without a tag or length. */
   raw(from: Uint8Array, start: number, end: number): void {
     this.ensure(end - start);
     this.position = copyBytes(from, start, end, this.buffer, this.position);
   }
 
-  /** Length, then the bytes. */
+  /** Writes the tag, the length and the bytes. */
   bytesField(tag: number, from: Uint8Array, start: number, end: number): void {
     this.ensure(end - start + 2 * VARINT_SIZE_MAX);
     let at = writeVarint(this.buffer, this.position, tag);
@@ -96,7 +96,7 @@ export class Writer {
     this.position = at + sizeBytes;
   }
 
-  /** Opens an embedded message, which {@link finish} closes with the number this returns. */
+  /** Opens an embedded message. Pass the returned position to {@link finish} to close it. */
   begin(tag: number): number {
     this.ensure(VARINT_SIZE_MAX + 1);
     this.position = writeVarint(this.buffer, this.position, tag) + 1;

@@ -1,9 +1,13 @@
-/** The random choices of one case of a property test, and what networks, disks and people do to valid input. */
+/**
+ * The PRNG for one case of a property test, with mutators that corrupt valid input as networks, disks and people do.
+ */
 import { SeededRandom } from "../simulated.ts";
 
-/** Bytes at which signs, varints and the length forms of DER and WebSocket change. */
+/** Boundary bytes for signs, varints, and the length encodings of DER and WebSocket. */
 const EDGE_BYTES: readonly number[] = [0, 1, 2, 0x7e, 0x7f, 0x80, 0x81, 0x84, 0xfe, 0xff];
-/** Lengths that no input has, but that a machine could allocate, and the ends of the integers: in both byte orders and as varints. */
+/**
+ * Integer limits, and lengths that no input has but that a machine could allocate, in both byte orders and as varints.
+ */
 const EDGE_NUMBERS: readonly Buffer[] = [
   ...["0000", "ffff", "00000000", "ffffffff", "7fffffff", "ffffff7f", "10000000", "00000010", "03ffffff", "ffffff03"],
   ...["0000000010000000", "0020000000000000", "0000000000002000", "ffffffffffffffff"],
@@ -33,7 +37,7 @@ export class FuzzRandom extends SeededRandom {
     return Array.from({ length }, (_, index) => make(index));
   }
 
-  /** Copies of the bytes, cut as a network may cut them. None is empty. */
+  /** Splits the bytes into copied, nonempty chunks of random size, as a network might. */
   chunks(bytes: Uint8Array): Buffer[] {
     const mostBytes = this.pick([2, 20, bytes.length]);
     const chunks: Buffer[] = [];
@@ -43,7 +47,7 @@ export class FuzzRandom extends SeededRandom {
     return chunks;
   }
 
-  /** A copy in which a few places are overwritten, as a disk does it. The length stays. */
+  /** Returns a copy of the same length with a few positions overwritten, as by disk corruption. */
   overwritten(original: Uint8Array): Buffer {
     const bytes = Buffer.from(original);
     for (let left = this.#editCount(); left > 0; left--) {
@@ -54,7 +58,7 @@ export class FuzzRandom extends SeededRandom {
     return bytes;
   }
 
-  /** A copy in which a few places are overwritten, put in or taken out, or whose end is missing. */
+  /** Returns a copy with a few bytes overwritten, inserted or deleted, or with its end truncated. */
   mutated(original: Uint8Array): Buffer {
     let bytes: Buffer = Buffer.from(original);
     for (let left = this.#editCount(); left > 0; left--) {
@@ -69,7 +73,7 @@ export class FuzzRandom extends SeededRandom {
     return bytes;
   }
 
-  /** The text with a few places changed. `words` mean something in its language, and are among what is put in. */
+  /** Returns the text with a few random edits. `words` are tokens of its syntax, and are among the inserted strings. */
   mutatedText(original: string, words: readonly string[] = EDGE_WORDS): string {
     let text = original;
     for (let left = this.#editCount(); left > 0; left--) {
@@ -82,19 +86,22 @@ export class FuzzRandom extends SeededRandom {
     return text;
   }
 
-  /** The input that was made last, as a plain test can take it over. Empty if there is none, or if it is long. */
+  /**
+   * Describes the last generated input, so that it can be pasted into a regular test. Empty if there is none or it is
+   * long.
+   */
   describeInput(): string {
     const input = this.#input;
     if (input === null || input.length > SHOWN_BYTES_MAX) return "";
     return `, whose input is ${typeof input === "string" ? JSON.stringify(input) : `hex ${input.toString("hex")}`}`;
   }
 
-  /** Mostly one, because a reader stops at the first fault that it sees. */
+  /** Returns the number of edits, usually one, because a parser stops at its first error. */
   #editCount(): number {
     return this.pick([1, 1, 1, 2, 2, 4]);
   }
 
-  /** Files have long runs of zeros that nobody reads, so places close to other bytes are preferred. */
+  /** Picks an offset, preferably near nonzero bytes, because files have long runs of zeros that are never read. */
   #offsetIn(bytes: Buffer): number {
     for (let triesLeft = 50; ; triesLeft--) {
       const at = this.below(bytes.length);
@@ -102,7 +109,7 @@ export class FuzzRandom extends SeededRandom {
     }
   }
 
-  /** Bytes to stand at `at`. */
+  /** Returns replacement bytes for the offset `at`. */
   #piece(bytes: Buffer, at: number): Buffer {
     switch (this.below(6)) {
       case 0:

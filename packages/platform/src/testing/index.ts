@@ -1,3 +1,3 @@
-/** What the property tests of all packages share. */
+/** Helpers for the property tests of all packages. */
 export type { FuzzRandom } from "./fuzz-random.ts";
 export { property, type Round, type RoundReport } from "./property.ts";

@@ -1,10 +1,10 @@
 /**
- * Seeded property tests. A property is tried in rounds, and the seed of a round decides all of its cases. `npm test` tries the round
- * with seed 1. `npm run fuzz` (tests/fuzz/run.ts) asks for more by these variables:
+ * Seeded property tests. A property runs in rounds, and a round's seed determines all of its cases. `npm test` runs the
+ * round with seed 1. `npm run fuzz` (tests/fuzz/run.ts) requests more through these environment variables:
  *
- *   FUZZ_SEED      the seed of the first round; further rounds count on from it
- *   FUZZ_SECONDS   the properties of a file share this time, and begin rounds until it is over
- *   FUZZ_REPORT    a file that gets a line of JSON when a round begins, and another when it has passed
+ *   FUZZ_SEED      the seed of the first round; later rounds increment it
+ *   FUZZ_SECONDS   the time that the properties of a file share; they start new rounds until it is used up
+ *   FUZZ_REPORT    a file that gets one JSON line when a round starts, and another when it has passed
  */
 import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
@@ -15,26 +15,28 @@ import { FuzzRandom } from "./fuzz-random.ts";
 const FIRST_SEED = Number(process.env.FUZZ_SEED ?? 1);
 const FILE_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);
 const REPORT = process.env.FUZZ_REPORT;
-/** No case has an input near this size, so a reader that takes more has believed a length in it. */
+/** No test input is anywhere near this size, so a parser that allocates more has trusted a length field. */
 const ALLOCATED_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A line of FUZZ_REPORT. */
 export interface RoundReport {
   readonly claim: string;
   readonly seed: number;
-  /** Null: the round begins. */
+  /** Null on the line that reports the start of a round. */
   readonly passed: { readonly caseCount: number; readonly refusalCount: number } | null;
 }
 
-/** A class of errors, or for a parser that has none of its own a pattern of "name: message". */
+/** An expected error: an error class, or a pattern for "name: message" if the parser has no class of its own. */
 type Rejection = (abstract new (...parameters: never[]) => Error) | RegExp;
 
 let propertyCount = 0;
 
-/** A test that `npm run fuzz` repeats with other seeds. No round may depend on what an earlier one has left. */
+/**
+ * Defines a test that `npm run fuzz` repeats with other seeds. Rounds must not depend on state left by earlier rounds.
+ */
 export function property(claim: string, tryRound: (round: Round) => void | Promise<void>): void {
   propertyCount++;
-  // With `only: false` Node would leave the test out when its file is run without `--test`.
+  // With `only: false`, Node would skip the test when its file is run without `--test`.
   test(claim, REPORT === undefined ? {} : { only: true }, async () => {
     const untilMs = performance.now() + FILE_MS / propertyCount;
     let seed = FIRST_SEED;
@@ -61,7 +63,7 @@ export class Round {
     this.seed = seed;
   }
 
-  /** The chance of each case. Round 1 has the seeds 1 to `count`, and each later round the next ones. */
+  /** Yields a PRNG for each case. Round 1 uses the seeds 1 to `count`, and each later round the next `count` seeds. */
   *cases(count: number): Generator<FuzzRandom> {
     for (let i = 1; i <= count; i++) {
       this.caseCount++;
@@ -71,15 +73,16 @@ export class Round {
     this.#current = null;
   }
 
-  /** The parameters with which fast-check's `assert` tries so many cases. */
+  /** Returns the parameters that make fast-check's `assert` run this many cases. */
   runs(count: number): { seed: number; numRuns: number } {
     this.caseCount += count;
     return { seed: this.seed, numRuns: count };
   }
 
   /**
-   * What `read` returns, or undefined if it refuses its input with one of these errors. Throws any other error, and fails if the
-   * reader has taken buffers out of all proportion. Buffers that were collected before it returned escape that check.
+   * Returns the result of `read`, or undefined if it rejects its input with one of these errors. Rethrows any other
+   * error, and fails if `read` has allocated excessive buffer memory. Buffers that were garbage-collected before it
+   * returned escape that check.
    */
   attempt<Value>(read: () => Value, ...rejections: readonly Rejection[]): Value | undefined {
     const beforeBytes = getHeapStatistics().external_memory;
@@ -97,7 +100,7 @@ export class Round {
     return value;
   }
 
-  /** Where the round stands, for the message of a failure. */
+  /** Describes the seed and the current case, for a failure message. */
   describe(): string {
     const where = `the property fails with FUZZ_SEED=${this.seed}`;
     return this.#current === null ? where : `${where}, in case ${this.caseCount}${this.#current.describeInput()}`;
