@@ -1,4 +1,4 @@
-/** When a member that has just started, and hears no leader, stands for election. */
+/** Tests when a newly started member without a leader first campaigns. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Role } from "@quorate/raft";
@@ -7,7 +7,7 @@ import { SimulatedMember } from "./testing/simulated-member.ts";
 const HEARTBEAT_MS = 100;
 const CLUSTER = { a: "http://a:2380", b: "http://b:2380", c: "http://c:2380" };
 
-/** Heartbeat intervals until the first election, for 30 members whose random numbers differ. */
+/** Returns the heartbeat intervals until the first election, for 30 members with different seeds. */
 async function waits(advanceFirstElection: boolean): Promise<number[]> {
   const counts: number[] = [];
   for (let seed = 1; seed <= 30; seed++) {
@@ -23,7 +23,7 @@ async function waits(advanceFirstElection: boolean): Promise<number[]> {
 }
 
 // covers: LI-04 (etcd#9415)
-test("a member stands for election after two heartbeats at the earliest, so that a leader is heard first", async () => {
+test("a member campaigns after two heartbeat intervals at the earliest, so that an existing leader can reach it first", async () => {
   const counts = await waits(true);
   assert.deepEqual([counts[0], counts.at(-1)], [2, 11]);
 });

@@ -1,4 +1,4 @@
-/** One of two voters is removed. The other needs its vote until it knows for good that the removal is committed. */
+/** One of two voters is removed. The remaining voter needs its vote until the commit of the removal is durable. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberRemoveRequest, PutRequest, PutResponse } from "@quorate/api/messages";
@@ -10,11 +10,11 @@ const REMOVE = "/etcdserverpb.Cluster/MemberRemove";
 const WRITE = { key: Buffer.from("key"), value: Buffer.from("value") };
 
 // covers: MB-05
-test("a leader that has removed itself stays until the other knows, and votes for it although its own log is longer", async () => {
+test("a leader that has removed itself stays until the remaining voter knows, and votes for it despite having the longer log", async () => {
   const cluster = await SimulatedCluster.serving(2, { strictReconfigCheck: false });
   const [leaving, staying] = [cluster.leader, cluster.followers[0]!];
   const removalIndex = leaving.member.consensus.lastEntry.index + 1;
-  // The removal and its acknowledgement arrive. The write behind it and the news of the commit do not.
+  // The removal and its acknowledgement arrive. The next write and the new commit index do not.
   cluster.isLost = ({ type, from, index, entries }) =>
     from === leaving.id && (type !== MessageType.App || index >= removalIndex || entries.length !== 1);
   const call = leaving.send(REMOVE, MemberRemoveRequest, { ID: leaving.id });
@@ -34,7 +34,7 @@ test("a leader that has removed itself stays until the other knows, and votes fo
   assert.equal(leaving.isRemoved, true);
 });
 
-test("the last voter tells the other of its removal only when its database has that", async () => {
+test("the last voter reports the removal to the removed member only once it is flushed", async () => {
   const cluster = await SimulatedCluster.serving(2, { strictReconfigCheck: false });
   const [staying, leaving] = [cluster.leader, cluster.followers[0]!];
   const { databases } = staying;

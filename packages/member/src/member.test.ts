@@ -1,4 +1,4 @@
-/** The member as a whole, on a world that crashes: what was acknowledged is there afterwards, once. */
+/** Tests the whole member under crashes: every acknowledged write survives and is applied exactly once. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -50,11 +50,11 @@ function contents(simulated: SimulatedMember): { readonly revision: number; read
   return { revision: response.header!.revision, keys };
 }
 
-/** Few entries between marks and small segments, so that crashes meet every part of cutting the log. */
+/** Frequent snapshot markers and small segments, so that crashes hit every step of WAL truncation. */
 const BUSY_SETTINGS = { snapshotCount: 6, snapshotCatchupEntries: 3, flushOperations: 4 };
 
 // covers: AP-01, AP-04, AP-06, AP-13, SN-01, WA-13, WA-18
-test("whatever is crashed or killed at whatever step, nothing acknowledged is lost and nothing is applied twice", async () => {
+test("after a crash or kill at any step, no acknowledged write is lost and none is applied twice", async () => {
   for (let seed = 0; seed < 50; seed++) {
     const random = new SeededRandom(seed);
     const simulated = await SimulatedMember.serving({ seed, settings: BUSY_SETTINGS, segmentBytes: 16 * 1024 });
@@ -91,7 +91,7 @@ test("whatever is crashed or killed at whatever step, nothing acknowledged is lo
 });
 
 // covers: AP-04, WA-18
-test("cutting the log keeps what a restart needs, and gives up the rest", async () => {
+test("WAL truncation keeps what a restart needs, and releases the rest", async () => {
   const simulated = await SimulatedMember.serving({ settings: BUSY_SETTINGS, segmentBytes: 16 * 1024 });
   for (let i = 0; i < 200; i++) {
     putNow(simulated, `k${i}`, "v".repeat(700));
@@ -105,7 +105,7 @@ test("cutting the log keeps what a restart needs, and gives up the rest", async 
   assert.equal(contents(simulated).keys.size, 200);
 });
 
-test("large values are cut from the log by their bytes, long before there are many of them", async () => {
+test("large values trigger WAL truncation by size, long before the entry count does", async () => {
   const segmentBytes = 8 * 1024 * 1024;
   const simulated = await SimulatedMember.serving({ segmentBytes });
   const value = "v".repeat(1024 * 1024);
@@ -119,11 +119,11 @@ test("large values are cut from the log by their bytes, long before there are ma
 });
 
 // covers: WA-07, LI-02 (etcd#19166)
-test("a start that is interrupted before the log has its first entry is made good by the next", async () => {
+test("a start that is interrupted before the WAL has its first entry is completed by the next start", async () => {
   const simulated = new SimulatedMember();
   createWal(simulated.identity, simulated.settings.walDirectory, simulated.directories);
   simulated.disk.crash();
-  // The first save is on its way when power fails: the promise never settles.
+  // The power fails during the first save, so the promise never settles.
   void simulated.openOver({ clock: simulated.platform, timers: simulated.platform });
   for (let i = 0; i < 10; i++) await Promise.resolve();
   assert.equal(simulated.disk.pendingCount, 1);
@@ -136,7 +136,7 @@ test("a start that is interrupted before the log has its first entry is made goo
   assert.equal(simulated.member.state.membership.members().length, 1);
 });
 
-test("a start is made good however often it is cut off", async () => {
+test("startup recovers however often it is interrupted", async () => {
   for (let seed = 0; seed < 15; seed++) {
     const simulated = new SimulatedMember({ seed });
     const random = new SeededRandom(seed);
@@ -153,7 +153,7 @@ test("a start is made good however often it is cut off", async () => {
   }
 });
 
-test("the identity and the configuration last", async () => {
+test("the identity and the configuration survive a restart", async () => {
   const simulated = await SimulatedMember.serving();
   const { id } = simulated.member;
   const { membership } = simulated.member.state;
@@ -169,7 +169,7 @@ test("the identity and the configuration last", async () => {
   }
 });
 
-test("a member that was alone and had flushed nothing starts behind its log", async () => {
+test("a single member that has flushed nothing recovers from its WAL", async () => {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 10; i++) {
     put(simulated, `k${i}`, "v");
@@ -182,9 +182,9 @@ test("a member that was alone and had flushed nothing starts behind its log", as
 });
 
 // covers: QU-10
-test("a member becomes ready however many entries its log is ahead of its storage", async () => {
+test("a member becomes ready however far its WAL is ahead of its storage", async () => {
   const simulated = await SimulatedMember.serving();
-  // In one save: the log knows of the commit only with the next one, so all of it is applied after the election.
+  // All in one save. The WAL records the commit only with the next save, so all puts are applied after the election.
   for (let i = 0; i < 7000; i++) put(simulated, `k${i}`, "v");
   simulated.saveLog();
   simulated.crash();
@@ -192,10 +192,10 @@ test("a member becomes ready however many entries its log is ahead of its storag
   assert.equal(contents(simulated).keys.size, 7000);
 });
 
-test("storage that has more than the log's commit index says is believed", async () => {
+test("storage that is ahead of the WAL's commit index is trusted", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
-  // Flushed, while no later save has carried the commit index of the put into the log.
+  // The put is flushed, but no later save has written its commit index to the WAL.
   simulated.advance(200);
   const { appliedIndex } = simulated.member.consensus;
   simulated.crash();
@@ -207,7 +207,7 @@ test("storage that has more than the log's commit index says is believed", async
 });
 
 // covers: WA-08
-test("when a save of the log fails nothing is answered and the member asks to end", async () => {
+test("when a WAL write fails, no response is sent and the member reports a fatal error", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.disk.onCall = (call, path) => (call === "writeDurably" ? systemError("EIO", "write", path) : null);
   const call = put(simulated, "a", "1");
@@ -223,7 +223,7 @@ test("when a save of the log fails nothing is answered and the member asks to en
 });
 
 // covers: WA-08, WA-10
-test("when the sync of a flush fails the member asks to end, and the log still has everything", async () => {
+test("when the fsync of a flush fails, the member reports a fatal error, and the WAL still has everything", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
   simulated.disk.onCall = (call, path) =>
@@ -236,7 +236,7 @@ test("when the sync of a flush fails the member asks to end, and the log still h
   assert.equal(contents(simulated).keys.get("a"), "1");
 });
 
-test("what is applied during a long flush is flushed after it, though nothing more is written", async () => {
+test("entries applied during a long flush are flushed after it, even without further writes", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
   simulated.advanceStalled(150);
@@ -251,7 +251,7 @@ test("what is applied during a long flush is flushed after it, though nothing mo
   assert.equal(backend.flushedIndex, backend.appliedIndex);
 });
 
-test("a clean stop flushes everything and fails what waits", async () => {
+test("a graceful stop flushes everything and fails pending requests", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
   const waiting = put(simulated, "b", "2");
@@ -266,7 +266,7 @@ test("a clean stop flushes everything and fails what waits", async () => {
   assert.equal(contents(simulated).keys.get("a"), "1");
 });
 
-test("a stop during a save of the log and a flush waits for both", async () => {
+test("a stop during a WAL write and a flush waits for both", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
   simulated.advanceStalled(150);
@@ -286,7 +286,7 @@ function overwrite(simulated: SimulatedMember, path: string, at: number, with_: 
   file.close();
 }
 
-test("a checkpoint of the key index that is damaged, cut short, old or missing only costs time", async () => {
+test("a key index checkpoint that is corrupt, truncated, old or missing only slows down startup", async () => {
   const path = `${MEMBER_DIRECTORY}/index`;
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 30; i++) putNow(simulated, `k${i}`, `v${i}`);
@@ -312,7 +312,7 @@ test("a checkpoint of the key index that is damaged, cut short, old or missing o
   simulated.disk.remove(path);
   await simulated.boot();
   assert.equal(contents(simulated).keys.size, 30);
-  // Old: written at a stop, then the member went on, deleted, compacted, and was killed.
+  // An old checkpoint: written at a stop, after which the member ran again, deleted, compacted, and was killed.
   assert.equal(simulated.stop(), null);
   await simulated.boot();
   const remove = { key: bytes("k1"), rangeEnd: bytes("k2") };
@@ -328,7 +328,7 @@ test("a checkpoint of the key index that is damaged, cut short, old or missing o
   assert.equal(after.keys.size, 30 - 11 + 1);
 });
 
-test("a checkpoint that the disk cannot read only costs time", async () => {
+test("a checkpoint that the disk cannot read only slows down startup", async () => {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 30; i++) putNow(simulated, `k${i}`, `v${i}`);
   assert.equal(simulated.stop(), null);
@@ -345,7 +345,7 @@ function ttlOf(simulated: SimulatedMember, ID: bigint): number {
   return simulated.call(path, LeaseTimeToLiveRequest, { ID }, LeaseTimeToLiveResponse).TTL;
 }
 
-test("an expired lease goes with its keys, in one revision, and never early", async () => {
+test("an expired lease is deleted with its keys, in one revision, and never early", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.call(GRANT, LeaseGrantRequest, { ID: 7n, TTL: 5 }, LeaseGrantResponse);
   putNow(simulated, "a", "1", 7n);
@@ -360,7 +360,7 @@ test("an expired lease goes with its keys, in one revision, and never early", as
 });
 
 // covers: LE-07
-test("a revoke that is lost is proposed again", async () => {
+test("a lost lease revocation is proposed again", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.call(GRANT, LeaseGrantRequest, { ID: 7n, TTL: 5 }, LeaseGrantResponse);
   simulated.advanceStalled(5600);
@@ -375,9 +375,9 @@ test("a revoke that is lost is proposed again", async () => {
 });
 
 // covers: LE-05, LE-06
-test("the clock of leases starts when everything before the leader's term is applied", async () => {
+test("lease clocks start when all entries from before the leader's term are applied", async () => {
   const simulated = await SimulatedMember.serving();
-  // The next life ends when the first entry of its term is durable, and the log has not heard that anything is committed.
+  // The next run crashes when the first entry of its term is durable, before the WAL records any commit.
   simulated.crash();
   await simulated.open();
   simulated.member.start();
@@ -403,7 +403,7 @@ test("the clock of leases starts when everything before the leader's term is app
   assert.equal(promotedAt.length, 1, "once");
 });
 
-test("a lease outlives a restart with its full time", async () => {
+test("a lease survives a restart with its full TTL", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.call(GRANT, LeaseGrantRequest, { ID: 7n, TTL: 10 }, LeaseGrantResponse);
   putNow(simulated, "a", "1", 7n);
@@ -429,7 +429,7 @@ test("a proposal whose entry never becomes durable times out, and its outcome is
 });
 
 // covers: QU-06, AP-04
-test("alarms last, whatever is asked of them twice", async () => {
+test("alarms survive a restart, and alarm requests are idempotent", async () => {
   const simulated = await SimulatedMember.serving();
   const ask = (action: number, memberID: bigint, alarm: number): number =>
     simulated.call("/etcdserverpb.Maintenance/Alarm", AlarmRequest, { action, memberID, alarm }, AlarmResponse).alarms
@@ -451,7 +451,7 @@ test("alarms last, whatever is asked of them twice", async () => {
   assert.equal(ask(AlarmAction.GET, 0n, AlarmType.NONE), 0);
 });
 
-test("a physical compaction answers when it is carried out and flushed, also if the revision was compacted before", async () => {
+test("a physical compaction responds when it is complete and flushed, even if the revision was already compacted", async () => {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 5; i++) putNow(simulated, `k${i}`, "v");
   simulated.advance(500);
@@ -468,7 +468,7 @@ test("a physical compaction answers when it is carried out and flushed, also if 
   assert.match(second.status!.message, /required revision has been compacted/);
 });
 
-test("without writes storage rests first, and the member once, some seconds later", async () => {
+test("without writes, storage goes idle first, and the member reports being idle once, a few seconds later", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "k", "v");
   simulated.advance(1500);

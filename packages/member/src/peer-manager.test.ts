@@ -34,21 +34,21 @@ beforeEach(() => {
   publisher.begin();
 });
 
-test("what is lost is proposed again until it is applied", () => {
+test("a lost publish proposal is retried until it is applied", () => {
   proposals[0]!.failed({} as PendingProposal, "Timeout");
   assert.equal(proposals.length, 2);
   proposals[1]!.applied({} as PendingProposal, {} as ApplyResult);
   assert.equal(publishedCount, 1);
 });
 
-test("an entry that was passed over with a snapshot is not waited for", () => {
+test("a publish entry that a snapshot covers is not waited for", () => {
   publisher.replaced(SELF);
   assert.equal(publishedCount, 1);
   proposals[0]!.failed({} as PendingProposal, "Timeout");
   assert.deepEqual([publishedCount, proposals.length], [1, 1]);
 });
 
-test("a snapshot in which the member has another address, or is not yet started, says nothing", () => {
+test("a snapshot that lists the member with other URLs, or as unstarted, does not count as published", () => {
   publisher.replaced({ ...SELF, clientUrls: ["http://elsewhere:2379"] });
   publisher.replaced({ ...SELF, name: "", clientUrls: [] });
   publisher.replaced(undefined);
@@ -56,7 +56,7 @@ test("a snapshot in which the member has another address, or is not yet started,
 });
 
 // covers: MB-19
-test("one of several others is not believed that this member was removed, most of them are", () => {
+test("a member trusts a report of its removal from most other voters, but not from one of several", () => {
   const removalOf = (
     voterIds: readonly bigint[],
     learnerIds: readonly bigint[],
@@ -84,17 +84,17 @@ test("one of several others is not believed that this member was removed, most o
   assert.equal(removalOf([1n, 2n, 3n], [], [2n, 3n]), true);
   assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n]), false);
   assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n, 5n]), true);
-  // What was acknowledged by two voters both have.
+  // With two voters, both have every acknowledged write.
   assert.equal(removalOf([1n, 2n], [], [2n]), true);
   assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 4n]), false);
   assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 3n]), true);
-  // The only voter acknowledges writes before its learners have them.
+  // A sole voter acknowledges writes before its learners have them.
   assert.equal(removalOf([1n], [2n], [2n]), false);
-  // The log has not named anybody yet, so there is nothing to lose.
+  // The Raft log lists no members yet, so there is nothing to lose.
   assert.equal(removalOf([], [], [2n]), true);
 });
 
-test("a removed learner ends without the last voter's word, unless it was promoted or may have been", () => {
+test("a removed learner exits without the last voter's confirmation, unless it was or may have been promoted", () => {
   const endsAfter = (history: (peers: PeerManager, become: (role: string) => void) => void): boolean => {
     const platform = new ManualPlatform();
     let role = "learner";

@@ -1,6 +1,7 @@
 /**
- * Plays the events under which other Raft libraries were reported to diverge or to stand still. Each test fails with the mutant of
- * its report (sim/mutants/reports.ts), which shows that the mutant is a real fault and what the simulator has to bring about.
+ * Replays scenarios in which other Raft libraries were reported to diverge or stall. Each test fails with the mutant
+ * for its report (sim/mutants/reports.ts), which shows that the mutant is a real bug and which events the simulator
+ * must produce.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -29,7 +30,7 @@ function assertEqualRevisions({ machines }: SimulatedCluster): void {
 }
 
 // hashicorp/raft#695
-test("a write that meets the next leader's heartbeat in one turn is applied by all members or by none", async () => {
+test("a write that arrives in the same turn as the next leader's heartbeat is applied by all members or by none", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   const missed: Message[] = [];
@@ -45,14 +46,14 @@ test("a write that meets the next leader's heartbeat in one turn is applied by a
 });
 
 // hashicorp/raft#696
-test("a leader that stepped down while its successor caught up takes writes when it leads again", async () => {
+test("a leader that stepped down while its transferee was catching up accepts writes when it is re-elected", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   const successor = cluster.followers[0]!;
   cluster.isLost = () => true;
   old.send(PUT, PutRequest, WRITE);
   cluster.settle();
-  // Raft gives a transfer up after an election timeout, so it is asked for again until the leader misses its quorum.
+  // Raft aborts a transfer after an election timeout, so it is requested again until the leader loses its quorum.
   for (let i = 0; i < 30 && old.member.consensus.isLeader; i++) {
     old.member.consensus.transferLeadership(successor.id);
     cluster.advance(100);
@@ -67,7 +68,7 @@ test("a leader that stepped down while its successor caught up takes writes when
 });
 
 // hashicorp/raft#697
-test("a follower whose conflicting log reaches beyond a snapshot takes the entries behind the snapshot", async () => {
+test("a follower whose conflicting log extends beyond a snapshot accepts the entries after the snapshot", async () => {
   const cluster = await SimulatedCluster.serving(3, { snapshotCatchupEntries: 1 });
   const old = cluster.leader;
   cluster.partition(old);
@@ -76,7 +77,7 @@ test("a follower whose conflicting log reaches beyond a snapshot takes the entri
   for (let i = 0; i < 5; i++) put(cluster, cluster.leader);
   cluster.advance(3000);
 
-  // Messages take time, so that a leader and a follower that refuse each other for ever do not keep the clock from moving.
+  // Add latency, so that a leader and a follower that reject each other forever cannot keep the clock from advancing.
   cluster.latencyMs = 10;
   const replaced = old.member.state.state;
   cluster.reconnect(old);
@@ -93,7 +94,7 @@ test("two voters elect a leader although one has the longer log and the other th
   const [longer, later] = [cluster.leader, cluster.followers[0]!];
   cluster.isLost = ({ type }) => type !== MessageType.TimeoutNow;
   longer.member.consensus.transferLeadership(later.id);
-  // By then the leader has given the transfer up, and has not missed its quorum yet.
+  // By then the leader has aborted the transfer, but has not yet lost its quorum.
   cluster.advance(1200);
   longer.send(PUT, PutRequest, WRITE);
   cluster.advance(3000);
@@ -105,7 +106,7 @@ test("two voters elect a leader although one has the longer log and the other th
 });
 
 // databendlabs/openraft#2080
-test("three of five voters elect a leader although one of them still hears the old leader", async () => {
+test("three of five voters elect a leader although one of them still receives the old leader's heartbeats", async () => {
   const cluster = await SimulatedCluster.serving(5);
   const old = cluster.leader;
   const [bridge, isolated] = cluster.followers as [ClusterMachine, ClusterMachine];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { copyBytes } from "./bytes.ts";
 
-test("short and long copies are the same copy", () => {
+test("short and long copies give the same result", () => {
   const from = Uint8Array.from({ length: 120 }, (_, i) => i + 1);
   for (const length of [0, 1, 47, 48, 49, 100]) {
     const into = new Uint8Array(110);
@@ -29,7 +29,7 @@ test("bytes of any length are copied between plain and shared memory, and within
   }
 });
 
-test("a copy that has no room is refused, not cut off", () => {
+test("a copy that does not fit throws instead of being truncated", () => {
   for (const length of [48, 512])
     assert.throws(() => copyBytes(new Uint8Array(length), 0, length, new Uint8Array(length), 1), RangeError);
 });

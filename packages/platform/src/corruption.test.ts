@@ -12,7 +12,7 @@ function flipped(...bits: number[]): number {
   return findFlippedBit(crc32(bytes.subarray(0, MESSAGE_BYTES), 77) ^ bytes.readUInt32LE(MESSAGE_BYTES), MESSAGE_BYTES);
 }
 
-test("each flipped bit of a message or of its checksum is found, and no two pass for one", () => {
+test("each flipped bit of a message or its checksum is located, and two flips are not mistaken for one", () => {
   assert.equal(flipped(), -1);
   for (let bit = 0; bit < (MESSAGE_BYTES + 4) * 8; bit++) {
     assert.equal(flipped(bit), bit);

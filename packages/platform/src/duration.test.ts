@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { formatDuration, parseDurationMs } from "./duration.ts";
 
-test("Go durations are read as Go reads them", () => {
+test("Go durations are parsed as Go parses them", () => {
   const table: [string, number | null][] = [
     ["0", 0],
     ["5s", 5000],

@@ -6,7 +6,7 @@ class Full extends Rejection {
   readonly kind = "Full";
 }
 
-test("a refusal has a text, a cause and no stack, and errors after it have theirs", () => {
+test("a rejection has a message and a cause but no stack, and later errors still have stacks", () => {
   const refusal = new Full("no room", { cause: 1 });
   assert.ok(refusal instanceof Error);
   assert.deepEqual([refusal.message, refusal.cause], ["no room", 1]);

@@ -11,7 +11,7 @@ for (const [how, keyOf] of [
   ["numbers with high bits alone", (i: number) => BigInt(i + 1) << 44n],
   ["texts counted up", (i: number) => `/registry/pods/${i}`],
 ] as const) {
-  test(`very many entries, ${how}, are found, and never in a map that has to move many at once`, () => {
+  test(`very many entries, ${how}, are found, and no shard grows large enough for a slow rehash`, () => {
     const map = new ShardedMap<bigint | string, number>();
     for (let i = 0; i < COUNT; i++) map.set(keyOf(i), i);
     for (let i = 0; i < COUNT; i++) map.set(keyOf(i), i + 1);
@@ -29,14 +29,14 @@ for (const [how, keyOf] of [
   });
 }
 
-test("the maps of very many entries do not grow at the same time", () => {
+test("the shards of a very large map do not rehash at the same time", () => {
   const map = new ShardedMap<bigint, null>();
   const fullest = 512;
   for (let i = 1; map.largestShardSize < fullest; i++) for (let j = 0; j < 64; j++) map.set(BigInt(64 * i + j), null);
   assert.ok(map.size < 0.95 * 256 * fullest, `${map.size} entries`);
 });
 
-test("who goes through entries while they become very many sees all that were there", () => {
+test("an iteration that spans the sharding still sees all original entries", () => {
   const map = new ShardedMap<bigint, number>();
   for (let i = 1; i < SHARDING_THRESHOLD; i++) map.set(BigInt(i), i);
   const seen = new Set<number>();

@@ -4,7 +4,7 @@ import { LEAF_CAPACITY, SortedStringSet } from "./sorted-string-set.ts";
 
 const COUNT = 20 * LEAF_CAPACITY;
 
-/** Scattered, each once. */
+/** Returns distinct strings in scattered order. */
 function scattered(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `\xff${(i * 7919) % count}`);
 }
@@ -14,7 +14,7 @@ for (const [order, texts] of [
   ["descending", scattered(COUNT).sort().reverse()],
   ["scattered", scattered(COUNT)],
 ] as const) {
-  test(`${order} texts are held once each, in order, and go once each`, () => {
+  test(`${order} strings are each stored once, in order, and deleted once`, () => {
     const set = new SortedStringSet();
     for (const text of texts) assert.equal(set.add(text), true);
     for (const text of texts) assert.equal(set.add(text), false);
@@ -32,7 +32,7 @@ for (const [order, texts] of [
   });
 }
 
-test("the first text at or after another is found, whether that is there or not", () => {
+test("the first string at or after a given one is found, whether or not the given one is present", () => {
   const set = new SortedStringSet();
   assert.equal(set.atOrAfter(""), undefined);
   const texts = scattered(COUNT).sort();
@@ -44,7 +44,7 @@ test("the first text at or after another is found, whether that is there or not"
   }
 });
 
-test("a view shows what there was when it was begun, whatever comes and goes meanwhile", () => {
+test("a view is unaffected by later insertions and deletions", () => {
   const set = new SortedStringSet();
   const texts = scattered(COUNT);
   for (const text of texts) set.add(text);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ManualPlatform } from "./simulated.ts";
 import { runToCompletion, SlicedTask, type SlicedWork, unlimitedBudget, type WorkBudget } from "./work-budget.ts";
 
-/** Does one step each time its pace allows, and uses the whole pace up. */
+/** Does one step per slice, and spends the whole budget on it. */
 function* greedy(budget: WorkBudget, pieces: number): SlicedWork<number> {
   let pauses = 0;
   for (let done = 0; done < pieces; done++) {
@@ -16,12 +16,12 @@ function* greedy(budget: WorkBudget, pieces: number): SlicedWork<number> {
   return pauses;
 }
 
-test("work that is done at once comes to its end though it has used its pace up", () => {
+test("runToCompletion finishes work even if it spends its whole budget", () => {
   const budget = unlimitedBudget();
   assert.equal(runToCompletion(greedy(budget, 10), budget), 9);
 });
 
-test("work is done a slice in each turn while there is more, however often it is begun, and not after a stop", () => {
+test("a sliced task runs one slice per turn while work remains, however often it is started, and none after a stop", () => {
   const platform = new ManualPlatform();
   let left = 0;
   const slices = new SlicedTask(platform, () => --left > 0);

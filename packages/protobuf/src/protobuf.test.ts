@@ -18,7 +18,7 @@ import {
   writeVarintHalves,
 } from "./index.ts";
 
-/** The dumb twin: seven bits at a time, in bigint. */
+/** A naive reference implementation: seven bits at a time, using bigint. */
 function naiveVarint(value: bigint): Buffer {
   const out: number[] = [];
   let rest = BigInt.asUintN(64, value);
@@ -103,20 +103,20 @@ property("a bound goes out as it came, its ends as the ends of int64", (round) =
   assert.equal(room.toString("hex", 0, writeBound(room, 0, -BOUND_MAX)), "80808080808080808001");
 });
 
-test("numbers that are not whole and safe are not written", () => {
+test("numbers that are not safe integers are not written", () => {
   for (const value of [2 ** 53, -(2 ** 53), 0.5, Number.NaN, Number.POSITIVE_INFINITY]) {
     assert.throws(() => writeVarint(room, 0, value), { kind: "InexactInteger" }, String(value));
   }
 });
 
-test("a varint of more than 64 bits is refused", () => {
+test("a varint of more than 64 bits is rejected", () => {
   assert.equal(readerOf("ffffffffffffffffff01").uint64Big(), 2n ** 64n - 1n);
   for (const hex of ["ffffffffffffffffff02", "ffffffffffffffffffff01", "80808080808080808080808001"]) {
     assert.throws(() => readerOf(hex).uint64Big(), { kind: "MalformedMessage", offset: 0 }, hex);
   }
 });
 
-test("a number or length cut short is refused where it stops", () => {
+test("a truncated number or length is rejected at the offset where it stops", () => {
   assert.throws(() => readerOf("").int64(), { kind: "MalformedMessage", offset: 0 });
   assert.throws(() => readerOf("ff ff").int64(), { kind: "MalformedMessage", offset: 2 });
   assert.throws(() => readerOf("05 61 62").bytes(), { kind: "MalformedMessage", offset: 0 });
@@ -132,7 +132,7 @@ test("reading stops at the end of the message, not of the buffer", () => {
   assert.throws(() => reader.reset(bytes, 0, 8), { kind: "BrokenInvariant" });
 });
 
-test("tags are read, and impossible ones refused", () => {
+test("tags are read, and invalid ones are rejected", () => {
   assert.equal(readerOf("0a").tag(), 0x0a);
   assert.equal(readerOf("a206").tag(), 100 * 8 + 2);
   assert.equal(readerOf("fdffffff0f").tag(), 0xffff_fffd);
@@ -141,7 +141,7 @@ test("tags are read, and impossible ones refused", () => {
   }
 });
 
-test("unknown fields of every wire type are stepped over, unknown types and groups without their end refused", () => {
+test("unknown fields of every wire type are skipped; unknown wire types and unterminated groups are rejected", () => {
   for (const [hex, left] of [
     ["08 ffff03 aa", 1],
     ["0a 02 6162 aa bb", 2],
@@ -149,7 +149,7 @@ test("unknown fields of every wire type are stepped over, unknown types and grou
     ["0d 01020304", 0],
     ["0b 0c aa", 1],
     ["a306 0801 0a026162 1b 0d01020304 1c a406 aa", 1],
-    // Inside a group a number may be larger than any field's.
+    // Inside a group, a field number may exceed the usual maximum.
     ["0b f8ffffff3f 05 0c", 0],
   ] as const) {
     const reader = readerOf(hex);
@@ -172,7 +172,7 @@ test("unknown fields of every wire type are stepped over, unknown types and grou
   }
 });
 
-test("messages and groups are followed as deep as Go's decoder does, and no deeper", () => {
+test("messages and groups may nest as deep as in Go's decoder, and no deeper", () => {
   const descend = (depth: number): void => {
     const reader = readerOf("0a00");
     reader.moveTo(0, 2, depth);
@@ -190,7 +190,7 @@ test("messages and groups are followed as deep as Go's decoder does, and no deep
   assert.throws(() => skipGroups(10_002), { kind: "MalformedMessage", message: /10000 groups/ });
 });
 
-test("a varint longer than need be is read, and noted as not canonical", () => {
+test("an overlong varint is read, and marked as not canonical", () => {
   for (const [hex, isCanonical] of [
     ["05", true],
     ["8500", false],
@@ -210,7 +210,7 @@ test("a varint longer than need be is read, and noted as not canonical", () => {
   assert.equal(wide.isCanonical, false);
 });
 
-test("a message in a message gets its length whatever its size", () => {
+test("an embedded message gets the right length prefix at any size", () => {
   for (const size of [0, 1, 127, 128, 129, 16383, 16384, 70_000]) {
     const writer = new Writer(16);
     const outer = writer.begin(0x0a);
@@ -233,7 +233,7 @@ test("a message in a message gets its length whatever its size", () => {
   }
 });
 
-test("a writer grows, starts over, and gives copies that stay", () => {
+test("a writer grows, resets, and returns copies that stay valid", () => {
   const writer = new Writer(4);
   writer.stringField(0x0a, "grüße");
   writer.varintBig(-1n);
@@ -247,6 +247,6 @@ test("a writer grows, starts over, and gives copies that stay", () => {
   assert.equal(Buffer.from(first).toString("hex").slice(0, 4), "0a07");
 });
 
-test("a message larger than gRPC can frame is refused by name before memory is asked for", () => {
+test("a message too large for a gRPC frame throws MessageTooLarge before memory is allocated", () => {
   assert.throws(() => new Writer(16).ensure(2 ** 31), { kind: "MessageTooLarge" });
 });

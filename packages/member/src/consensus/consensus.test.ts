@@ -44,7 +44,7 @@ class FixedConfStorage extends MemoryLogStorage {
   }
 }
 
-/** Member 1 of a group, its log completing writes when told, its owner writing down what it hears. */
+/** Member 1 of a Raft group, with a WAL that completes writes on demand and callbacks that record every call. */
 class Fixture implements ConsensusCallbacks, DurableLog {
   readonly platform = new ManualPlatform();
   readonly counters = new MemberCounters(this.platform);
@@ -67,11 +67,11 @@ class Fixture implements ConsensusCallbacks, DurableLog {
   onApply: (entry: Entry) => void = () => {};
   failure: Error | null = null;
   readonly installs: (() => void)[] = [];
-  /** How many it has time to apply; 0 is an entry that takes many turns. */
+  /** The number of entries applied per turn; 0 simulates a long-running entry. */
   entriesPerTurn = Number.POSITIVE_INFINITY;
-  /** Messages given to the network and not flushed. */
+  /** The number of messages queued on the network and not flushed. */
   unflushed = 0;
-  /** What raft logs at level info. */
+  /** Raft's log lines at level info. */
   readonly logged: string[] = [];
 
   constructor(voters: readonly NodeId[] = [1n], preVote = false) {
@@ -165,7 +165,7 @@ class Fixture implements ConsensusCallbacks, DurableLog {
 
   saved(): void {}
 
-  /** Elected, its first entry durable and applied. */
+  /** Makes the member the leader, with its first entry durable and applied. */
   lead(): this {
     this.consensus.campaign();
     while (this.saves.length > 0) this.durable();
@@ -196,7 +196,7 @@ class Fixture implements ConsensusCallbacks, DurableLog {
 
   turn(): void {
     while (this.platform.runTurn()) {
-      // All of it.
+      // Run all turns.
     }
   }
 
@@ -227,7 +227,7 @@ function names(entries: readonly Entry[]): string {
 }
 
 // covers: AP-06 (etcd#14370), AP-13
-test("a lone voter applies an entry only after its own save completed", () => {
+test("a sole voter applies an entry only after its own WAL write has completed", () => {
   const fixture = new Fixture().lead();
   fixture.propose("a");
   fixture.turn();
@@ -239,7 +239,7 @@ test("a lone voter applies an entry only after its own save completed", () => {
   assert.deepEqual(fixture.events, ["save a", "durable", "apply a"]);
 });
 
-test("what is proposed while a save is under way goes out as one save, in order", () => {
+test("proposals made during a WAL write are saved together in the next write, in order", () => {
   const fixture = new Fixture().lead();
   fixture.propose("a");
   fixture.turn();
@@ -255,7 +255,7 @@ test("what is proposed while a save is under way goes out as one save, in order"
   assert.deepEqual(fixture.events.slice(4), ["durable", "apply bcd"]);
 });
 
-test("a commit index is not written by itself, and the next save carries it", () => {
+test("a commit index alone causes no WAL write, and is included in the next one", () => {
   const fixture = new Fixture().lead();
   fixture.propose("a");
   fixture.turn();
@@ -270,7 +270,7 @@ test("a commit index is not written by itself, and the next save carries it", ()
 });
 
 // covers: WA-08
-test("after a failed save nothing is applied, answered, proposed or read", () => {
+test("after a failed WAL write nothing is applied, acknowledged, proposed or read", () => {
   const fixture = new Fixture().lead();
   fixture.propose("a");
   fixture.turn();
@@ -285,7 +285,7 @@ test("after a failed save nothing is applied, answered, proposed or read", () =>
   assert.equal(fixture.saves.length, 0);
 });
 
-test("a proposal nobody waits for any more is not proposed", () => {
+test("an abandoned proposal is not proposed", () => {
   const fixture = new Fixture();
   fixture.propose("a").isAbandoned = true;
   fixture.propose("b");
@@ -295,7 +295,7 @@ test("a proposal nobody waits for any more is not proposed", () => {
   assert.deepEqual(names(stored), "-b");
 });
 
-test("what is proposed and read while entries are applied is done in the same turn", () => {
+test("proposals and reads made while entries are applied are handled in the same turn", () => {
   const fixture = new Fixture().lead();
   fixture.onApply = (entry) => {
     if (Buffer.from(entry.data).toString() !== "a") return;
@@ -309,7 +309,7 @@ test("what is proposed and read while entries are applied is done in the same tu
 });
 
 // covers: RA-18 (etcd#10167)
-test("proposals that raft refuses end nothing, and later ones are taken", () => {
+test("proposals that Raft drops are not fatal, and later ones are accepted", () => {
   const fixture = new Fixture().lead();
   fixture.propose("x".repeat(900));
   fixture.turn();
@@ -323,7 +323,7 @@ test("proposals that raft refuses end nothing, and later ones are taken", () => 
 });
 
 // covers: RA-02
-test("a vote given while a save is under way is itself saved before it is told", () => {
+test("a vote granted during a WAL write is saved before the response is sent", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
   fixture.step(MessageType.App, 2n, {
@@ -334,7 +334,7 @@ test("a vote given while a save is under way is itself saved before it is told",
     commit: index(0),
   });
   assert.equal(fixture.saves.length, 1);
-  // The leader of term 1 is gone, so member 3 stands in term 2; its log is as good as ours.
+  // The leader of term 1 is gone, so member 3 campaigns in term 2; its log is as up to date as ours.
   fixture.step(MessageType.Vote, 3n, {
     term: term(2),
     index: index(1),
@@ -355,7 +355,7 @@ test("a vote given while a save is under way is itself saved before it is told",
 });
 
 // covers: RA-02
-test("a vote in a term that is durable already is saved before it is told", () => {
+test("a vote in an already durable term is saved before the response is sent", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.step(MessageType.AppResp, 2n, { term: term(2) });
   fixture.durable();
@@ -390,7 +390,7 @@ test("a follower acknowledges entries only when they are durable", () => {
   );
 });
 
-test("entries that commit while their own save is under way are said to be durable once", () => {
+test("entries that commit during their own WAL write are reported as durable only once", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   const entry = (at: number): Entry => new Entry(EntryType.Normal, term(1), index(at), Buffer.from(`e${at}`));
   const append = { term: term(1), logTerm: term(1) };
@@ -418,12 +418,12 @@ test("entries that commit while their own save is under way are said to be durab
   );
 });
 
-test("entries whose save ends after a change of term are durable for raft with the next write", () => {
+test("entries whose WAL write completes after a term change are reported to Raft as durable with the next write", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
   const from = { logTerm: term(0), index: index(0), entries: [entry], commit: index(0) };
   fixture.step(MessageType.App, 2n, { ...from, term: term(1) });
-  // This is term 2: our answer to the write of term 1 counts for nothing.
+  // This is term 2, so Raft ignores the acknowledgement of the write from term 1.
   fixture.step(MessageType.App, 3n, {
     term: term(2),
     logTerm: term(1),
@@ -439,7 +439,7 @@ test("entries whose save ends after a change of term are durable for raft with t
   );
 });
 
-test("the hard state for a mark is never behind the log's, and covers what is applied and no more than the log has", () => {
+test("the hard state for a snapshot marker is never older than the WAL's, and covers applied entries but no unsaved ones", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   const entry = (i: number) =>
     ({ type: EntryType.Normal, term: term(1), index: index(i), data: Buffer.from("a") }) as Entry;
@@ -457,14 +457,14 @@ test("the hard state for a mark is never behind the log's, and covers what is ap
     entries: [entry(2)],
     commit: index(2),
   });
-  // Entry 2 is known to be committed but not even being written.
+  // Entry 2 is known to be committed, but its write has not started.
   assert.deepEqual(fixture.consensus.hardStateForMarker, { term: 1, vote: 0n, commit: 1 });
   fixture.durable();
   fixture.durable();
   assert.equal(fixture.consensus.hardStateForMarker.commit, 2);
 });
 
-test("a lone leader that has applied everything answers at once, and not otherwise", () => {
+test("a sole voter serves reads without ReadIndex only if it is leader and has applied everything", () => {
   const fixture = new Fixture();
   fixture.consensus.read(fixture.reader("early"));
   fixture.turn();
@@ -482,14 +482,14 @@ test("a lone leader that has applied everything answers at once, and not otherwi
   assert.deepEqual(fixture.events, ["read r"]);
   fixture.propose("a");
   fixture.turn();
-  // Not committed yet, so nobody was told of it: reading is allowed.
+  // The entry is not committed, so no client knows of it and reading is allowed.
   assert.equal(fixture.consensus.mayReadNow, true);
   fixture.onApply = () => assert.equal(fixture.consensus.mayReadNow, false);
   fixture.durable();
   assert.equal(fixture.consensus.mayReadNow, true);
 });
 
-/** Leads members 2 and 3, who acknowledged its first entry. */
+/** Returns a leader whose followers, members 2 and 3, have acknowledged its first entry. */
 function leadThree(): Fixture {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.consensus.campaign();
@@ -513,7 +513,7 @@ function heartbeatContexts(fixture: Fixture): Buffer[] {
 }
 
 // covers: RA-05 (etcd#21399, raft#397)
-test("a read never uses a round that began before it", () => {
+test("a read never uses a ReadIndex round that began before it", () => {
   const fixture = leadThree();
   fixture.consensus.read(fixture.reader("first"));
   fixture.turn();
@@ -533,7 +533,7 @@ test("a read never uses a round that began before it", () => {
 });
 
 // covers: RA-05
-test("a follower does not take the leader's late answer to one round for an answer to the next", () => {
+test("a follower does not mistake a late ReadIndex response for the response to the next round", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
   fixture.durable();
@@ -552,7 +552,7 @@ test("a follower does not take the leader's late answer to one round for an answ
 });
 
 // covers: RA-05, RA-07
-test("each retry has an id of its own, and an answer to any try of the round will do", () => {
+test("each ReadIndex retry has its own ID, and a response to any attempt confirms the round", () => {
   const fixture = leadThree();
   fixture.consensus.read(fixture.reader("r"));
   fixture.turn();
@@ -569,7 +569,7 @@ test("a confirmed read waits until the confirmed index is applied", () => {
   const fixture = leadThree();
   fixture.propose("a");
   fixture.turn();
-  // Members 2 and 3 have it: committed, while our own disk still works, so it is not applied here.
+  // Members 2 and 3 have the entry, so it is committed. Our own write is still in progress, so it is not applied here.
   fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
   fixture.step(MessageType.AppResp, 3n, { term: term(1), index: index(2) });
   fixture.consensus.read(fixture.reader("r"));
@@ -582,7 +582,7 @@ test("a confirmed read waits until the confirmed index is applied", () => {
 });
 
 // covers: RA-06 (etcd#21375)
-test("the reads of a round fail when the leader changes, also if its confirmation comes with the news", () => {
+test("the reads of a round fail when the leader changes, even if the confirmation arrives in the same turn", () => {
   const fixture = leadThree();
   fixture.consensus.read(fixture.reader("r"));
   fixture.turn();
@@ -609,7 +609,7 @@ test("a round that is never confirmed times out", () => {
   fixture.turn();
   for (let i = 0; i < 80; i++) {
     fixture.tick(100);
-    // Alive, but its answers carry no context: the quorum holds, the round is never confirmed.
+    // The follower responds without the read context, so the quorum holds but the round is never confirmed.
     fixture.step(MessageType.HeartbeatResp, 2n, { term: term(1) });
   }
   assert.deepEqual(
@@ -619,7 +619,7 @@ test("a round that is never confirmed times out", () => {
   assert.deepEqual([fixture.counters.readRoundsFailed, fixture.counters.readRoundsSlow], [0, 1]);
 });
 
-test("without a leader every read waits its own full time", () => {
+test("without a leader, each read waits for its own full timeout", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.consensus.read(fixture.reader("first"));
   fixture.tick(6000);
@@ -633,7 +633,7 @@ test("without a leader every read waits its own full time", () => {
   assert.deepEqual(heard(), ["first Timeout", "second Timeout"]);
 });
 
-test("a stop fails every read and lets nothing more happen", () => {
+test("a stop fails every read and halts all processing", () => {
   const fixture = leadThree();
   fixture.consensus.read(fixture.reader("first"));
   fixture.turn();
@@ -644,7 +644,7 @@ test("a stop fails every read and lets nothing more happen", () => {
   assert.deepEqual(fixture.events, ["first Stopped", "second Stopped"]);
 });
 
-/** Member 1, following member 2 in term 1, sent a snapshot up to index 9. */
+/** Returns member 1, a follower of member 2 in term 1, which has received a snapshot at index 9. */
 function sentSnapshot(): Fixture {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
@@ -657,7 +657,7 @@ function sentSnapshot(): Fixture {
 }
 
 // covers: SN-02
-test("a snapshot is installed alone: what follows is saved and applied behind it, and its answer waits for it", () => {
+test("a snapshot is installed exclusively: later entries and the snapshot's acknowledgement wait for it", () => {
   const fixture = sentSnapshot();
   assert.deepEqual(fixture.events, ["install 9 commit 9"]);
   assert.equal(fixture.consensus.isInstalling(9), true);
@@ -680,7 +680,7 @@ test("a snapshot is installed alone: what follows is saved and applied behind it
   assert.deepEqual(fixture.events.slice(2), ["durable", "apply x"]);
 });
 
-test("what was being saved when a snapshot came is saved first, with the hard state of its own time", () => {
+test("a WAL write in progress when a snapshot arrives completes first, with its original hard state", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   const entry = new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"));
   fixture.step(MessageType.App, 2n, { term: term(1), entries: [entry], commit: index(1) });
@@ -697,7 +697,7 @@ test("what was being saved when a snapshot came is saved first, with the hard st
 });
 
 // covers: WA-11
-test("a leader whose log does not answer for an election timeout falls silent", () => {
+test("a leader whose WAL stalls for an election timeout stops sending heartbeats", () => {
   const fixture = leadThree();
   fixture.propose("a");
   fixture.turn();
@@ -713,7 +713,7 @@ test("a leader whose log does not answer for an election timeout falls silent", 
   assert.notEqual(fixture.sent.filter((each) => each.type === MessageType.Heartbeat).length, 0);
 });
 
-test("a leader whose log takes long and gets on goes on leading", () => {
+test("a leader whose WAL write is slow but progressing stays leader", () => {
   const fixture = leadThree();
   fixture.propose("large");
   fixture.turn();
@@ -725,7 +725,7 @@ test("a leader whose log takes long and gets on goes on leading", () => {
 });
 
 // covers: LE-01
-test("the clock of a leader whose log does not answer stands still", () => {
+test("Raft is not ticked on a leader whose WAL is stalled", () => {
   const fixture = leadThree();
   fixture.propose("a");
   fixture.turn();
@@ -740,7 +740,7 @@ test("the clock of a leader whose log does not answer stands still", () => {
 });
 
 // covers: WA-11
-test("a leader whose log does not answer is not heard of either when clients write and read on", () => {
+test("a leader whose WAL is stalled stays silent even while clients keep writing and reading", () => {
   const fixture = leadThree();
   fixture.propose("a");
   fixture.turn();
@@ -749,7 +749,7 @@ test("a leader whose log does not answer is not heard of either when clients wri
   fixture.propose("b");
   fixture.consensus.read(fixture.reader("r"));
   fixture.turn();
-  // What comes in is answered with nothing that keeps the others from electing somebody.
+  // Incoming messages trigger nothing that would keep the followers from electing a new leader.
   fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(2) });
   fixture.tick(500);
   assert.equal(fixture.sent.length, 0);
@@ -779,7 +779,7 @@ function appendsTo(fixture: Fixture, to: NodeId): string[] {
     .map((each) => `${names(each.entries)}@${each.commit}`);
 }
 
-test("news of the commit alone waits for the next entries, which tell it too, and for no longer than 2 ms", () => {
+test("a commit-only message is delayed until the next append, which carries the index too, but for at most 2 ms", () => {
   const fixture = leadThree();
   fixture.propose("a");
   fixture.turn();
@@ -795,7 +795,7 @@ test("news of the commit alone waits for the next entries, which tell it too, an
   assert.deepEqual(appendsTo(fixture, 2n), ["a@1", "b@2", "@3"]);
 });
 
-test("a member that passed on a request hears of the commit at once, because somebody waits there", () => {
+test("a follower that forwarded a request gets the commit index immediately, because its client is waiting", () => {
   const fixture = leadThree();
   fixture.step(MessageType.AppResp, 3n, { term: term(1), index: index(1) });
   const entry = new Entry(EntryType.Normal, term(0), index(0), Buffer.from("a"));
@@ -806,7 +806,7 @@ test("a member that passed on a request hears of the commit at once, because som
   assert.deepEqual([appendsTo(fixture, 2n), appendsTo(fixture, 3n)], [["a@1", "@2"], ["a@1"]]);
 });
 
-test("while storage is behind, proposals wait, its own and passed on ones, and none is refused", () => {
+test("while storage lags, local and forwarded proposals wait, and none is rejected", () => {
   const fixture = leadThree();
   fixture.step(MessageType.AppResp, 2n, { term: term(1), index: index(1) });
   fixture.events.length = 0;
@@ -827,11 +827,11 @@ const passedOn = (data: Uint8Array): Partial<Message> => ({
   entries: [new Entry(EntryType.Normal, term(0), index(0), data)],
 });
 
-test("what was passed on while storage was behind is dropped if raft does not take it any more", () => {
+test("a proposal forwarded while storage lagged is dropped if Raft no longer accepts it", () => {
   const deposed = leadThree();
   deposed.isStorageLagging = true;
   deposed.step(MessageType.Prop, 2n, passedOn(Buffer.from("b")));
-  // Somebody is further: nobody leads for us.
+  // A peer has a higher term, so this member no longer knows a leader.
   deposed.step(MessageType.AppResp, 2n, { term: term(5) });
   while (deposed.saves.length > 0) deposed.durable();
   deposed.isStorageLagging = false;
@@ -853,7 +853,7 @@ test("what was passed on while storage was behind is dropped if raft does not ta
   assert.equal(overloaded.saves[0]?.entries.length, 1);
 });
 
-test("what was passed on goes on waiting while storage is still behind, and takes no more memory than a limit", () => {
+test("forwarded proposals keep waiting while storage still lags, and their memory is bounded", () => {
   const fixture = leadThree();
   fixture.events.length = 0;
   fixture.isStorageLagging = true;
@@ -869,7 +869,7 @@ test("what was passed on goes on waiting while storage is still behind, and take
   assert.equal(taken, 63);
 });
 
-test("while storage is behind, a follower with entries it has not saved still helps to elect, and stands itself", () => {
+test("while storage lags, a follower with unsaved entries still votes and campaigns", () => {
   const behind = (): Fixture => {
     const fixture = new Fixture([1n, 2n, 3n], true);
     fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
@@ -888,12 +888,12 @@ test("while storage is behind, a follower with entries it has not saved still he
   const candidate = behind();
   candidate.tick(5000);
   candidate.step(MessageType.PreVoteResp, 3n, { term: term(2) });
-  // Its own vote of the new term, and with it the entry, becomes durable before it asks.
+  // Its own vote in the new term, and with it the entry, becomes durable before it requests votes.
   while (candidate.saves.length > 0) candidate.durable();
   assert.ok(countOf(candidate, MessageType.Vote) > 0);
 });
 
-test("a candidate asks for votes only when its term and its own vote are durable", () => {
+test("a candidate requests votes only when its term and its own vote are durable", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.consensus.campaign();
   assert.deepEqual([fixture.saves[0]!.hardState!.term, fixture.saves[0]!.hardState!.vote], [1, 1n]);
@@ -914,7 +914,7 @@ function countOf(fixture: Fixture, type: MessageType): number {
   return fixture.sent.filter((each) => each.type === type).length;
 }
 
-test("while storage is behind, a follower saves no entries and acknowledges none, but votes", () => {
+test("while storage lags, a follower neither saves nor acknowledges entries, but still votes", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
   fixture.durable();
@@ -934,7 +934,7 @@ test("while storage is behind, a follower saves no entries and acknowledges none
   );
 });
 
-test("a follower goes on with what it held back when storage has caught up", () => {
+test("a follower saves the delayed entries when storage has caught up", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.step(MessageType.Heartbeat, 2n, { term: term(1) });
   fixture.durable();
@@ -953,7 +953,7 @@ test("a follower goes on with what it held back when storage has caught up", () 
   );
 });
 
-test("while an entry takes many turns the log goes on, and what is committed, read or proposed waits its turn", () => {
+test("during a long-running entry the WAL is still written, and later commits, reads and proposals wait", () => {
   const fixture = new Fixture().lead();
   fixture.propose("a");
   fixture.turn();
@@ -964,7 +964,7 @@ test("while an entry takes many turns the log goes on, and what is committed, re
   fixture.durable();
   fixture.consensus.read(fixture.reader("r"));
   fixture.propose("c");
-  // Longer than any of them would wait for a leader.
+  // Longer than the request timeout.
   for (let i = 0; i < 100; i++) {
     fixture.tick(100);
     assert.ok(fixture.platform.runTurn());
@@ -977,7 +977,7 @@ test("while an entry takes many turns the log goes on, and what is committed, re
   assert.deepEqual(fixture.events, ["apply a", "apply b", "save c", "read r"]);
 });
 
-test("a leader in the midst of an entry goes on with its heartbeats, and a follower answers them and votes", () => {
+test("during a long-running entry a leader keeps sending heartbeats, and a follower responds to them and votes", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.entriesPerTurn = 0;
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;
@@ -1000,7 +1000,7 @@ test("a leader in the midst of an entry goes on with its heartbeats, and a follo
 });
 
 // covers: AP-02 (etcd#13933)
-test("a snapshot that comes in the midst of an entry ends it: nothing is applied to a state that is to be replaced", () => {
+test("a snapshot that arrives during a long-running entry aborts it, and nothing more is applied to the old state", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   fixture.entriesPerTurn = 0;
   const entry = { type: EntryType.Normal, term: term(1), index: index(1), data: Buffer.from("a") } as Entry;

@@ -7,7 +7,7 @@ class Fixture {
   readonly platform = new ManualPlatform();
   flushes = 0;
   readonly waiters = new ReadNotifier(this.platform, () => this.flushes++);
-  /** "7" for one that may look, "7 Timeout" for one that may not. */
+  /** "7" for a read that may proceed, "7 Timeout" for one that failed. */
   readonly notified: string[] = [];
 
   many(from: number, to: number): ReadWaiter[] {
@@ -21,7 +21,7 @@ class Fixture {
 const numbers = (from: number, to: number, suffix = ""): string[] =>
   Array.from({ length: to - from }, (_, i) => `${from + i}${suffix}`);
 
-test("a few reads are told at once", () => {
+test("a few reads are notified immediately", () => {
   const fixture = new Fixture();
   fixture.waiters.notify(fixture.many(0, 3), null);
   fixture.waiters.notify(fixture.many(3, 4), "Timeout");
@@ -29,7 +29,7 @@ test("a few reads are told at once", () => {
   assert.equal(fixture.platform.runTurn(), false);
 });
 
-test("very many reads are told over several turns, in the order they came, whether they may look or have failed", () => {
+test("very many reads are notified over several turns, in arrival order, whether they succeed or fail", () => {
   const fixture = new Fixture();
   fixture.waiters.notify(fixture.many(0, 45_000), null);
   fixture.waiters.notify(fixture.many(45_000, 60_000), "LeaderChanged");
@@ -41,18 +41,18 @@ test("very many reads are told over several turns, in the order they came, wheth
   assert.equal(fixture.flushes, counts.length - 1, "answers leave in each turn");
 });
 
-test("a read that comes to an end because another was told of its own comes after all before it", () => {
+test("a read that completes from within another read's notification is notified after all earlier reads", () => {
   const fixture = new Fixture();
   const [first, ...others] = fixture.many(0, 15_000);
   const voteRequests = { ...first!, readReady: () => fixture.waiters.notify(fixture.many(15_000, 15_001), null) };
   fixture.waiters.notify([voteRequests, ...others], null);
   while (fixture.platform.runTurn()) {
-    // All of them.
+    // Run all turns.
   }
   assert.deepEqual(fixture.notified, numbers(1, 15_001));
 });
 
-test("reads that have not looked when the member stops may not any more", () => {
+test("reads that are not yet notified when the member stops fail", () => {
   const fixture = new Fixture();
   fixture.waiters.notify(fixture.many(0, 15_000), null);
   fixture.waiters.notify(fixture.many(15_000, 15_001), "Timeout");

@@ -5,12 +5,12 @@ import { type HardState, index, term } from "@quorate/raft";
 import type { SnapshotMark } from "@quorate/wal";
 import { type WalFile, WalWriter } from "./wal-writer.ts";
 
-/** A log that writes down what it is asked and ends each write when told. */
+/** A WAL that records its calls and completes each write on demand. */
 class FakeLog implements WalFile {
   readonly calls: string[] = [];
   #done: ((error: Error | null) => void) | null = null;
   refusal: Error | null = null;
-  /** The hard state of the newest mark. */
+  /** The hard state of the newest snapshot marker. */
   marked: HardState | null = null;
   readonly writesDone = 0;
   readonly writtenBytes = 0;
@@ -57,7 +57,7 @@ function make(): { log: FakeLog; writer: WalWriter; failures: string[]; heard: s
 }
 
 // covers: WA-18
-test("a mark waits for the save under way, goes before the next, and releases only when it is durable", () => {
+test("a snapshot marker waits for the current save, precedes the next, and releases segments only once it is durable", () => {
   const { log, writer, heard } = make();
   writer.save([], state(1), () => {
     heard.push("saved 1");
@@ -73,7 +73,7 @@ test("a mark waits for the save under way, goes before the next, and releases on
   assert.deepEqual(heard, ["saved 1", "marked", "saved 2"]);
 });
 
-test("of two marks that wait the newer is written, and one that is not newer than the last is none", () => {
+test("of two pending markers only the newer is written, and a marker that is not newer than the last is skipped", () => {
   const { log, writer, heard } = make();
   writer.save([], state(9), () => {});
   writer.writeMarker(marker(3), state(9), () => {});
@@ -86,7 +86,7 @@ test("of two marks that wait the newer is written, and one that is not newer tha
   assert.equal(writer.markerIndex, 5);
 });
 
-test("a mark that becomes due while another is written goes behind a save that waits, of which its hard state may speak", () => {
+test("a marker that becomes due during another marker's write follows a pending save, which its hard state may refer to", () => {
   const { log, writer, heard } = make();
   writer.save([], state(1), () => {});
   log.end();
@@ -103,7 +103,7 @@ test("a mark that becomes due while another is written goes behind a save that w
   assert.deepEqual(heard, ["saved 5", "marked 4"]);
 });
 
-test("a mark that a later save overtakes takes back neither that save's vote nor its commit index", () => {
+test("a marker overtaken by a later save rolls back neither that save's vote nor its commit index", () => {
   const { log, writer } = make();
   const unvoted = { term: term(2), vote: 0n, commit: index(5) };
   const voted = { term: term(2), vote: 7n, commit: index(6) };
@@ -116,7 +116,7 @@ test("a mark that a later save overtakes takes back neither that save's vote nor
   assert.deepEqual(log.marked, voted);
 });
 
-test("idle is when nothing is written and nothing waits", () => {
+test("the writer is idle when no write is in progress or pending", () => {
   const { log, writer, heard } = make();
   writer.whenIdle(() => heard.push("at once"));
   writer.save([], state(1), () => writer.save([], state(2), () => {}));
@@ -128,7 +128,7 @@ test("idle is when nothing is written and nothing waits", () => {
 });
 
 // covers: WA-08, WA-10
-test("after a failure of whatever kind nothing more is written", () => {
+test("after any kind of failure nothing more is written", () => {
   for (const kind of ["save", "mark", "release", "refused save"] as const) {
     const { log, writer, failures, heard } = make();
     if (kind === "refused save") log.refusal = new Error("ENOSPC");
@@ -150,7 +150,7 @@ test("after a failure of whatever kind nothing more is written", () => {
 });
 
 // covers: SN-01
-test("a snapshot takes the log's place after the mark under way, and makes marks of what it replaced worthless", () => {
+test("a snapshot replaces the WAL after the current marker write, and later markers at or below its index are skipped", () => {
   const { log, writer, heard } = make();
   writer.writeMarker(marker(1), state(1), () => heard.push("marked"));
   writer.replace(marker(9), state(9), () => heard.push("replaced"));

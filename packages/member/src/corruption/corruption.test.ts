@@ -1,4 +1,4 @@
-/** Members whose keys differ are found, named, and stop the cluster's writes. */
+/** Members with inconsistent keys are detected and identified, and the alarm blocks the cluster's writes. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -50,7 +50,7 @@ function compact(cluster: SimulatedCluster): void {
   cluster.advance(1000);
 }
 
-/** Alters the first value that is still right, in a way that no checksum notices: as if it had been stored wrongly. */
+/** Alters the first intact value in a way that no checksum detects, as if it had been stored incorrectly. */
 function corrupt({ storage }: ClusterMachine): void {
   const record = collect(storage).find((text) => text.endsWith("value"));
   assert.ok(record !== undefined, "there is something to alter");
@@ -66,7 +66,7 @@ function corrupt({ storage }: ClusterMachine): void {
     });
 }
 
-/** Ids of the members with the alarm, as every member has it. */
+/** Returns the IDs of the members with the alarm, on which all members must agree. */
 function alarmed(cluster: SimulatedCluster): bigint[] {
   const of = (machine: ClusterMachine): bigint[] =>
     machine.member.state.alarms.list(AlarmType.CORRUPT).map((each) => each.memberId);
@@ -76,7 +76,7 @@ function alarmed(cluster: SimulatedCluster): bigint[] {
 }
 
 // covers: ST-07
-test("the periodic check names a follower that differs, and the leader if it is the one", async () => {
+test("the periodic check identifies an inconsistent follower, or an inconsistent leader", async () => {
   for (const who of ["leader", "follower"] as const) {
     const cluster = await clusterOf(3, PERIODIC);
     cluster.advance(60_000);
@@ -91,12 +91,12 @@ test("the periodic check names a follower that differs, and the leader if it is 
   }
 });
 
-test("a periodic check that had to be given up is followed by the next", async () => {
+test("an aborted periodic check does not prevent the next one", async () => {
   const cluster = await clusterOf(3, PERIODIC);
   const { longReads, state } = cluster.leader.member;
   const { startHash } = state.store;
   let givenUpCount = 0;
-  // The first hash takes more than one turn, and there is no room for another long read.
+  // The first hash takes more than one turn, and the limit on long reads is already reached.
   state.store.startHash = (...args) => {
     state.store.startHash = startHash;
     return Object.assign(state.store.startHash(...args), { step: () => true });
@@ -112,7 +112,7 @@ test("a periodic check that had to be given up is followed by the next", async (
   assert.deepEqual(alarmed(cluster), [cluster.followers[0]!.id]);
 });
 
-test("the alarm refuses every write on every member and nothing else, until it is disarmed", async () => {
+test("the alarm rejects every write on every member, and nothing else, until it is disarmed", async () => {
   const cluster = await clusterOf(3, PERIODIC);
   const machine = cluster.followers[0]!;
   corrupt(machine);
@@ -149,7 +149,7 @@ test("the alarm refuses every write on every member and nothing else, until it i
 });
 
 // covers: ST-07
-test("what compactions leave behind names whoever differs: a follower, the leader, or nobody knows who", async () => {
+test("compaction hashes identify the inconsistent member: a follower, the leader, or an unknown member", async () => {
   for (const who of ["nobody", "follower", "leader", "two"] as const) {
     const cluster = await clusterOf(3, COMPACTIONS);
     const [first] = cluster.followers as [ClusterMachine];
@@ -167,7 +167,7 @@ test("what compactions leave behind names whoever differs: a follower, the leade
 });
 
 // covers: ST-06
-test("a compaction that not all could be asked about is looked at again, and found when they answer", async () => {
+test("a compaction hash that some peer did not provide is checked again, and a mismatch is found once it responds", async () => {
   const cluster = await clusterOf(3, COMPACTIONS);
   const [away] = cluster.followers as [ClusterMachine];
   corrupt(away);
@@ -180,7 +180,7 @@ test("a compaction that not all could be asked about is looked at again, and fou
   assert.deepEqual(alarmed(cluster), [away.id]);
 });
 
-test("the checks are off unless they were asked for, and nobody but the leader makes them", async () => {
+test("the checks are disabled by default, and only the leader runs them", async () => {
   const cluster = await clusterOf(3, {});
   corrupt(cluster.leader);
   compact(cluster);
@@ -188,7 +188,7 @@ test("the checks are off unless they were asked for, and nobody but the leader m
   assert.deepEqual(alarmed(cluster), []);
 });
 
-test("before it serves, a member finds out whether its keys are those of the others", async () => {
+test("before it serves, a member checks that its keys match those of its peers", async () => {
   const cluster = await clusterOf(3, {});
   const [machine, other] = cluster.followers as [ClusterMachine, ClusterMachine];
   const check = (): string => {

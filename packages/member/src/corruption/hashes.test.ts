@@ -5,7 +5,10 @@ import { compactHashVerdict, differsFromPeers, type HashAnswer, type PeerHash, p
 
 const LEADER = 1n;
 
-/** "hash", "hash@compact" or "hash@compact#current"; compacted at 5, at revision 10. */
+/**
+ * Parses "hash", "hash@compact" or "hash@compact#current". By default the compact revision is 5 and the current
+ * revision 10.
+ */
 function hashOf(text: string): HashKv {
   const [, hash, compact = "5", current = "10"] = /^(\d+)(?:@(-?\d+))?(?:#(\d+))?$/.exec(text)!;
   return { hash: Number(hash), compactRevision: Number(compact), revision: Number(current), hashRevision: 10 };
@@ -19,7 +22,7 @@ const SILENT: Readonly<Record<string, HashAnswer>> = {
   broken: { kind: "failed", message: "" },
 };
 
-/** Members 2, 3, … with these answers. */
+/** Returns members 2, 3, … with these responses. */
 function peersOf(answers: readonly string[]): PeerHash[] {
   return answers.map((text, i) => ({
     memberId: BigInt(i + 2),
@@ -28,7 +31,7 @@ function peersOf(answers: readonly string[]): PeerHash[] {
 }
 
 // covers: ST-05 (etcd#14457), ST-08 (etcd#15548)
-test("a member may not start if another has another hash at the same point; who cannot be compared with says nothing", () => {
+test("a member may not start if a peer has a different hash at the same revision; incomparable peers are ignored", () => {
   const table: [peers: string[], differs: boolean][] = [
     [[], false],
     [["7", "7"], false],
@@ -42,23 +45,23 @@ test("a member may not start if another has another hash at the same point; who 
 });
 
 // covers: ST-05, ST-06, ST-07 (etcd#14828), ST-08
-test("periodic: most of the members decide who is corrupt, else the leader's hash counts", () => {
+test("in the periodic check the majority's hash identifies corrupt members, or else the leader's hash does", () => {
   const table: [first: string, second: string, peers: string[], corrupt: bigint[]][] = [
     ["7", "7", [], []],
     ["7", "7", ["7", "7"], []],
-    // Keys that change under the leader's hands.
+    // The leader's own hash changes at the same revision.
     ["7", "8", ["7", "7"], [LEADER]],
-    // Written to, or compacted, between the two: nothing to compare.
+    // A write or a compaction between the two hashes makes them incomparable.
     ["7", "8@6", ["7", "7"], []],
     ["7", "7", ["7", "8"], [3n]],
     ["7", "7", ["8", "7"], [2n]],
     ["7", "7", ["8", "8"], [LEADER]],
     ["7", "7", ["8", "9", "7", "7"], [2n, 3n]],
-    // No majority: the first that differs.
+    // Without a majority, the first member that differs is reported.
     ["7", "7", ["8"], [2n]],
     ["7", "7", ["8", "9"], [2n]],
     ["7", "7", ["unreachable", "8"], [3n]],
-    // Not at the same point, or no answer at all.
+    // A different compact revision, or no response at all.
     ["7", "7", ["8@4", "unreachable"], []],
     ["7", "7", Object.keys(SILENT), []],
     // Ahead of the leader.
@@ -72,7 +75,7 @@ test("periodic: most of the members decide who is corrupt, else the leader's has
 });
 
 // covers: ST-06, ST-07, ST-08
-test("compaction hashes: the same, different with the members outside the majority, or not known", () => {
+test("compaction hashes are equal, different for the members outside the majority, or unknown", () => {
   const different = (...corrupt: bigint[]) => ({ kind: "different", corrupt });
   const table: [peers: string[], verdict: ReturnType<typeof compactHashVerdict>][] = [
     [["7", "7"], { kind: "same" }],
@@ -83,7 +86,7 @@ test("compaction hashes: the same, different with the members outside the majori
     [["7", "8"], different(3n) as never],
     [["8", "8"], different(LEADER) as never],
     [["8", "9", "7", "7"], different(2n, 3n) as never],
-    // Nobody has a majority: nobody knows who.
+    // Without a majority, the corrupt member is unknown.
     [["8"], different(0n) as never],
     [["8", "9"], different(0n) as never],
     [["8", "unreachable"], different(0n) as never],

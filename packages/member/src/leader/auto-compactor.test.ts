@@ -13,13 +13,13 @@ import { AutoCompactor } from "./auto-compactor.ts";
 
 const MINUTE_MS = 60_000;
 
-/** A compactor in a world where one revision is made every minute, from 1 at the start. */
+/** A compactor for a store that gains one revision per minute, starting at 1. */
 class Fixture {
   readonly platform = new ManualPlatform();
-  /** "minute: revision". */
+  /** The proposed compactions, as "minute: revision". */
   readonly compacted: string[] = [];
   isLeader = true;
-  /** What proposals come to; "silence": nothing is heard of them. */
+  /** The result of each proposal; "silence" means that it never completes. */
   outcome: ErrorKind | null | "silence" = null;
   readonly compactor: AutoCompactor;
   readonly #startMs = this.platform.nowMs;
@@ -51,13 +51,13 @@ class Fixture {
   advance(minutes: number): void {
     const untilMs = this.platform.nowMs + minutes * MINUTE_MS;
     while (this.platform.fireNext(untilMs)) {
-      // Until nothing is due.
+      // Run until no timer is due.
     }
   }
 }
 
 // covers: QU-09
-test("periodic: after one retention, and then every hour at most, the past beyond the retention goes", () => {
+test("periodic mode compacts history older than the retention, after one retention period and then at most hourly", () => {
   const table: [retention: string, minutes: number, compacted: string[]][] = [
     ["1", 190, ["60: 1", "120: 55", "180: 115"]],
     ["60m", 60, ["60: 1"]],
@@ -71,14 +71,14 @@ test("periodic: after one retention, and then every hour at most, the past beyon
   }
 });
 
-test("revision: every five minutes all but the last so many go", () => {
+test("revision mode compacts all but the last n revisions every five minutes", () => {
   const fixture = new Fixture("revision", "10");
   fixture.advance(31);
   assert.deepEqual(fixture.compacted, ["10: 1", "15: 6", "20: 11", "25: 16", "30: 21"]);
 });
 
 // covers: QU-09
-test("only the leader compacts, by what it has seen as a follower", () => {
+test("only the leader compacts, using the samples that it took as a follower", () => {
   for (const [mode, retention, first] of [
     ["periodic", "1h", "126: 61"],
     ["revision", "10", "125: 116"],
@@ -93,7 +93,7 @@ test("only the leader compacts, by what it has seen as a follower", () => {
   }
 });
 
-test("what was refused or lost is tried again at the next look, what was compacted already is done", () => {
+test("a rejected or lost compaction is retried at the next check, and an already compacted revision counts as success", () => {
   const fixture = new Fixture("periodic", "1h");
   fixture.outcome = "Timeout";
   fixture.advance(60);
@@ -103,7 +103,7 @@ test("what was refused or lost is tried again at the next look, what was compact
   assert.deepEqual(fixture.compacted, ["60: 1", "66: 1"]);
 });
 
-test("one that nothing is heard of yet is not proposed twice, and a stop ends it all", () => {
+test("a pending compaction is not proposed twice, and a stop cancels all checks", () => {
   const fixture = new Fixture("revision", "10");
   fixture.outcome = "silence";
   fixture.advance(60);
@@ -112,13 +112,13 @@ test("one that nothing is heard of yet is not proposed twice, and a stop ends it
   assert.equal(fixture.platform.timerCount, 0);
 });
 
-test("nothing is compacted where nothing was written since", () => {
+test("nothing is compacted if nothing was written since the last compaction", () => {
   const fixture = new Fixture("revision", "1000");
   fixture.advance(60);
   assert.deepEqual(fixture.compacted, []);
 });
 
-test("a cluster compacts itself, and goes on when another member leads", async () => {
+test("a cluster compacts automatically, and continues after a leader change", async () => {
   const cluster = await SimulatedCluster.serving(3, { autoCompaction: { mode: "revision", retention: 5 } });
   const put = (): void => {
     for (let i = 0; i < 10; i++) {

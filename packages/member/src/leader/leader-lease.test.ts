@@ -1,4 +1,4 @@
-/** A leader whose clock may stand still, and rounds that the test answers. */
+/** Tests a leader whose ticks may pause, with ReadIndex rounds that the test completes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Role } from "@quorate/raft";
@@ -12,7 +12,7 @@ class Leader {
   wallAheadMs = 0;
   lastTickMs = 1000;
   role: Role = Role.Leader;
-  /** Under way. */
+  /** The rounds in progress. */
   readonly rounds: ReadWaiter[] = [];
   readonly leaderLease: LeaderLease;
 
@@ -25,14 +25,14 @@ class Leader {
     this.rounds.push(waiter);
   }
 
-  /** As the member does: doubt first, then raft's clock goes on. */
+  /** Ticks in the same order as Member: the leader lease first, then Raft. */
   tickAfter(ms: number): void {
     this.nowMs += ms;
     this.leaderLease.tick();
     this.lastTickMs = this.nowMs;
   }
 
-  /** What `confirm` said by now. */
+  /** Returns the results that `confirm` has delivered so far. */
   asked(): boolean[] {
     const heard: boolean[] = [];
     this.leaderLease.confirm((isLeader) => heard.push(isLeader));
@@ -40,7 +40,7 @@ class Leader {
   }
 }
 
-test("a leader whose clock ticks is believed at once, one that leads no more is not", () => {
+test("a leader whose ticks are on time is trusted immediately, and a deposed one is not", () => {
   const leader = new Leader();
   for (let i = 0; i < 10; i++) leader.tickAfter(HEARTBEAT_MS);
   assert.deepEqual(leader.asked(), [true]);
@@ -50,7 +50,7 @@ test("a leader whose clock ticks is believed at once, one that leads no more is 
 });
 
 // covers: LE-01 (etcd#16822), LE-02
-test("after a pause ticks alone restore nothing, a round among the members does", () => {
+test("after a pause, only a quorum's confirmation restores trust, not ticks alone", () => {
   const leader = new Leader();
   leader.nowMs += 3 * HEARTBEAT_MS + 1;
   assert.equal(leader.leaderLease.isTrustedLeader, false);
@@ -66,7 +66,7 @@ test("after a pause ticks alone restore nothing, a round among the members does"
   assert.deepEqual(heard, [true]);
 });
 
-test("a round that fails leaves the doubt, and the next tick begins another", () => {
+test("a failed round leaves the leader unconfirmed, and the next tick starts another", () => {
   const leader = new Leader();
   leader.tickAfter(10 * HEARTBEAT_MS);
   leader.rounds.shift()!.readFailed("Timeout");
@@ -75,7 +75,7 @@ test("a round that fails leaves the doubt, and the next tick begins another", ()
   assert.equal(leader.rounds.length, 1);
 });
 
-test("the doubt ends with the leadership, and a pause in the next one raises it anew though a round is under way", () => {
+test("losing leadership resets the state, and a pause in the next term needs confirmation again even if a round is in progress", () => {
   const leader = new Leader();
   leader.tickAfter(10 * HEARTBEAT_MS);
   leader.role = Role.Follower;
@@ -88,7 +88,7 @@ test("the doubt ends with the leadership, and a pause in the next one raises it 
   assert.equal(leader.leaderLease.isTrustedLeader, false);
 });
 
-test("a leader that ticks in time renews only for half an election timeout from the start of a round that confirmed it", () => {
+test("a leader with timely ticks renews leases only for half an election timeout from the start of a confirming round", () => {
   const leader = new Leader();
   assert.equal(leader.leaderLease.mayRenew(), false);
   leader.leaderLease.confirmWithQuorum(() => {});
@@ -102,7 +102,7 @@ test("a leader that ticks in time renews only for half an election timeout from 
   assert.equal(leader.rounds.length, 1, "the next round was begun in time, and nobody has answered it");
 });
 
-test("a pause that only the wall clock shows ends the renewals, as does a wall clock that is set back", () => {
+test("renewals stop after a pause that only the wall clock shows, and after the wall clock is set back", () => {
   for (const wallAheadMs of [501, -501]) {
     const leader = new Leader();
     leader.leaderLease.confirmWithQuorum(() => {});

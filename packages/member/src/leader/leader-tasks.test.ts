@@ -1,4 +1,4 @@
-/** What a leader says about leases while an entry takes many turns to apply, and clients go on. */
+/** Tests how a leader handles leases during a long-running entry, while clients keep sending requests. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -34,7 +34,7 @@ function grant(simulated: SimulatedMember, TTL: number) {
   return simulated.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL });
 }
 
-/** Keys of which each turn removes eight. */
+/** Writes keys, of which each turn can remove eight. */
 function fill(simulated: SimulatedMember, lease: bigint): void {
   const success = Array.from({ length: 300 }, (_, i) => ({
     requestPut: { key: Buffer.from(`k${i}`), value: FIRST, lease },
@@ -43,7 +43,7 @@ function fill(simulated: SimulatedMember, lease: bigint): void {
   simulated.settle();
 }
 
-/** Turns, each of which takes long, while an entry is applied in parts; `act` hears how long that has taken. */
+/** Runs slow turns while an entry is partially applied. `act` is called with the elapsed time. */
 function applySlowly(simulated: SimulatedMember, act: (passedMs: number) => void): void {
   const { platform, member } = simulated;
   for (let event = 0; !member.state.store.isWriting; event++) turn(simulated, event);
@@ -62,7 +62,7 @@ function turn(simulated: SimulatedMember, event: number): void {
   while (simulated.platform.fireNext(untilMs));
 }
 
-test("a lease that is granted anew while the old one of its id is revoked keeps its keys", async () => {
+test("a lease that is granted again while the old lease with its ID is being revoked keeps its keys", async () => {
   const simulated = await boot();
   grant(simulated, 2);
   simulated.settle();
@@ -103,7 +103,7 @@ test("a renewal is not undone by a checkpoint that was due before it", async () 
   assert.ok(simulated.member.state.lessor.timeToLive(LEASE)!.remainingSeconds! > 580);
 });
 
-test("no checkpoint is made at a cluster version at which a start would forget it", async () => {
+test("no lease checkpoint is proposed at a cluster version that does not persist it", async () => {
   for (const [version, isRecorded] of [
     ["3.0.0", false],
     ["3.7.0", true],
@@ -119,7 +119,7 @@ test("no checkpoint is made at a cluster version at which a start would forget i
   }
 });
 
-/** A leader of this version in a cluster at 3.6.0 that goes down to it, with one other member. */
+/** Returns a leader of this version, with one peer, in a cluster at 3.6.0 that is being downgraded. */
 function monitorOf(
   serverVersion: string,
   other: string | null,
@@ -157,7 +157,7 @@ function monitorOf(
   return { monitor, proposed };
 }
 
-test("a downgrade ends by itself when every member runs the target's version, and the cluster stays there", () => {
+test("a downgrade finishes automatically when every member runs the target version, and the cluster version stays there", () => {
   const { monitor, proposed } = monitorOf("3.6.14", "3.6.2");
   for (let i = 0; i < 2; i++) {
     monitor.checkDowngrade();
@@ -166,7 +166,7 @@ test("a downgrade ends by itself when every member runs the target's version, an
   assert.deepEqual(proposed, ["downgrade false"]);
 });
 
-test("nothing is decided without a member that joined while the others were asked", () => {
+test("no version is decided if a member joined while the versions were being fetched", () => {
   const { monitor, proposed } = monitorOf("3.6.14", "3.6.2", (membership) => {
     if (membership.member(3n) !== undefined) return;
     membership.add({ id: 3n, name: "", peerUrls: ["http://m3:1"], clientUrls: [], isLearner: false });
@@ -175,7 +175,7 @@ test("nothing is decided without a member that joined while the others were aske
   assert.deepEqual(proposed, []);
 });
 
-test("it goes on while a member runs another version, or does not say which", () => {
+test("a downgrade continues while a member runs another version or does not report one", () => {
   for (const other of ["3.7.1", "3.5.9", "newest", null]) {
     const { monitor, proposed } = monitorOf("3.6.14", other);
     monitor.checkDowngrade();

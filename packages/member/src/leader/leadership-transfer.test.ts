@@ -19,7 +19,7 @@ function make(): { platform: ManualPlatform; leadership: Leadership; asked: bigi
 }
 
 // covers: RA-22
-test("a transfer ends when the target leads, and not before", () => {
+test("a leadership transfer completes when the target is leader, and not before", () => {
   const { leadership, asked, heard } = make();
   leadership.changed(1n, true);
   leadership.transfer(2n, 1000, (error) => heard.push(error?.kind ?? "done"));
@@ -30,7 +30,7 @@ test("a transfer ends when the target leads, and not before", () => {
   assert.deepEqual(heard, ["done"]);
 });
 
-test("a transfer that takes too long is given up", () => {
+test("a leadership transfer that takes too long fails", () => {
   const { platform, leadership, heard } = make();
   leadership.changed(1n, true);
   leadership.transfer(2n, 1000, (error) => heard.push(error?.kind ?? "done"));
@@ -42,7 +42,7 @@ test("a transfer that takes too long is given up", () => {
   assert.deepEqual(heard, ["TransferFailed"]);
 });
 
-test("times without a leader, and of our own elections, are remembered", () => {
+test("the times of losing the leader and of this member's elections are recorded", () => {
   const { platform, leadership } = make();
   assert.equal(leadership.leaderlessSinceMs, platform.nowMs);
   leadership.changed(2n, false);
@@ -57,7 +57,7 @@ test("times without a leader, and of our own elections, are remembered", () => {
   assert.equal(leadership.lastElectedMs, platform.nowMs);
 });
 
-test("a proposal that ran out of time is told the likeliest reason", () => {
+test("a proposal that timed out fails with the most likely reason", () => {
   const table: {
     name: string;
     leader: bigint;
@@ -92,7 +92,7 @@ test("a proposal that ran out of time is told the likeliest reason", () => {
   }
 });
 
-/** One of five members, the last of which leads. */
+/** One of five members, the last of which is the leader. */
 class Fixture {
   readonly consensus = {
     role: Role.Follower as Role,
@@ -123,7 +123,9 @@ class Fixture {
     );
   }
 
-  /** The leader ends; `meanwhile` happens before our turn comes. Whether we stand for election then. */
+  /**
+   * Lets the leader exit, and runs `meanwhile` before this member's slot. Returns true if the member then campaigns.
+   */
   standsAfter(meanwhile: (consensus: Fixture["consensus"]) => void): boolean {
     this.succession.memberGone(5n, "has exited");
     meanwhile(this.consensus);
@@ -132,7 +134,7 @@ class Fixture {
   }
 }
 
-test("a leader that has handed over follows for a moment before it stops; one that could not stops at once", () => {
+test("after a transfer a leader briefly follows before it stops; after a failed transfer it stops immediately", () => {
   for (const error of [null, new Error("not in time")]) {
     const timers: (() => void)[] = [];
     const succession = new FastFailover(
@@ -153,7 +155,7 @@ test("a leader that has handed over follows for a moment before it stops; one th
   }
 });
 
-test("a follower stands for election when the leader has ended, unless there has been an election or a leader since", () => {
+test("a follower campaigns when the leader has exited, unless there has been an election or a new leader since", () => {
   assert.equal(
     new Fixture(1n).standsAfter(() => {}),
     true,
@@ -170,7 +172,7 @@ test("a follower stands for election when the leader has ended, unless there has
   );
 });
 
-test("no two followers stand for election at the same moment, however chance has it", () => {
+test("no two followers campaign at the same moment, whatever their random delays", () => {
   const span = (id: bigint): [number, number] => {
     const [least, most] = [new Fixture(id, 0), new Fixture(id, 0.999)];
     for (const fixture of [least, most]) fixture.succession.memberGone(5n, "has exited");
@@ -181,13 +183,13 @@ test("no two followers stand for election at the same moment, however chance has
   assert.ok(spans[3]![1] < 200);
 });
 
-test("a leader's end is one reason to stand for election, however often it is told", () => {
+test("a leader's exit causes one campaign, however often it is reported", () => {
   const fixture = new Fixture(1n);
   fixture.succession.memberGone(5n, "has exited");
   fixture.consensus.leader = 5n;
   fixture.succession.memberGone(5n, "has exited");
   assert.equal(fixture.timers.length, 1);
-  // The next leader ends before our turn has come.
+  // The next leader exits before this member's slot.
   fixture.consensus.electionsSeen++;
   fixture.consensus.leader = 4n;
   fixture.succession.memberGone(4n, "has exited");
@@ -196,19 +198,19 @@ test("a leader's end is one reason to stand for election, however often it is to
   assert.equal(fixture.consensus.campaigns, 1);
 });
 
-test("who is no voter has no turn", () => {
+test("a non-voter does not campaign", () => {
   const fixture = new Fixture(7n);
   fixture.succession.memberGone(5n, "has exited");
   assert.equal(fixture.timers.length, 0);
 });
 
-test("who is not the leader may end without an election", () => {
+test("a follower's exit causes no election", () => {
   const fixture = new Fixture(1n);
   fixture.succession.memberGone(2n, "has exited");
   assert.equal(fixture.timers.length, 0);
 });
 
-test("five members that lose their leader again and again elect the next one at once, and leave it in peace", async () => {
+test("five members that repeatedly lose their leader elect the next one immediately, and do not disrupt it", async () => {
   const cluster = await SimulatedCluster.serving(5);
   cluster.latencyMs = 12;
   cluster.advance(1000);
@@ -217,7 +219,7 @@ test("five members that lose their leader again and again elect the next one at 
     const others = cluster.followers;
     const { term } = old.member.consensus;
     cluster.partition(old);
-    // Both streams from it say so, and not to all at the same time.
+    // Both streams from the leader report its exit, to each follower at a different time.
     for (const [i, { networkCallbacks: callbacks }] of others.entries()) {
       for (const delayMs of [i, 2 * i]) cluster.platform.after(delayMs, () => callbacks!.peerGone(old.id));
     }
@@ -232,7 +234,7 @@ test("five members that lose their leader again and again elect the next one at 
   }
 });
 
-test("five members that remove their leader elect the next one at once, and leave it in peace", async () => {
+test("five members that remove their leader elect the next one immediately, and do not disrupt it", async () => {
   const cluster = await SimulatedCluster.serving(5, { strictReconfigCheck: false });
   cluster.latencyMs = 12;
   cluster.advance(1000);
@@ -247,7 +249,7 @@ test("five members that remove their leader elect the next one at once, and leav
   for (const { member } of others) assert.equal(member.consensus.term, term + 1);
 });
 
-test("a follower that connects again catches up without waiting for the next heartbeat", async () => {
+test("a follower that reconnects catches up without waiting for the next heartbeat", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   const [away, other] = cluster.followers;

@@ -15,13 +15,13 @@ function put(simulated: SimulatedMember, key: string, valueBytes = 900): number 
   return simulated.call(PUT, PutRequest, request, PutResponse).header!.revision;
 }
 
-/** With a write each second, revisions count seconds. Compactions come every two. */
+/** With one write per second, revisions count seconds. A compaction runs every two seconds. */
 function assertRetentionKept({ revision, compactRevision }: { revision: number; compactRevision: number }): void {
   const keptMs = (revision - compactRevision) * 1000;
   assert.ok(keptMs >= RETENTION_MS - 1000 && keptMs <= RETENTION_MS + 4000, `${keptMs} ms are kept`);
 }
 
-test("a member that restarts all the time keeps the retention, no more and no less", async () => {
+test("a member that restarts constantly keeps exactly the retention period", async () => {
   const simulated = await SimulatedMember.serving({ settings: RECENT });
   for (let second = 1; second < 100; second++) {
     put(simulated, "k");
@@ -33,7 +33,7 @@ test("a member that restarts all the time keeps the retention, no more and no le
   }
 });
 
-test("a new leader goes on where the old one has stopped", async () => {
+test("a new leader continues compacting where the old one stopped", async () => {
   const cluster = await SimulatedCluster.serving(3, RECENT);
   const write = (seconds: number): void => {
     for (let i = 0; i < seconds; i++) {
@@ -49,7 +49,7 @@ test("a new leader goes on where the old one has stopped", async () => {
   assert.ok(compactRevision >= 10 && compactRevision <= 14, `after 60 seconds ${compactRevision} is compacted`);
 });
 
-test("a history that nears its limit loses its oldest part, and no write is refused", async () => {
+test("a history near its limit has its oldest part compacted, and no write is rejected", async () => {
   const simulated = await SimulatedMember.serving({ settings: SHORT });
   const sizes: number[] = [];
   for (let i = 0; i < 200; i++) {
@@ -60,7 +60,7 @@ test("a history that nears its limit loses its oldest part, and no write is refu
   assert.ok(Math.max(...sizes) < 20_000 && Math.min(...sizes.slice(20)) > 9000, String(sizes));
 });
 
-test("writes go on after a delete that is larger than the history's limit", async () => {
+test("writes continue after a delete that is larger than the history limit", async () => {
   const simulated = await SimulatedMember.serving({ settings: SHORT });
   for (let i = 0; i < 70; i++) put(simulated, `k${i}`);
   const all = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
@@ -71,7 +71,7 @@ test("writes go on after a delete that is larger than the history's limit", asyn
   assert.equal(simulated.member.spaceQuota.usage.historyBytes, 0);
 });
 
-test("while a reader holds compactions back, writes end at the sum of the limits, and go on by themselves afterwards", async () => {
+test("while a reader blocks compaction, writes are rejected at the sum of the limits, and resume automatically afterwards", async () => {
   const simulated = await SimulatedMember.serving({ settings: SHORT });
   const { state, spaceQuota: space } = simulated.member;
   state.store.pin(1);

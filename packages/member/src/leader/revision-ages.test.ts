@@ -6,12 +6,15 @@ import { RevisionAges } from "./revision-ages.ts";
 const HOUR_MS = 3_600_000;
 const YEAR = 365 * 24;
 
-/** A member that notes every hour, in a store that gets a revision every hour: the revision is the hour in which it was made. */
+/**
+ * A member that samples hourly, with a store that gains one revision per hour, so a revision equals the hour of its
+ * creation.
+ */
 class Fixture {
   hour = 1;
   /** How many hours this member's clock is ahead. */
   ahead = 0;
-  /** The same for whoever stamps the writes; null: they have no time. */
+  /** The same for the member that timestamps the writes; null if the writes have no timestamps. */
   writerAhead: number | null = 0;
   readonly #stamps = new Backend({ storage: new MemoryStorage() }).revisionMetadata;
   #revision = 1;
@@ -51,14 +54,14 @@ class Fixture {
   }
 }
 
-test("a day is kept, however often the member restarts", () => {
+test("a day of history is kept, however often the member restarts", () => {
   assert.equal(new Fixture().pass(100).keptHours, 24);
   assert.equal(new Fixture().pass(100, { restartsEvery: 6 }).keptHours, 25);
   const idle = new Fixture().pass(10).pass(30, { isIdle: true, restartsEvery: 6 });
   assert.equal(idle.keptHours, 30, "all that was written goes, also if nothing follows it");
 });
 
-test("revisions without a time go after a day of running, or when a later one is a day old", () => {
+test("revisions without a timestamp expire after a day of uptime, or when a later revision is a day old", () => {
   const unknown = Object.assign(new Fixture(), { writerAhead: null as number | null });
   assert.equal(unknown.pass(60).keptHours, 24);
   unknown.restart();
@@ -67,7 +70,7 @@ test("revisions without a time go after a day of running, or when a later one is
   assert.equal(unknown.pass(10, { restartsEvery: 6 }).keptHours, 25);
 });
 
-test("a clock that jumps ahead takes nothing early: while the member runs, while it is down, or at one member alone", () => {
+test("a forward clock jump compacts nothing early: while the member runs, while it is down, or on one member only", () => {
   for (const [ahead, writerAhead, isRestarted] of [
     [YEAR, YEAR, false],
     [YEAR, YEAR, true],
@@ -83,7 +86,7 @@ test("a clock that jumps ahead takes nothing early: while the member runs, while
   }
 });
 
-test("a write by a clock far behind takes no newer ones with it, and one by a clock far ahead holds nothing for ever", () => {
+test("a timestamp far in the past does not expire newer revisions, and one far in the future does not block compaction forever", () => {
   for (const writerAhead of [-YEAR, YEAR]) {
     const fixture = new Fixture().pass(50);
     Object.assign(fixture, { writerAhead }).pass(1);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fanOut } from "./fan-out.ts";
 
-test("all members are asked before one answers, and the answers keep the members' order", async () => {
+test("all requests are sent before any response arrives, and the responses keep the members' order", async () => {
   const waiting = new Map<string, (outcome: unknown) => void>();
   const asked = fanOut(["a", "b", "c", "d"], (name) => new Promise((resolve) => waiting.set(name, resolve)));
   waiting.get("d")!(false);

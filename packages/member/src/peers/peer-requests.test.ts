@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { LeaderRequest } from "./peer-requests.ts";
 
-/** A follower's inquiry, which the test answers by hand. */
+/** Starts a follower's request to the leader, which the test completes manually. */
 async function inquiry() {
   const cluster = await SimulatedCluster.serving(3);
   const { member } = cluster.followers[0]!;
@@ -21,7 +21,7 @@ async function inquiry() {
   return { cluster, asked, told, inquirer: handler, timeoutMs: member.requestTimeoutMs };
 }
 
-test("the leader is asked again after a failure, and its answer is told once", async () => {
+test("a request to the leader is retried after a failure, and its response is delivered once", async () => {
   const { cluster, asked, told, timeoutMs } = await inquiry();
   asked[0]!("failed");
   cluster.advance(100);
@@ -31,14 +31,14 @@ test("the leader is asked again after a failure, and its answer is told once", a
   assert.deepEqual([asked.length, told], [2, ["first"]]);
 });
 
-test("a leader that is silent is given up at the request timeout", async () => {
+test("a request to an unresponsive leader fails at the request timeout", async () => {
   const { cluster, asked, told, timeoutMs } = await inquiry();
   cluster.advance(timeoutMs + 1);
   asked[0]!("late");
   assert.deepEqual(told, ["Timeout"]);
 });
 
-test("when nobody waits any more, nothing is asked or told, whether a question is open or has failed", async () => {
+test("once no caller is waiting, nothing is retried or delivered, whether a request is pending or has failed", async () => {
   for (const hasFailed of [false, true]) {
     const { cluster, asked, told, inquirer: handler, timeoutMs } = await inquiry();
     if (hasFailed) asked[0]!("failed");

@@ -27,7 +27,7 @@ function passOn(cluster: SimulatedCluster, type: EntryType, data: Uint8Array): v
   cluster.settle();
 }
 
-test("a change that nobody could apply never enters the log, whoever passes it on", async () => {
+test("a forwarded configuration change that no member could apply never enters the Raft log", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const good = { id: 5n, ...encodeChange({ kind: "remove", id: 77n }) };
   const member = { id: 9n, peerUrls: ["http://m9:2380"], isLearner: false, name: "", clientUrls: [] };
@@ -51,7 +51,7 @@ test("a change that nobody could apply never enters the log, whoever passes it o
   assert.equal(cluster.leader.member.consensus.commitIndex, before + 1, "refused by every member alike, and no worse");
 });
 
-test("an operation that nobody could apply or knows never enters the log either", async () => {
+test("a forwarded operation that is unknown or cannot be applied never enters the Raft log", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const before = cluster.leader.member.consensus.commitIndex;
   const operation = (op: RaftOp, bytes: Uint8Array): Uint8Array =>

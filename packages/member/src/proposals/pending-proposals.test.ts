@@ -21,12 +21,12 @@ function pendingOf(id: number, startedMs: number, sizeBytes: number, handler: Pr
   return pending;
 }
 
-test("each proposal is taken once, and one that nobody added never", () => {
+test("each proposal can be taken once, and an unknown ID returns nothing", () => {
   const pendings = new PendingProposals();
   const one = pendingOf(1000, 0, 5, new Heard());
   pendings.add(one);
   assert.equal(pendings.take(1001), undefined);
-  // It has the same place in the ring.
+  // This ID maps to the same slot of the ring.
   assert.equal(pendings.take(1000 + 1024), undefined);
   assert.equal(pendings.take(1000), one);
   assert.equal(pendings.take(1000), undefined);
@@ -34,7 +34,7 @@ test("each proposal is taken once, and one that nobody added never", () => {
 });
 
 // covers: RA-19, QU-04
-test("whatever comes and goes in whatever order, a Map says the same", () => {
+test("the ring behaves like a Map for any order of additions and removals", () => {
   for (let seed = 0; seed < 30; seed++) {
     const random = new SeededRandom(seed);
     const handler = new Heard();
@@ -82,7 +82,7 @@ test("whatever comes and goes in whatever order, a Map says the same", () => {
   }
 });
 
-test("a proposal made while others are failed waits for its own end", () => {
+test("a proposal added while others are being failed is not failed with them", () => {
   const pendings = new PendingProposals();
   const handler: ProposalHandler = {
     applied: () => {},
@@ -97,7 +97,7 @@ test("a proposal made while others are failed waits for its own end", () => {
   assert.notEqual(pendings.take(2000), undefined);
 });
 
-test("request ids ascend, never repeat, tell members apart, and go on above those of a life before", () => {
+test("request IDs ascend, never repeat, differ between members, and continue above those from before a restart", () => {
   const first = new RequestIds(0xabcd_0000_0000_1234n, 1_700_000_000_000);
   assert.equal(first.high, 0x1234);
   let last = 0;
@@ -106,7 +106,7 @@ test("request ids ascend, never repeat, tell members apart, and go on above thos
     assert.ok(id > last && id < 2 ** 48);
     last = id;
   }
-  // 1000 ids in 4 ms are as many as a life may use and still be restarted at once.
+  // 1000 IDs in 4 ms is about the highest rate that still allows an immediate restart.
   const second = new RequestIds(0xabcd_0000_0000_1234n, 1_700_000_000_004);
   assert.ok(second.next() > last);
 });
@@ -119,7 +119,7 @@ test("a lease id that the server chooses is a positive int64", () => {
   }
 });
 
-test("an outcome keeps nothing of the entry before", () => {
+test("an apply result keeps nothing from the previous entry", () => {
   const outcome = new ApplyResult();
   const fresh = JSON.stringify({ ...new ApplyResult(), leaseId: "0" });
   outcome.error = "Compacted";
@@ -139,7 +139,7 @@ class Fixture {
   readonly #failed = { applied: () => {}, failed: () => {} };
   #id = 0;
 
-  /** Writes until the client is refused. Returns how many writes were admitted. */
+  /** Writes until the client is rejected. Returns the number of admitted writes. */
   fill(client: () => FakeCall, sizeBytes: number): number {
     const data = Buffer.alloc(sizeBytes);
     for (let admitted = 0; ; admitted++) {
@@ -152,7 +152,7 @@ class Fixture {
   }
 }
 
-/** A call of this user's, on a connection of its own. */
+/** Returns a call of this user on its own connection. */
 function callOf(user: string): FakeCall {
   const call = new FakeCall("/put");
   rememberCaller(call, { user, revision: null });
@@ -163,7 +163,7 @@ for (const [what, sizeBytes, most] of [
   ["small", 100, 200_000],
   ["large", MIB, 192],
 ] as const) {
-  test(`a user who fills the room with ${what} writes, by any number of connections, is refused, and others go on`, () => {
+  test(`a user who fills the queue with ${what} writes, over any number of connections, is rejected while other users continue`, () => {
     const fixture = new Fixture();
     assert.equal(
       fixture.fill(() => callOf("alice"), sizeBytes),
@@ -181,7 +181,7 @@ for (const [what, sizeBytes, most] of [
   });
 }
 
-test("without users, whoever fills the room is known by the connection", () => {
+test("without auth, the client that fills the queue is identified by its connection", () => {
   const fixture = new Fixture();
   const flood = new FakeCall("/put");
   fixture.fill(() => flood, MIB);
@@ -189,6 +189,6 @@ test("without users, whoever fills the room is known by the connection", () => {
   assert.equal(fixture.places.admits(new FakeCall("/put"), MIB), true);
 });
 
-test("a write that waits alone may have any size", () => {
+test("a write into an empty queue may have any size", () => {
   assert.equal(new Fixture().places.admits(callOf("alice"), 300 * MIB), true);
 });

@@ -1,5 +1,6 @@
 /**
- * When what is proposed is refused, before it gets anywhere near the log. What becomes of a write that was on its way to a leader when that ended.
+ * Tests when proposals are rejected before they reach Raft, and what happens to a write in transit when its leader
+ * fails.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -23,14 +24,14 @@ import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/sim
 import type { PendingProposal, ProposalHandler } from "./pending-proposals.ts";
 import { Proposals } from "./proposals.ts";
 
-/** etcd's. */
+/** etcd's limit on the apply backlog. */
 const LAG = 5000;
 
 class Fixture {
-  /** What consensus was given. */
+  /** The number of proposals passed to Consensus. */
   count = 0;
   readonly proposed: PendingProposal[] = [];
-  /** What a caller was told at once. */
+  /** The errors of synchronously rejected proposals. */
   readonly refused: ErrorKind[] = [];
   readonly proposals: Proposals;
   readonly ids = new RequestIds(1n, 1_700_000_000_000);
@@ -84,7 +85,7 @@ class Fixture {
 }
 
 // covers: QU-10, LE-12
-test("too many requests are refused while so many committed entries wait to be applied, the member's own never", () => {
+test("client requests are rejected while the apply backlog is too long, but internal proposals never are", () => {
   const fixture = new Fixture();
   fixture.consensus.commitIndex = 10 + LAG;
   fixture.consensus.appliedIndex = 10;
@@ -101,7 +102,7 @@ test("too many requests are refused while so many committed entries wait to be a
   assert.equal(fixture.count, 3);
 });
 
-test("leases may be revoked at twice the load, if that was asked for", () => {
+test("lease revocations are accepted up to twice the backlog limit, if so configured", () => {
   const fixture = new Fixture(true);
   fixture.consensus.commitIndex = 2 * LAG;
   fixture.put();
@@ -112,7 +113,7 @@ test("leases may be revoked at twice the load, if that was asked for", () => {
   assert.equal(fixture.refused.length, 2);
 });
 
-test("changes of the membership are not refused for load", () => {
+test("membership changes are not rejected for load", () => {
   const fixture = new Fixture();
   fixture.consensus.commitIndex = 2 * LAG;
   const handler: ProposalHandler = { applied: () => {}, failed: () => assert.fail("it was refused") };
@@ -120,7 +121,7 @@ test("changes of the membership are not refused for load", () => {
   assert.equal(fixture.count, 1);
 });
 
-test("a request that is too large is refused, and all are once the member has stopped", () => {
+test("an oversized request is rejected, and so is every request after the member has stopped", () => {
   const fixture = new Fixture();
   fixture.put(1000);
   assert.deepEqual(fixture.refused, ["RequestTooLarge"]);
@@ -130,7 +131,10 @@ test("a request that is too large is refused, and all are once the member has st
   assert.deepEqual([fixture.count, fixture.refused.slice(1)], [0, ["Stopped", "Stopped"]]);
 });
 
-/** What consensus is given when the first entry of term 5 is applied, after two puts that raft got in term 4 and 5. */
+/**
+ * Returns what is proposed again when the first entry of term 5 is applied, after two puts that Raft got in terms 4 and
+ * 5.
+ */
 function againInTerm5(meanwhile: (fixture: Fixture) => void): readonly PendingProposal[] {
   const fixture = new Fixture();
   fixture.put();
@@ -144,11 +148,11 @@ function againInTerm5(meanwhile: (fixture: Fixture) => void): readonly PendingPr
 }
 
 // covers: RA-21
-test("what was lost with its leader is proposed again when the log shows it, and nothing else is", () => {
+test("only proposals that the Raft log proves lost with their leader are proposed again", () => {
   const again = againInTerm5(() => {});
   assert.equal(again.length, 1);
   assert.equal(again[0]!.proposedTerm, 0);
-  // One is applied, its successor is still on its way, and the third has not even been proposed.
+  // The first put is applied, the second is still in flight, and the third has not reached Raft.
   const applied = againInTerm5((fixture) => {
     const { ids } = fixture;
     fixture.proposals.entryApplied(ids.high, ids.next() - 3, new ApplyResult());
@@ -156,7 +160,7 @@ test("what was lost with its leader is proposed again when the log shows it, and
   assert.deepEqual(applied, []);
 });
 
-test("nothing is proposed again that may be among what a snapshot covers, or whose caller has hung up", () => {
+test("a proposal is not repeated if a snapshot may cover it or its client has disconnected", () => {
   assert.deepEqual(
     againInTerm5((fixture) => fixture.proposals.stateReplaced()),
     [],
@@ -172,7 +176,7 @@ test("nothing is proposed again that may be among what a snapshot covers, or who
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
 
-/** A call's status; null while it waits. */
+/** Returns a call's status code, or null while it is pending. */
 function codeOf({ status }: { readonly status: { readonly code: number } | null }): number | null {
   return status === null ? null : status.code;
 }
@@ -183,7 +187,7 @@ function versionOf(cluster: SimulatedCluster, machine: ClusterMachine, key: stri
 }
 
 // covers: RA-21
-test("a write that was lost with its leader takes effect once, as soon as there is another", async () => {
+test("a write that was lost with its leader takes effect once, as soon as there is a new leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   const [follower] = cluster.followers as [ClusterMachine];
@@ -191,7 +195,7 @@ test("a write that was lost with its leader takes effect once, as soon as there 
   const lost = follower.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from("v") });
   cluster.settle();
   assert.equal(codeOf(lost), null);
-  // An election timeout, and not the request's.
+  // About an election timeout, well below the request timeout.
   cluster.advance(2500);
   assert.equal(codeOf(lost), 0);
   assert.equal(PutResponse.decode(lost.messages[0]!, 0, lost.messages[0]!.length).header?.revision, 2);
@@ -201,7 +205,7 @@ test("a write that was lost with its leader takes effect once, as soon as there 
   assert.equal(versionOf(cluster, old, "k"), 1);
 });
 
-test("a member that joins gets ready at once though its first proposals were lost with a connection", async () => {
+test("a joining member becomes ready promptly although its first proposals were lost with a connection", async () => {
   const cluster = await SimulatedCluster.serving(1);
   const { term } = cluster.leader.member.consensus;
   cluster.leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("m2")] });
@@ -209,12 +213,12 @@ test("a member that joins gets ready at once though its first proposals were los
   let lost = 0;
   cluster.isLost = ({ type }) => type === MessageType.Prop && lost++ < 2;
   const joined = await cluster.join("m2");
-  // A heartbeat, and a few sweeps: not the time that a request may take.
+  // A heartbeat and a few sweeps, well below the request timeout.
   cluster.advance(2000);
   assert.deepEqual([joined.isReady, lost, cluster.leader.member.consensus.term], [true, 3, term]);
 });
 
-test("a client's write that may have arrived is not written again for a broken connection", async () => {
+test("a client's write that may have reached the leader is not repeated after a broken connection", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   let proposals = 0;
@@ -227,7 +231,7 @@ test("a client's write that may have arrived is not written again for a broken c
   assert.equal(proposals, 1);
 });
 
-test("what a leader could not commit before it was deposed is written once, by its successor", async () => {
+test("a write that a leader could not commit before it was deposed is applied once, under the next leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   cluster.partition(old);
@@ -240,7 +244,7 @@ test("what a leader could not commit before it was deposed is written once, by i
   for (const machine of cluster.machines) assert.equal(versionOf(cluster, machine, "k"), 1);
 });
 
-test("what its caller gave up while there was no leader is not written over what he wrote elsewhere since", async () => {
+test("a write canceled while there was no leader does not overwrite the client's later write through another member", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower, other] = cluster.followers as [ClusterMachine, ClusterMachine];
   const put = (machine: ClusterMachine, value: string): ReturnType<ClusterMachine["send"]> =>
@@ -260,7 +264,7 @@ test("what its caller gave up while there was no leader is not written over what
   assert.equal(Buffer.from(kvs[0]!.value).toString(), "new");
 });
 
-test("a stop ends the writes, changes of members and reads that wait for a quorum, at once", async () => {
+test("a stop immediately fails the writes, membership changes and reads that wait for a quorum", async () => {
   const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
   const { leader } = cluster;
   cluster.partition(leader);

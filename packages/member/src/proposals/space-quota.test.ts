@@ -1,4 +1,4 @@
-/** The quota, the alarm it raises, and how that ends. */
+/** Tests the storage quota, and how its alarm is raised and cleared. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -36,13 +36,13 @@ const NO_SPACE = "etcdserver: mvcc: database space exceeded";
 const ALL = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
 const ALARM = "/etcdserverpb.Maintenance/Alarm";
 
-/** What drives a machine: a member alone, or the cluster around it. */
+/** Advances the simulation: either a single member or a whole cluster. */
 interface Driver {
   settle(): void;
   advance(ms: number): void;
 }
 
-/** "" or the refusal. */
+/** Puts a key. Returns "" on success, or the error message. */
 function put(machine: SimulatedMachine, driver: Driver, key: string, valueBytes: number): string {
   const call = machine.send("/etcdserverpb.KV/Put", PutRequest, {
     key: Buffer.from(key),
@@ -52,7 +52,7 @@ function put(machine: SimulatedMachine, driver: Driver, key: string, valueBytes:
   return call.status!.message;
 }
 
-/** Until a write does not fit. */
+/** Puts keys until a write does not fit. */
 function fill(machine: SimulatedMachine, driver: Driver, valueBytes: number): void {
   for (let i = 0; i < 1000; i++) {
     const rejection = put(machine, driver, `k${i}`, valueBytes);
@@ -63,7 +63,7 @@ function fill(machine: SimulatedMachine, driver: Driver, valueBytes: number): vo
   assert.fail("the quota is never reached");
 }
 
-/** Deletes so many of the first keys for good. */
+/** Permanently removes this many of the first keys. */
 function free(simulated: SimulatedMember, count: number): void {
   for (let i = 0; i < count; i++) {
     const request = { key: Buffer.from(`k${i}`) };
@@ -84,7 +84,7 @@ function alarmsOf(machine: SimulatedMachine): string[] {
     .map(({ memberId, alarm }) => `${memberId === machine.member.id ? "own" : memberId} ${names[alarm]}`);
 }
 
-test("the alarm ends by itself when space was freed, and writes go on", async () => {
+test("the alarm is cleared automatically when space is freed, and writes resume", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   fill(simulated, simulated, 900);
   assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
@@ -99,13 +99,13 @@ test("the alarm ends by itself when space was freed, and writes go on", async ()
   assert.equal(put(simulated, simulated, "again", 900), "");
 });
 
-/** Overwrites one key until that is refused. */
+/** Overwrites one key until the write is rejected. */
 function overwrite(simulated: SimulatedMember): void {
   for (let i = 0; i < 1000; i++) if (put(simulated, simulated, "k0", 900) === NO_SPACE) return;
   assert.fail("the history's limit is never reached");
 }
 
-test("who overwrites one key meets the alarm when the history is as large as the quota, or as its own limit", async () => {
+test("overwriting one key raises the alarm when the history reaches the quota, or its own limit if set", async () => {
   for (const [settings, limitBytes] of [
     [{}, QUOTA],
     [{ historyLimitBytes: 100_000 }, 100_000],
@@ -123,7 +123,7 @@ test("who overwrites one key meets the alarm when the history is as large as the
   }
 });
 
-test("history does not count against the quota: a delete makes room without a compaction", async () => {
+test("history does not count against the quota: a delete frees space without a compaction", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   fill(simulated, simulated, 900);
   simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, DeleteRangeResponse);
@@ -134,7 +134,7 @@ test("history does not count against the quota: a delete makes room without a co
   assert.ok(dbSizeInUse > 1.3 * QUOTA, "and Status counts both");
 });
 
-test("a delete may take the history far beyond its limit, and the tombstones that its compaction leaves hold no alarm", async () => {
+test("a delete may push the history far beyond its limit, and the tombstones left by its compaction do not keep the alarm active", async () => {
   const simulated = await SimulatedMember.serving({ settings: { ...SETTINGS, historyLimitBytes: 1000 } });
   fill(simulated, simulated, 10);
   simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, DeleteRangeResponse);
@@ -145,7 +145,7 @@ test("a delete may take the history far beyond its limit, and the tombstones tha
   for (let i = 0; i < 3; i++) assert.equal(put(simulated, simulated, "again", 10), "");
 });
 
-test("an alarm that is still on its way when space is looked at ends when space is freed before the next look", () => {
+test("an alarm that is still pending during one check is cleared if space is freed before the next", () => {
   let usedBytes = QUOTA;
   let isRaised = false;
   let disarmed = 0;
@@ -179,7 +179,7 @@ test("an alarm that is still on its way when space is looked at ends when space 
   assert.equal(disarmed, 1);
 });
 
-test("a little space freed does not end the alarm: a tenth of the quota has to be free", async () => {
+test("freeing a little space does not clear the alarm: a tenth of the quota must be free", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   fill(simulated, simulated, 400);
   free(simulated, 1);
@@ -188,7 +188,7 @@ test("a little space freed does not end the alarm: a tenth of the quota has to b
   assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
 });
 
-test("it does not end before the write that did not fit would fit", async () => {
+test("the alarm is not cleared until the rejected write would fit", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   for (let i = 0; i < 6; i++) assert.equal(put(simulated, simulated, `k${i}`, 1500), "");
   assert.equal(put(simulated, simulated, "large", 12_000), NO_SPACE);
@@ -201,7 +201,7 @@ test("it does not end before the write that did not fit would fit", async () => 
   assert.equal(put(simulated, simulated, "large", 12_000), "");
 });
 
-test("with --auto-disarm-nospace=false the alarm waits for the operator, as etcd's", async () => {
+test("with --auto-disarm-nospace=false the alarm stays until an operator disarms it, as in etcd", async () => {
   const simulated = await SimulatedMember.serving({ settings: { ...SETTINGS, autoDisarmNoSpace: false } });
   fill(simulated, simulated, 900);
   free(simulated, 8);
@@ -213,7 +213,7 @@ test("with --auto-disarm-nospace=false the alarm waits for the operator, as etcd
   assert.equal(put(simulated, simulated, "again", 900), "");
 });
 
-test("an alarm that was raised by hand, or is another member's, stays", async () => {
+test("an operator's alarm, or another member's, is not cleared automatically", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   for (const memberID of [simulated.member.id, 5n]) {
     const raise = { action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.NOSPACE };
@@ -225,7 +225,7 @@ test("an alarm that was raised by hand, or is another member's, stays", async ()
 
 const RAISE = { action: AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE };
 
-test("an alarm that was raised by hand stays across restarts, whether the database or only the WAL has it", async () => {
+test("an operator's alarm survives restarts, whether it is in the database or only in the WAL", async () => {
   for (const end of ["stop", "crash"] as const) {
     const simulated = await SimulatedMember.serving({ settings: SETTINGS });
     simulated.call(ALARM, AlarmRequest, { ...RAISE, memberID: simulated.member.id }, AlarmResponse);
@@ -238,7 +238,7 @@ test("an alarm that was raised by hand stays across restarts, whether the databa
   }
 });
 
-test("it also stays when the database fills up and is freed meanwhile", async () => {
+test("an operator's alarm stays even if the database fills up and is freed meanwhile", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   fill(simulated, simulated, 900);
   simulated.call(ALARM, AlarmRequest, { ...RAISE, memberID: simulated.member.id }, AlarmResponse);
@@ -247,7 +247,7 @@ test("it also stays when the database fills up and is freed meanwhile", async ()
   assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
 });
 
-test("an alarm that an earlier release has left ends when there is room, as it would have there", async () => {
+test("an alarm left by an earlier release is cleared when there is space, as that release would have done", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   simulated.member.state.labelAlarm(simulated.member.id, "unknown");
   simulated.stop();
@@ -257,7 +257,7 @@ test("an alarm that an earlier release has left ends when there is room, as it w
   assert.deepEqual(alarmsOf(simulated), []);
 });
 
-/** Proposes the entry by which etcd and earlier releases raise NOSPACE, for a member and for an operator alike. */
+/** Proposes the entry with which etcd and earlier releases raise NOSPACE, which has no origin. */
 function raiseUnmarked({ member }: SimulatedMachine, memberID: bigint): void {
   const ignore = (): void => {};
   member.proposals.proposeOwn(RaftOp.Alarm, AlarmRequest.encode({ ...RAISE, memberID }), {
@@ -266,7 +266,7 @@ function raiseUnmarked({ member }: SimulatedMachine, memberID: bigint): void {
   });
 }
 
-test("so does one that only the WAL of the earlier release has", async () => {
+test("an alarm that is only in an earlier release's WAL is also cleared when there is space", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   raiseUnmarked(simulated, simulated.member.id);
   simulated.saveLog();
@@ -277,7 +277,7 @@ test("so does one that only the WAL of the earlier release has", async () => {
   assert.deepEqual(alarmsOf(simulated), []);
 });
 
-test("an alarm raised by hand through etcd or an earlier release stays on a running member, and across its restart", async () => {
+test("an operator's alarm raised through etcd or an earlier release stays on a running member, and across its restart", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   raiseUnmarked(simulated, simulated.member.id);
   simulated.advance(2000);
@@ -287,7 +287,7 @@ test("an alarm raised by hand through etcd or an earlier release stays on a runn
   assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
 });
 
-test("an entry without an origin leaves the origin of a standing alarm the same on all members", async () => {
+test("an entry without an origin leaves the origin of an active alarm the same on all members", async () => {
   const cluster = await SimulatedCluster.serving(3, SETTINGS);
   const { leader } = cluster;
   fill(leader, cluster, 900);
@@ -322,7 +322,7 @@ for (const [origin, stays] of [
 }
 
 // covers: QU-02
-test("the alarm outlives a restart, writes stay refused, and it ends when space is freed afterwards", async () => {
+test("the alarm survives a restart, keeps rejecting writes, and is cleared when space is freed afterwards", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   fill(simulated, simulated, 900);
   simulated.advance(1000);
@@ -338,11 +338,11 @@ test("the alarm outlives a restart, writes stay refused, and it ends when space 
   assert.deepEqual(alarmsOf(simulated), []);
 });
 
-test("an alarm from before a restart ends although the member has not seen itself full since", async () => {
+test("an alarm from before a restart is cleared even if the member has not been full since", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   fill(simulated, simulated, 900);
   free(simulated, 12);
-  // Before anybody has looked whether it may end.
+  // Crash before the next check can clear the alarm.
   simulated.crash();
   await simulated.boot();
   simulated.advance(3000);
@@ -350,7 +350,7 @@ test("an alarm from before a restart ends although the member has not seen itsel
   assert.equal(put(simulated, simulated, "again", 10), "");
 });
 
-test("a follower that was full ends its own alarm", async () => {
+test("a follower that was full clears its own alarm", async () => {
   const cluster = await SimulatedCluster.serving(3, SETTINGS);
   const [follower] = cluster.followers as [ClusterMachine];
   fill(follower, cluster, 900);
@@ -367,7 +367,7 @@ test("a follower that was full ends its own alarm", async () => {
 });
 
 // covers: QU-07
-test("the alarms of a member go when it is removed", async () => {
+test("a member's alarms are cleared when it is removed", async () => {
   const cluster = await SimulatedCluster.serving(3);
   cluster.advance(6000);
   const [follower] = cluster.followers as [ClusterMachine];
@@ -386,7 +386,7 @@ test("the alarms of a member go when it is removed", async () => {
 });
 
 // covers: QU-05 (etcd#20790)
-test("the quota in force is the one that Status tells, or none", async () => {
+test("Status reports the effective quota, which may be unlimited", async () => {
   for (const quotaBytes of [123456789, -1]) {
     const simulated = await SimulatedMember.serving({ settings: { quotaBytes } });
     const status = simulated.call("/etcdserverpb.Maintenance/Status", StatusRequest, {}, StatusResponse);
@@ -395,7 +395,7 @@ test("the quota in force is the one that Status tells, or none", async () => {
 });
 
 // covers: QU-04
-test("what is on its way into the log counts against the quota", async () => {
+test("pending proposals count against the quota", async () => {
   const simulated = await SimulatedMember.serving({ settings: SETTINGS });
   const calls = Array.from({ length: 30 }, (_, i) =>
     simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(`k${i}`), value: Buffer.alloc(900, 1) }),

@@ -5,7 +5,7 @@ import { Entry, EntryType, type HardState, type Index, type Term } from "@quorat
 import type { LogReading } from "@quorate/wal/log-reading";
 import { areOfDifferentClusters, withDonatedEntries } from "./donor-wal-merge.ts";
 
-/** `terms`: the term of each entry from index 1 on, or "-" for one that is lost. */
+/** `terms` has the term of each entry from index 1 on, or "-" for a lost entry. */
 function logOf(terms: string, commit: number, term: number = Number(terms.at(-1))): LogReading {
   const entries = [...terms].flatMap((each, at) =>
     each === "-" ? [] : new Entry(EntryType.Normal, Number(each) as Term, (at + 1) as Index, NO_BYTES),
@@ -34,7 +34,7 @@ for (const [claim, own, donor, result] of CASES) {
   });
 }
 
-test("logs that have committed different terms at one index are of different clusters", () => {
+test("logs that have committed different terms at one index belong to different clusters", () => {
   assert.equal(areOfDifferentClusters(logOf("11-13", 5), logOf("1222", 4)), true);
   assert.equal(areOfDifferentClusters(logOf("11-13", 5), logOf("1222", 1)), false);
 });

@@ -1,6 +1,6 @@
 /**
- * A member takes random writes, is stopped or killed, and one of its files is corrupted. The salvage is compared with what the member
- * held in memory. SALVAGE_SEEDS=100-200 runs other seeds.
+ * A member gets random writes, is stopped or killed, and one of its files is corrupted. The salvaged data is compared
+ * with what the member held in memory. SALVAGE_SEEDS=100-200 runs other seeds.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -41,7 +41,7 @@ async function randomScene(
   return fixture;
 }
 
-/** A byte of a file, mostly one that is in use. */
+/** Picks a byte of a file, usually one that is in use. */
 function randomPosition(fixture: SalvageFixture, random: SeededRandom): [path: string, position: number] {
   const kind = [".rev", ".rev", "manifest", "manifest", ".wal", ".wal", ""][random.below(7)]!;
   const paths = fixture.paths().filter((path) => path.endsWith(kind));
@@ -93,7 +93,7 @@ test("after wider corruption every key is right or is covered by the report, and
     for (let round = 0; round < ROUNDS; round++) {
       const [path, position] = randomPosition(fixture, random);
       const [name, corrupt] = Object.entries(HARMS)[random.below(4)]!;
-      // The WAL's end, once zeroed or removed, looks like a write that a crash has cut off.
+      // A zeroed or removed end of the WAL is indistinguishable from a write torn by a crash.
       if (name !== "random bytes" && fixture.isInUnflushedEnd(path, name === "removed" ? Infinity : position)) continue;
       const what = `seed ${seed}: ${name} at ${position} of ${path}`;
       fixture.with(
@@ -119,7 +119,7 @@ test("after wider corruption every key is right or is covered by the report, and
   );
 });
 
-test("with a corrupt donor that lags or has compacted otherwise, every key is right or is covered by the report", async () => {
+test("with a corrupt donor that lags or has compacted differently, every key is correct or is covered by the report", async () => {
   let improvedCount = 0;
   for (const [seed, random] of scenes()) {
     const fixture = await randomScene(seed, random, (fixture) => {
@@ -152,7 +152,7 @@ test("with a corrupt donor that lags or has compacted otherwise, every key is ri
             files,
             donors: new Map([[donor, fixture.read(donor)]]),
           });
-          // The earlier copy reaches the member's end only with the donor's entries.
+          // The earlier copy reaches the member's last entry only with the donor's entries.
           if (own !== MEMBER_DIRECTORY && lastEntry.index < lastIndex) return;
           if (loss !== null) return assertCovered(fixture, loss, contents, what);
           assert.deepEqual(contents, fixture.expected, what);

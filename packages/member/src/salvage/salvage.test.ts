@@ -35,7 +35,7 @@ async function withTwoBlocks(
   return { fixture, harmed: (work) => fixture.with(path, (bytes) => bytes.fill(0, start, end), work) };
 }
 
-test("a block that the WAL still has is taken from there, also when the WAL's beginning is released", async () => {
+test("a lost block is rebuilt from the WAL if it still has the entries, even when its first segments are released", async () => {
   const fixture = await SalvageFixture.start(1, { snapshotCount: 20 });
   pushOutOfWal(fixture);
   fixture.put("last", "value");
@@ -52,7 +52,7 @@ test("a block that the WAL still has is taken from there, also when the WAL's be
 });
 
 for (const isLast of [true, false]) {
-  test(`the WAL fills ${isLast ? "the last block" : "a block"} also when the manifest was rewritten, unless it has a write that was rejected`, async () => {
+  test(`the WAL rebuilds ${isLast ? "the last block" : "a block"} even after the manifest was rewritten, unless it contains a rejected write`, async () => {
     for (const isRejected of [false, true]) {
       const fixture = await SalvageFixture.start(1, { snapshotCount: 20 });
       pushOutOfWal(fixture);
@@ -78,7 +78,7 @@ for (const isLast of [true, false]) {
   });
 }
 
-test("the checkpoint of the key index names the keys of a lost block, and keeps a deleted key away", async () => {
+test("the key index checkpoint identifies the keys of a lost block, and keeps a deleted key deleted", async () => {
   const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("stop");
@@ -90,7 +90,7 @@ test("the checkpoint of the key index names the keys of a lost block, and keeps 
   assert.deepEqual([loss!.unnamed, [...contents.keys.keys()]], [[], ["changed", "filler"]]);
 });
 
-test("without a checkpoint the revisions are named, with the warning that keys may have gone back", async () => {
+test("without a checkpoint the lost revisions are reported, with a warning that keys may have reverted", async () => {
   const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("kill");
@@ -108,7 +108,7 @@ test("a backup fills a lost block, and the newer writes stay", async () => {
   assert.deepEqual([loss, contents, usedBackups], [null, fixture.expected, fixture.backupPaths]);
 });
 
-test("a key from a backup is doubted if a compaction may have hidden its deletion", async () => {
+test("a key from a backup is reported as uncertain if a compaction may have hidden its deletion", async () => {
   const { fixture, harmed } = await withTwoBlocks();
   fixture.backUp();
   fixture.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from("new") });
@@ -119,7 +119,7 @@ test("a key from a backup is doubted if a compaction may have hidden its deletio
   assert.deepEqual(harmed(() => fixture.salvage()).loss!.keys.get("new"), { kind: "deletion", revision: 5 });
 });
 
-test("a backup of another cluster with the same ids is rejected", async () => {
+test("a backup of another cluster with the same IDs is rejected", async () => {
   const [{ fixture, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
   other.fixture.backUp();
   const bytes = other.fixture.disk.contents(other.fixture.backupPaths[0]!);
@@ -130,7 +130,7 @@ test("a backup of another cluster with the same ids is rejected", async () => {
   assert.deepEqual([rejectedBackups, contents.keys.has("new")], [["/other.db"], false]);
 });
 
-test("a transaction in the WAL that compares a lost key has its keys named", async () => {
+test("the keys of a WAL transaction that compares a lost key are reported", async () => {
   const { fixture, harmed } = await withTwoBlocks();
   pushOutOfWal(fixture);
   await fixture.restart();
@@ -159,7 +159,7 @@ test("without its manifest a store with users is locked down, and its leases are
   assert.deepEqual([contents.auth, loss!.recreatedLeases], [{ isEnabled: true, grants: ["root new: root"] }, [7n]]);
 });
 
-test("without its manifest a store stays open if its last write shows that authentication was off", async () => {
+test("without its manifest a store is not locked down if its last write shows that authentication was disabled", async () => {
   const fixture = await SalvageFixture.start(1, { snapshotCount: 20 });
   pushOutOfWal(fixture);
   fixture.end("kill");
@@ -189,7 +189,7 @@ test("a role that was revoked in a lost commit does not come back", async () => 
   assert.deepEqual(loss!.revokedRoles, new Map([["app", ["reader"]]]));
 });
 
-test("a corrupt record of the WAL costs nothing if the database has it, and only itself otherwise", async () => {
+test("a corrupt WAL record loses nothing if the database has it, and only that entry otherwise", async () => {
   const fixture = await SalvageFixture.start(1);
   fixture.put("flushed", "first value");
   fixture.flush();
@@ -209,7 +209,7 @@ test("a corrupt record of the WAL costs nothing if the database has it, and only
   assert.deepEqual([[...contents.keys.keys()], contents.auth.isEnabled], [["flushed", "later"], false]);
 });
 
-test("a page that the disk cannot read is a hole like any other", async () => {
+test("an unreadable disk page is treated like any other lost block", async () => {
   const { fixture } = await withTwoBlocks();
   fixture.end("kill");
   const open = fixture.disk.open.bind(fixture.disk);
@@ -227,7 +227,7 @@ test("a page that the disk cannot read is a hole like any other", async () => {
   assert.deepEqual(fixture.salvage().contents, fixture.expected);
 });
 
-test("a lease whose grant is lost still takes its keys along when the WAL revokes it", async () => {
+test("revoking a lease in the WAL deletes its keys even if its grant is lost", async () => {
   const fixture = await SalvageFixture.start(1, { snapshotCount: 20 });
   fixture.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
   fixture.put("lock", "held", 7n);
@@ -244,7 +244,7 @@ test("a lease whose grant is lost still takes its keys along when the WAL revoke
   );
 });
 
-test("a key stays deleted if the block with its lease's end is lost", async () => {
+test("a key stays deleted if the block with its lease's revocation is lost", async () => {
   const fixture = await SalvageFixture.start(1, { snapshotCount: 20 });
   fixture.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
   fixture.put("lock", "held", 7n);
@@ -264,7 +264,7 @@ test("a key stays deleted if the block with its lease's end is lost", async () =
   assert.deepEqual([[...contents.keys.keys()], loss?.expiredKeys], [["filler"], ["lock"]]);
 });
 
-test("a flipped bit in the note of the database's owner keeps no member from starting, and another member's WAL is not used", async () => {
+test("a flipped bit in the member ID file does not prevent startup, and another member's WAL is not used", async () => {
   const { fixture } = await withTwoBlocks();
   fixture.end("kill");
   const path = "/data/member/owner";
@@ -287,7 +287,10 @@ test("a flipped bit in the note of the database's owner keeps no member from sta
   assert.deepEqual(fixture.read().corruptions, []);
 });
 
-/** The files of a copy of the member whose first block is lost: that of revisions 2 and 3 in {@link withTwoBlocks}. */
+/**
+ * Runs `work` on a copy of the member's files without the first block, which has revisions 2 and 3 in
+ * {@link withTwoBlocks}.
+ */
 function withoutFirstBlock(fixture: SalvageFixture, directory: string, work: (files: MemberFiles) => void): void {
   const path = fixture.disk.paths().find((each) => each.startsWith(directory) && each.endsWith(".rev"))!;
   fixture.with(
@@ -325,7 +328,7 @@ test("a key stays deleted if its deletion is in the lost block and the donor has
   assert.deepEqual([loss, contents], [null, fixture.expected]);
 });
 
-test("a corrupt member of another history with the same ids is no donor", async () => {
+test("a corrupt member with the same IDs but a different history is not used as a donor", async () => {
   const [{ fixture, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
   for (const each of [fixture, other.fixture]) {
     pushOutOfWal(each);
@@ -337,7 +340,7 @@ test("a corrupt member of another history with the same ids is no donor", async 
   assert.deepEqual([loss!.unnamed.length, usedDonors], [1, []]);
 });
 
-test("a database with the same ids that has nothing in common with the member's is no donor", async () => {
+test("a database with the same IDs but nothing in common with the member's is not used as a donor", async () => {
   const { fixture } = await withTwoBlocks();
   pushOutOfWal(fixture);
   fixture.end("kill");

@@ -10,7 +10,7 @@ function logOf(terms: Readonly<Record<number, number>>, lastIndex: number): LogR
   return { entries, gaps: [], lastIndex } as unknown as LogReading;
 }
 
-test("a WAL contradicts a state only if its terms cannot lie on one history with the state's last entry", () => {
+test("a WAL contradicts a state only if its terms cannot share a history with the state's last entry", () => {
   const state = { appliedIndex: 5, appliedTerm: 2 } as DatabaseState;
   const contradicting = [4, 5, 6].flatMap((index) =>
     [1, 2, 3].filter((term) => contradicts(logOf({ [index]: term }, index), state)).map((term) => `${index}/${term}`),
@@ -18,7 +18,7 @@ test("a WAL contradicts a state only if its terms cannot lie on one history with
   assert.deepEqual(contradicting, ["4/3", "5/1", "5/3", "6/1"]);
 });
 
-test("gaps lie before, between and behind the entries, and a run ends at the first", () => {
+test("gaps are found before, between and after the entries, and a contiguous run stops at the first", () => {
   const log = logOf({ 3: 1, 4: 1, 7: 1 }, 9);
   const gaps = (index: number): string[] => gapsAfter(log, index).map((gap) => `${gap.firstIndex}-${gap.lastIndex}`);
   assert.deepEqual([gaps(1), gaps(5), gaps(9)], [["2-2", "5-6", "8-9"], ["6-6", "8-9"], []]);

@@ -8,7 +8,7 @@ import { Histogram } from "../counters/instruments.ts";
 import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
 import { install, withLaggingFollower } from "./testing/lagging-follower.ts";
 
-/** Snapshots from a storage that writes its files when told. */
+/** Outgoing snapshots over a storage that completes its files on demand. */
 class Fixture {
   readonly platform = new ManualPlatform();
   readonly removed: string[] = [];
@@ -71,7 +71,7 @@ class Fixture {
   }
 }
 
-test("one file serves every follower whose need it covers, and goes with the last of them", () => {
+test("one file serves every follower that it is recent enough for, and is removed after the last of them", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   fixture.open(3n, 6);
@@ -89,7 +89,7 @@ test("one file serves every follower whose need it covers, and goes with the las
   assert.deepEqual(fixture.removed, ["file-1"]);
 });
 
-test("a member that was added a moment ago gets a file that names it, written after a flush", () => {
+test("a newly added member gets a file that lists it, written after a flush", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   fixture.written(7, "1,2");
@@ -102,7 +102,7 @@ test("a member that was added a moment ago gets a file that names it, written af
   assert.deepEqual(fixture.paths, ["file-1", "file-2"]);
 });
 
-test("who needs more than the file at hand has gets one of its own, however long the first is in use", () => {
+test("a follower that needs a newer state gets its own file, however long the first file is in use", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   fixture.open(3n, 9);
@@ -114,7 +114,7 @@ test("who needs more than the file at hand has gets one of its own, however long
 });
 
 // covers: SN-05
-test("the log is held for who is being sent a file, and for a while after", () => {
+test("the Raft log is retained during a snapshot transfer, and for a while after", () => {
   const fixture = new Fixture();
   fixture.flushedIndex = 4;
   assert.equal(fixture.snapshots.heldIndex, Number.POSITIVE_INFINITY);
@@ -128,7 +128,7 @@ test("the log is held for who is being sent a file, and for a while after", () =
   assert.equal(fixture.snapshots.heldIndex, Number.POSITIVE_INFINITY);
 });
 
-test("a file that cannot be written fails those who waited for it, once, with the reason and when it is tried again", () => {
+test("a failed snapshot write fails each waiter once, with the reason and the retry delay", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   fixture.open(3n, 5);
@@ -143,14 +143,14 @@ test("a file that cannot be written fails those who waited for it, once, with th
   );
 });
 
-test("after a file that could not be written, who asks waits: a second, twice as long each time, half a minute at most", () => {
+test("after a failed snapshot write, requests back off: one second, doubling each time, up to 30 seconds", () => {
   const fixture = new Fixture();
   const waitsMs: number[] = [];
   fixture.open(2n, 5);
   for (let i = 0; i < 7; i++) {
     fixture.fails("ENOSPC");
     const failedMs = fixture.platform.nowMs;
-    // As raft does, at the next heartbeat; and another follower, which shares our disk.
+    // Raft requests again at the next heartbeat, and so does another follower, whose file would be on the same disk.
     fixture.platform.nowMs += 100;
     fixture.open(2n, 5);
     fixture.open(3n, 5);
@@ -165,7 +165,7 @@ test("after a file that could not be written, who asks waits: a second, twice as
   assert.deepEqual(fixture.paths, ["file-8", "file-8"]);
 });
 
-test("a file that was written ends the waiting, and the next failure waits a second again", () => {
+test("a successful write resets the backoff to one second", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   for (const _ of [1, 2]) {
@@ -183,7 +183,7 @@ test("a file that was written ends the waiting, and the next failure waits a sec
   assert.equal(fixture.writes.length, 1, "nobody asked in time to wait");
 });
 
-test("a file that is there is given to whom it reaches also while no other can be written", () => {
+test("an existing file is still served during the backoff, if it is recent enough", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   fixture.written(7);
@@ -193,7 +193,7 @@ test("a file that is there is given to whom it reaches also while no other can b
   assert.deepEqual(fixture.paths, ["file-1", "file-1"]);
 });
 
-test("who waits for the next attempt hears that the member stops", () => {
+test("a request waiting for the backoff fails when the member stops", () => {
   const fixture = new Fixture();
   fixture.open(2n, 5);
   fixture.fails("ENOSPC");
@@ -203,7 +203,7 @@ test("who waits for the next attempt hears that the member stops", () => {
   assert.equal(fixture.platform.timerCount, 0);
 });
 
-test("a leader whose disk is full tries a follower's snapshot less and less often, and sends it once there is room", async () => {
+test("a leader with a full disk retries a follower's snapshot with backoff, and sends it once there is space", async () => {
   const { cluster, follower } = await withLaggingFollower();
   const { storage } = cluster.leader;
   const triedMs: number[] = [];

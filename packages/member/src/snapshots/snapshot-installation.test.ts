@@ -18,7 +18,7 @@ import {
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { install, put, type Received, withLaggingFollower } from "./testing/lagging-follower.ts";
 
-/** As if it had arrived once more. */
+/** Delivers the same snapshot again. */
 function receiveAgain({ message, file }: Received, follower: ClusterMachine, heard: (string | null)[]): void {
   const path = "/data/member/again.db";
   follower.disk.open(path, "create").write(file, 0, file.length, 0);
@@ -26,7 +26,7 @@ function receiveAgain({ message, file }: Received, follower: ClusterMachine, hea
 }
 
 // covers: SN-02
-test("a snapshot that has been installed or is behind us is of no use, and nothing is made of it", async () => {
+test("a snapshot that is already installed or out of date is ignored, and no database is built from it", async () => {
   const { cluster, follower, received } = await withLaggingFollower();
   install(cluster, follower);
   const receive = follower.databases.receive.bind(follower.databases);
@@ -48,7 +48,7 @@ test("a snapshot that has been installed or is behind us is of no use, and nothi
 });
 
 // covers: RA-20
-test("a snapshot that contradicts itself is refused, also when it is old", async () => {
+test("an inconsistent snapshot is rejected, even if it is out of date", async () => {
   const { cluster, follower, received } = await withLaggingFollower();
   install(cluster, follower);
   const { message, file } = received[0]!;
@@ -114,7 +114,7 @@ test("a snapshot whose database is not what its message announces is rejected, a
   assert.deepEqual([follower.failure, follower.databases.directories.length], [null, 1]);
 });
 
-test("a snapshot of a version that the next start would refuse is refused, and the state stays", async () => {
+test("a snapshot with a storage version that the next start would reject is rejected, and the state is unchanged", async () => {
   const { cluster, follower } = await withLaggingFollower();
   const { backend } = cluster.leader.member.state;
   backend.put("meta", Buffer.from("storageVersion"), Buffer.from("3.8.0"));
@@ -136,7 +136,7 @@ test("a snapshot of a version that the next start would refuse is refused, and t
   assert.equal(follower.failure, null);
 });
 
-/** Everything goes on until the follower's log is about to be replaced; the write is under way then. */
+/** Runs until the write that replaces the follower's WAL is in progress. */
 function untilReplacing(cluster: SimulatedCluster, follower: ClusterMachine): void {
   const { wal } = follower.resources;
   const replace = wal.replaceWithSnapshot.bind(wal);
@@ -161,7 +161,7 @@ function untilReplacing(cluster: SimulatedCluster, follower: ClusterMachine): vo
   assert.ok(isReplacing, "the log is being replaced");
 }
 
-test("a stop while a snapshot takes the log's place waits for it and closes what is there then", async () => {
+test("a stop while a snapshot is replacing the WAL waits for it, and closes the new state", async () => {
   const { cluster, follower } = await withLaggingFollower();
   untilReplacing(cluster, follower);
   const stopped: (Error | null)[] = [];
@@ -172,7 +172,7 @@ test("a stop while a snapshot takes the log's place waits for it and closes what
   assert.equal(follower.resources.wal.lastIndex, follower.member.state.backend.flushedIndex);
 });
 
-test("who asks for a flush while a snapshot takes the log's place hears of it when it has", async () => {
+test("a flush requested while a snapshot is replacing the WAL completes after the installation", async () => {
   const { cluster, follower } = await withLaggingFollower();
   untilReplacing(cluster, follower);
   let isFlushed = false;
@@ -183,7 +183,7 @@ test("who asks for a flush while a snapshot takes the log's place hears of it wh
   assert.ok(isFlushed);
 });
 
-/** A follower without the last entries, given the leader's snapshot; runs so many steps of what follows. */
+/** Gives the leader's snapshot to a lagging follower, and runs this many steps of the installation. */
 async function stepsOfInstalling(
   steps: number,
 ): Promise<{ follower: ClusterMachine; before: number; isOver: boolean }> {
@@ -208,7 +208,7 @@ async function stepsOfInstalling(
     follower.networkCallbacks!.receiveSnapshot(snapshot!.message, path, (useless) => assert.equal(useless, null));
   });
   while (leader.databases.step()) {
-    // Until the snapshot is written and given to the follower.
+    // Run until the snapshot is written and delivered to the follower.
   }
   for (let i = 0; i < steps; i++) {
     if (cluster.platform.runTurn()) continue;
@@ -219,7 +219,7 @@ async function stepsOfInstalling(
 }
 
 // covers: SN-01, SN-04
-test("whichever step of installing a snapshot is the last, a start has what was before or after, and one database", async () => {
+test("after a crash at any step of an installation, startup finds the old or the new state, and one database", async () => {
   const found = new Set<string>();
   for (let steps = 0, isOver = false; !isOver; steps++) {
     for (const end of ["crash", "kill"] as const) {
@@ -241,7 +241,7 @@ test("whichever step of installing a snapshot is the last, a start has what was 
   assert.deepEqual([...found], ["before at 2", "after at 12"]);
 });
 
-test("a broken invariant is no reason to refuse a snapshot: it ends the process", async () => {
+test("a broken invariant during an installation crashes the process instead of rejecting the snapshot", async () => {
   const { cluster, follower } = await withLaggingFollower();
   const receive = follower.databases.receive.bind(follower.databases);
   follower.databases.receive = (path, at, done) =>

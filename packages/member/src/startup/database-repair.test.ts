@@ -21,7 +21,7 @@ function stops(memberId: bigint, voters: readonly bigint[], offers: Record<numbe
   );
 }
 
-test("a member stops for mending only if a database is offered and the majority can do without it", () => {
+test("a member stops for a repair only if a database is offered and a quorum remains without it", () => {
   assert.equal(stops(1n, THREE, { 2: WHOLE, 3: WHOLE }), true);
   assert.equal(stops(3n, THREE, { 1: ETCD, 2: WHOLE }), true);
   assert.equal(stops(1n, THREE, { 2: ETCD, 3: ETCD }), false);
@@ -29,17 +29,17 @@ test("a member stops for mending only if a database is offered and the majority 
   assert.equal(stops(1n, THREE, { 2: WHOLE, 4: WHOLE }), false, "a learner does not count");
 });
 
-test("of two damaged members among three, one stops at a time", () => {
+test("of two corrupt members among three, one stops at a time", () => {
   assert.equal(stops(1n, THREE, { 2: DAMAGED, 3: WHOLE }), true);
   assert.equal(stops(2n, THREE, { 1: DAMAGED, 3: WHOLE }), false);
 });
 
-test("a learner, and one of two voters, wait for no majority", () => {
+test("a learner, or one of two voters, stops for a repair without needing a remaining quorum", () => {
   assert.equal(stops(4n, THREE, { 1: WHOLE }), true);
   assert.equal(stops(1n, [1n, 2n], { 2: WHOLE }), true);
 });
 
-test("a start clears away what a crash has left at the end of a mending, and no power failure brings back a part of mended/", async () => {
+test("startup cleans up after a crash at the end of a repair, and no power failure brings back part of mended/", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const machine = new SimulatedMachine({ random: new SeededRandom(seed) });
     const { disk } = machine;

@@ -25,7 +25,7 @@ function force(machine: SimulatedMachine, forceNewCluster = true): void {
   machine.settings = { ...machine.settings, forceNewCluster };
 }
 
-/** Starts one machine of a cluster again, with a world of its own in which nobody else answers. */
+/** Restarts one machine of a cluster on its own platform, where no peer responds. */
 async function startAlone(machine: SimulatedMachine, survivors: readonly Survivor[] = []): Promise<() => void> {
   const platform = new ManualPlatform();
   const opening = machine.openOver({ clock: platform, timers: platform, survivors });
@@ -47,7 +47,7 @@ function memberCount({ member }: SimulatedMachine): number {
 }
 
 // covers: MB-11 (etcd#20339, etcd#20896)
-test("a member whose cluster is gone goes on alone with everything that was acknowledged", async () => {
+test("a member whose cluster is gone continues alone with every acknowledged write", async () => {
   const cluster = await SimulatedCluster.serving(3);
   for (const key of ["a", "b", "c"]) cluster.call(cluster.leader, PUT, PutRequest, pair(key), PutResponse);
   const [machine] = cluster.followers as [ClusterMachine];
@@ -67,11 +67,11 @@ test("a member whose cluster is gone goes on alone with everything that was ackn
 });
 
 // covers: MB-11
-test("a lone voter that added a member just before it ended does not find it in its new cluster", async () => {
+test("a sole voter that added a member just before it crashed does not have that member in its new cluster", async () => {
   const simulated = await SimulatedMember.serving();
   const request = { peerURLs: ["http://absent:2380"] };
   simulated.call("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
-  // It is applied, but neither storage nor the log's commit index says so.
+  // The change is applied, but neither storage nor the WAL's commit index records that.
   simulated.crash();
   force(simulated);
   await simulated.boot();
@@ -82,7 +82,7 @@ test("a lone voter that added a member just before it ended does not find it in 
   simulated.call(PUT, PutRequest, pair("a"), PutResponse);
 });
 
-test("a lone voter loses nothing it acknowledged, also if it had a learner", async () => {
+test("a sole voter loses no acknowledged write, even if it had a learner", async () => {
   const simulated = await SimulatedMember.serving();
   const request = { peerURLs: ["http://absent:2380"], isLearner: true };
   simulated.call("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
@@ -94,7 +94,7 @@ test("a lone voter loses nothing it acknowledged, also if it had a learner", asy
   assert.equal(kvs.length, 2);
 });
 
-test("a member whose log has its own removal is refused, and stays as it was", async () => {
+test("a member whose WAL contains its own removal is rejected, and is left unchanged", async () => {
   const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
   const machine = cluster.leader;
   cluster.partition(machine);
@@ -108,7 +108,7 @@ test("a member whose log has its own removal is refused, and stays as it was", a
   assert.equal(memberCount(machine), 3);
 });
 
-test("a change in the log that every member refuses does not count", async () => {
+test("a membership change in the WAL that every member rejects is ignored", async () => {
   const simulated = await SimulatedMember.serving({ settings: { strictReconfigCheck: false } });
   const add = (url: string, isLearner: boolean) =>
     simulated.call(
@@ -118,7 +118,7 @@ test("a change in the log that every member refuses does not count", async () =>
       MemberAddResponse,
     );
   add("http://absent:2380", true);
-  // The last voter stays, whatever is asked.
+  // Removing the last voter is always rejected.
   simulated.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: simulated.member.id });
   simulated.settle();
   simulated.crash();
@@ -128,10 +128,10 @@ test("a change in the log that every member refuses does not count", async () =>
 });
 
 // covers: MB-19
-test("while another member runs nobody is thrown out, and the start is refused", async () => {
+test("while another member is running, the start is rejected and no member is removed", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [machine, other] = cluster.followers as [ClusterMachine, ClusterMachine];
-  // They are in the log, and storage would have them a little later.
+  // These writes are in the WAL, but not flushed yet.
   for (const key of ["a", "b", "c"]) cluster.call(cluster.leader, PUT, PutRequest, pair(key), PutResponse);
   machine.crash();
   force(machine);
@@ -152,7 +152,7 @@ test("while another member runs nobody is thrown out, and the start is refused",
 });
 
 // covers: MB-19
-test("a flag that stays does its work once, and again only after a start without it", async () => {
+test("a flag that is left in place takes effect once, and again only after a start without it", async () => {
   const simulated = new SimulatedMember();
   const add = (url: string): void => {
     const request = { peerURLs: [url], isLearner: true };
@@ -160,7 +160,7 @@ test("a flag that stays does its work once, and again only after a start without
     simulated.crash();
   };
   force(simulated);
-  // The first start has nobody to throw out. That it had the flag counts.
+  // The first start has no members to remove, but still uses up the flag.
   await simulated.boot();
   add("http://absent:2380");
   await simulated.boot();

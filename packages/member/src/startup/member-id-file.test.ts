@@ -8,7 +8,7 @@ import { MemberIdFile } from "./member-id-file.ts";
 
 const DIRECTORY = "/member";
 const OWNER = 0x00d1_0000_0000_0001n;
-/** More calls than writing the file takes. */
+/** More disk calls than writing the file needs. */
 const CALLS = 12;
 
 function machine(seed: number): { disk: SimDisk; file: MemberIdFile } {
@@ -18,7 +18,7 @@ function machine(seed: number): { disk: SimDisk; file: MemberIdFile } {
   return { disk, file: new MemberIdFile({ disk, directory: DIRECTORY, log: silentLog }) };
 }
 
-test("the owner is remembered over a power failure, and forgotten when it is removed", () => {
+test("the member ID survives a power failure, and is gone after the file is removed", () => {
   const { disk, file } = machine(1);
   assert.equal(file.read(), null);
   file.write(OWNER);
@@ -29,7 +29,7 @@ test("the owner is remembered over a power failure, and forgotten when it is rem
   assert.equal(file.read(), null);
 });
 
-test("a power failure at any moment of writing leaves the whole id or none, and the next start can write it", () => {
+test("a power failure at any point of the write leaves the whole ID or none, and the next start can write it", () => {
   for (let calls = 0; calls < CALLS; calls++) {
     for (let seed = 0; seed < 10; seed++) {
       const { disk, file } = machine(seed);
@@ -45,7 +45,7 @@ test("a power failure at any moment of writing leaves the whole id or none, and 
   }
 });
 
-test("a disk that fails is a warning, and a broken invariant is none", () => {
+test("a disk error is only a warning, but a broken invariant is thrown", () => {
   const { disk, file } = machine(1);
   disk.onCall = () => {
     throw new BrokenInvariant("made up");

@@ -12,7 +12,10 @@ import { createWal } from "./open-member.ts";
 const DIRECTORY = "/data/member/wal";
 const VOTE = 9n;
 
-/** A member that has voted in term 3. Its log has a mark at 2 and entries up to 8, those from 6 on of term 2, and 4 is committed. */
+/**
+ * Returns a member that voted in term 3. Its WAL has a snapshot marker at 2 and entries up to 8, those from 6 on in
+ * term 2. The commit index is 4.
+ */
 function machine(): SimulatedMember {
   const simulated = new SimulatedMember();
   const platform = simulated.directories;
@@ -43,7 +46,9 @@ function databaseAt(at: number, ofTerm: number, memberId: bigint): Storage {
   return storage;
 }
 
-/** What a start finds in the log after it has taken a database up, twice, with a power failure after each time. */
+/**
+ * Returns what startup finds in the WAL after it has adopted a database twice, with a power failure after each time.
+ */
 async function after(at: number, ofTerm: number): Promise<string> {
   const simulated = machine();
   for (let i = 0; i < 2; i++) {
@@ -58,7 +63,7 @@ async function after(at: number, ofTerm: number): Promise<string> {
 }
 
 //
-test("a log that has the database's last entry keeps all that it has confirmed", async () => {
+test("a WAL that has the database's last entry keeps all its acknowledged entries", async () => {
   for (const [at, ofTerm] of [
     [2, 1],
     [4, 1],
@@ -69,13 +74,13 @@ test("a log that has the database's last entry keeps all that it has confirmed",
   }
 });
 
-test("any other log begins anew behind the database, and keeps its vote unless the term rises", async () => {
+test("any other WAL restarts after the database's last entry, and keeps its vote unless the term increases", async () => {
   assert.equal(await after(20, 2), "from 20 to 20, term 3, vote 9");
   assert.equal(await after(7, 3), "from 7 to 7, term 3, vote 9");
   assert.equal(await after(20, 4), "from 20 to 20, term 4, vote 0");
 });
 
-test("a database is refused that is too old, has another history, or lacks the member", () => {
+test("a database is rejected if it is too old, has a different history, or does not list the member", () => {
   const simulated = machine();
   const { memberId } = simulated.identity;
   const log = new OfflineWal(DIRECTORY, simulated.directories);

@@ -35,7 +35,7 @@ const JOINED: Bootstrap = {
   token: "",
 };
 
-/** A member that was added to a running cluster and has been sent nothing yet. */
+/** A member that was added to a running cluster and has not received anything yet. */
 class JoiningMember {
   readonly machine = new SimulatedMachine({ random: new SeededRandom(1) });
   readonly platform = new ManualPlatform();
@@ -53,7 +53,7 @@ class JoiningMember {
     this.settle();
   }
 
-  /** The types and refusals of what is sent in answer. */
+  /** Returns the type and the reject flag of each response. */
   answersTo(message: Message): readonly string[] {
     this.sent.length = 0;
     this.#owner!.step(message);
@@ -93,7 +93,7 @@ function candidacy(from: NodeId): Message {
 }
 
 // covers: RA-02
-test("a member that has joined and got nothing yet remembers its vote", async () => {
+test("a joining member without entries remembers its vote", async () => {
   const joining = new JoiningMember();
   await joining.boot();
   assert.deepEqual(joining.answersTo(candidacy(1n)), ["vote true"]);
@@ -103,7 +103,9 @@ test("a member that has joined and got nothing yet remembers its vote", async ()
   assert.deepEqual(joining.answersTo(candidacy(2n)), ["vote false"]);
 });
 
-/** A member with the entries 1 and 2 of term 2, which are not committed. A heartbeat of term 3 says that index 2 is. */
+/**
+ * Returns a member with the uncommitted entries 1 and 2 of term 2, and a heartbeat of term 3 whose commit index is 2.
+ */
 async function withOldCopy(): Promise<{ member: JoiningMember; heartbeat: Message }> {
   const member = new JoiningMember();
   await member.boot();
@@ -117,7 +119,7 @@ async function withOldCopy(): Promise<{ member: JoiningMember; heartbeat: Messag
   return { member, heartbeat };
 }
 
-test("a member finds out that it is an old copy if a leader whose term it does not know counts on its entries", async () => {
+test("a member detects that its WAL was rolled back if a leader of an unknown term relies on its entries", async () => {
   const { member, heartbeat } = await withOldCopy();
   assert.deepEqual(member.answersTo(heartbeat), []);
   assert.ok(member.machine.failure instanceof EntriesForgotten);
@@ -130,7 +132,7 @@ test("a member finds out that it is an old copy if a leader whose term it does n
   assert.equal(member.machine.member.consensus.commitIndex, 0);
 });
 
-test("a member answers no leader whose entries differ from committed ones, in their term or only in their data", async () => {
+test("a member does not respond to a leader whose entries conflict with committed ones, in term or only in data", async () => {
   const appendOf = (leaderTerm: number, previous: [number, number], entries: [number, number][]): Message =>
     Object.assign(new Message(MessageType.App, 3n, 2n), {
       term: term(leaderTerm),
@@ -157,7 +159,7 @@ test("a member answers no leader whose entries differ from committed ones, in th
   }
 });
 
-test("a member yields to a leader that contradicts it only if that keeps a quorum, and otherwise votes for others", async () => {
+test("a member counts as diverged only if the conflicting leader keeps its quorum, and otherwise votes for other candidates", async () => {
   const from = (id: NodeId, type: MessageType, fields: object): Message =>
     Object.assign(new Message(type, 3n, id), fields);
   for (const keepsLeading of [true, false]) {
@@ -179,7 +181,7 @@ test("a member yields to a leader that contradicts it only if that keeps a quoru
   }
 });
 
-test("a heartbeat commits no entry of an earlier term, which in an old copy need not be the leader's", async () => {
+test("a heartbeat commits no entry of an earlier term, which in a rolled-back WAL may differ from the leader's", async () => {
   const { member, heartbeat } = await withOldCopy();
   const first = new Message(MessageType.Heartbeat, 3n, 2n);
   first.term = term(3);
@@ -188,7 +190,7 @@ test("a heartbeat commits no entry of an earlier term, which in an old copy need
   assert.equal(member.machine.member.consensus.commitIndex, 0);
 });
 
-test("a server does not open the database of a cluster that runs at a higher version", async () => {
+test("a server does not open the database of a cluster with a higher cluster version", async () => {
   const member = await SimulatedMember.serving();
   member.stop();
   await assert.rejects(member.open({ serverVersion: "3.6.5" }), {
@@ -197,10 +199,10 @@ test("a server does not open the database of a cluster that runs at a higher ver
   });
 });
 
-test("a database that the log never took up does not stand in for one that has lost its last commits", async () => {
+test("a database that was never installed is not used in place of one that has lost its last commits", async () => {
   const simulated = new SimulatedMember();
   const { disk } = simulated;
-  /** Writes a key, stops, and returns the files of a folder by their names. */
+  /** Writes a key, stops, and returns the files of a directory by name. */
   const filesAfterWrite = async (folder: string): Promise<[string, Uint8Array][]> => {
     await simulated.boot();
     simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a") }, PutResponse);
@@ -220,7 +222,7 @@ test("a database that the log never took up does not stand in for one that has l
     for (const [name, bytes] of files) disk.open(`${directory}/${name}`, "create").write(bytes, 0, bytes.length, 0);
   }
   const refused = assert.rejects(simulated.boot(), (error) => isDatabaseCorruption(error));
-  // The start closes both databases before it ends.
+  // The failing startup closes both databases first.
   for (let i = 0; i < 100; i++) await Promise.resolve(simulated.databases.step());
   await refused;
   assert.equal(databasesIn(disk, MEMBER_DIRECTORY).length, 2);

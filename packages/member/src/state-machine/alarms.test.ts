@@ -23,7 +23,7 @@ class Table {
 }
 
 // covers: QU-06 (etcd#13467)
-test("raising twice is raising once", () => {
+test("raising an alarm is idempotent", () => {
   const table = new Table();
   const alarms = new Alarms(table);
   const alarm = { memberId: 7n, alarm: AlarmType.NOSPACE };
@@ -34,7 +34,7 @@ test("raising twice is raising once", () => {
 });
 
 // covers: QU-06
-test("an alarm is cleared only by its own member and type, and ends when the last member's is cleared", () => {
+test("an alarm is cleared only by its own member ID and type, and a type stays active until its last alarm is cleared", () => {
   const alarms = new Alarms(new Table());
   alarms.activate({ memberId: 7n, alarm: AlarmType.NOSPACE });
   alarms.activate({ memberId: 8n, alarm: AlarmType.NOSPACE });
@@ -48,7 +48,7 @@ test("an alarm is cleared only by its own member and type, and ends when the las
 });
 
 // covers: AP-11
-test("what is loaded is what was raised, for any member and any number of a type", () => {
+test("loading restores the raised alarms, for any member ID and any type number", () => {
   const table = new Table();
   const alarms = new Alarms(table);
   const raised = [

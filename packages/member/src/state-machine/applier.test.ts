@@ -30,7 +30,7 @@ import { SimulatedMember } from "../testing/simulated-member.ts";
 import { confStateJson, parseConfState } from "./applied-state.ts";
 import { Applier } from "./applier.ts";
 
-/** The applier over the parts of a member that is not started. */
+/** An applier on the state of a member that is not started. */
 class Fixture {
   readonly simulated: SimulatedMember;
   readonly outcomes: string[] = [];
@@ -69,7 +69,7 @@ class Fixture {
     );
   }
 
-  /** Applies one operation and asserts that the applied index followed, whatever came of it. */
+  /** Applies one operation, and asserts that the applied index advanced whatever the result. */
   apply(op: RaftOp, bytes: Uint8Array, entryTerm = 1): string {
     const at = ++this.#index;
     const data = encodeRaftRequest(1, at, Buffer.alloc(0), 0, op, bytes, 0, bytes.length);
@@ -84,7 +84,7 @@ class Fixture {
     assert.equal(this.simulated.member.state.backend.appliedIndex, at);
   }
 
-  /** The keys and values that the database has in a table. */
+  /** Returns the keys and values of a database table. */
   rows(table: Table): Buffer[] {
     const rows: Buffer[] = [];
     this.simulated.storage.scan(table, (key, value) => rows.push(Buffer.from(key), Buffer.from(value)));
@@ -95,7 +95,7 @@ class Fixture {
     const { backend } = this.simulated.member.state;
     backend.flush((error) => assert.equal(error, null));
     while (this.simulated.databases.step()) {
-      // Until the commit is durable.
+      // Run until the commit is durable.
     }
     assert.equal(backend.flushedIndex, this.#index);
   }
@@ -120,7 +120,7 @@ function conf(): Uint8Array {
   });
 }
 
-/** Entries of every kind, with what each comes to; most come to nothing. */
+/** Applies entries of every kind and returns their results. Most have no effect. */
 function everything(fixture: Fixture): string[] {
   fixture.entry(EntryType.ConfChange, conf());
   fixture.entry(EntryType.Normal, Buffer.alloc(0));
@@ -146,7 +146,7 @@ function everything(fixture: Fixture): string[] {
 }
 
 // covers: AP-04 (etcd#13946, etcd#14419)
-test("the applied index follows every entry: refused, failed, empty, a question, a configuration", async () => {
+test("the applied index advances with every entry: rejected, failed, empty, read-only, or a configuration change", async () => {
   const fixture = await Fixture.open();
   assert.deepEqual(everything(fixture), [
     "ok 2",
@@ -172,7 +172,7 @@ test("the applied index follows every entry: refused, failed, empty, a question,
 });
 
 // covers: AP-07 (etcd#21432), AP-09 (etcd#14149)
-test("what is applied depends on entries alone, not on clocks, waiters or members", async () => {
+test("the applied state depends only on the entries, not on clocks, waiters or the member", async () => {
   const one = await Fixture.open(1000);
   const other = await Fixture.open(987_654_321);
   other.simulated.member.state.lessor.promote(0);
@@ -187,7 +187,7 @@ test("what is applied depends on entries alone, not on clocks, waiters or member
   assert.ok(one.rows("alarm").length > 0);
 });
 
-test("an operation this build does not know, or bytes that are none, stop it before anything is changed", async () => {
+test("an unknown operation or undecodable bytes stop the applier before anything is changed", async () => {
   const operation = (op: number): Uint8Array =>
     encodeRaftRequest(1, 1, Buffer.alloc(0), 0, op as RaftOp, Buffer.alloc(0), 0, 0);
   for (const data of [
@@ -207,7 +207,7 @@ test("an operation this build does not know, or bytes that are none, stop it bef
 });
 
 // covers: AP-14
-test("what clients of other members may ask for is applied: unknown groups, txns nested deeper than the stack", async () => {
+test("requests that other members accept are applied: unknown protobuf groups, txns nested deeper than the stack", async () => {
   const fixture = await Fixture.open();
   const group = Buffer.from("a3060801a406", "hex");
   assert.equal(fixture.apply(RaftOp.Put, Buffer.concat([put(), group])), "ok 2");
@@ -223,7 +223,7 @@ test("what clients of other members may ask for is applied: unknown groups, txns
   assert.equal(fixture.apply(RaftOp.Txn, deep), "NoSpace 3");
 });
 
-test("corruption refuses every write, but not what tells of it and ends it", async () => {
+test("the CORRUPT alarm rejects every write, but not the requests that list and disarm it", async () => {
   const fixture = await Fixture.open();
   fixture.apply(RaftOp.LeaseGrant, grant(7n));
   fixture.apply(RaftOp.Alarm, alarm(AlarmAction.ACTIVATE, AlarmType.CORRUPT));
@@ -243,7 +243,7 @@ test("corruption refuses every write, but not what tells of it and ends it", asy
   assert.equal(fixture.apply(RaftOp.Put, put()), "NoSpace 1");
 });
 
-test("the configuration is kept with the entry that made it, whatever the ids", async () => {
+test("the Raft configuration is stored with the entry that produced it, for any member IDs", async () => {
   const fixture = await Fixture.open();
   fixture.entry(EntryType.ConfChange, conf());
   fixture.flush();
@@ -264,7 +264,7 @@ test("the configuration is kept with the entry that made it, whatever the ids", 
 });
 
 // covers: MB-02, MB-06, MB-13
-test("a change of the membership that does not fit changes nothing, here or in raft, and moves the index all the same", async () => {
+test("an invalid membership change affects neither the state nor Raft, but still advances the applied index", async () => {
   const fixture = await Fixture.open();
   const { membership } = fixture.simulated.member.state;
   const member = (id: bigint, url: string, isLearner = false): Member => ({
@@ -295,7 +295,7 @@ test("a change of the membership that does not fit changes nothing, here or in r
 });
 
 // covers: LE-06
-test("recorded remaining times are used by the next leader's clock", async () => {
+test("the next leader uses the checkpointed remaining TTLs of leases", async () => {
   const fixture = await Fixture.open();
   fixture.apply(RaftOp.LeaseGrant, LeaseGrantRequest.encode({ ID: 7n, TTL: 600 }));
   fixture.apply(RaftOp.LeaseCheckpoint, LeaseCheckpointRequest.encode({ checkpoints: [{ ID: 7n, remainingTTL: 40 }] }));
@@ -304,12 +304,12 @@ test("recorded remaining times are used by the next leader's clock", async () =>
   assert.equal(lessor.timeToLive(7n)?.remainingSeconds, 40);
 });
 
-test("a read that another member put into the log changes nothing", async () => {
+test("a read that another member put into the Raft log changes nothing", async () => {
   const fixture = await Fixture.open();
   assert.equal(fixture.apply(RaftOp.Range, RangeRequest.encode({ key: a })), "ok 1");
 });
 
-test("users and roles of any name are applied, as on etcd's members, and there after a restart", async () => {
+test("users and roles with any name are applied, as on etcd members, and survive a restart", async () => {
   const fixture = await Fixture.open();
   const long = "n".repeat(20_000);
   const add = AuthUserAddRequest.encode({ name: long, hashedPassword: Buffer.from("hash").toString("base64") });
@@ -325,7 +325,7 @@ test("users and roles of any name are applied, as on etcd's members, and there a
 });
 
 for (const how of ["a put", "a txn"]) {
-  test(`a long value is copied over several turns by ${how}, and seen when all of it is there`, async () => {
+  test(`a long value is copied over several turns by ${how}, and becomes visible only when complete`, async () => {
     const fixture = await Fixture.open();
     const { store, lessor } = fixture.simulated.resources.state;
     lessor.grant(300n, 60);
@@ -352,7 +352,7 @@ for (const how of ["a put", "a txn"]) {
   });
 }
 
-test("a txn of many values that are long together pauses between them", async () => {
+test("a txn whose values are large in total yields between them", async () => {
   const fixture = await Fixture.open();
   const value = Buffer.alloc(700_000, "v");
   const success = Array.from({ length: 8 }, (_, i) => ({ requestPut: { key: Buffer.from(`k${i}`), value } }));

@@ -1,4 +1,4 @@
-/** A lone member repairs a corrupt block by itself once the block's keys are overwritten and compacted. */
+/** A single member repairs a corrupt block automatically once the block's keys are overwritten and compacted. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as messages from "@quorate/api/messages";
@@ -30,7 +30,7 @@ async function corrupted(position: number): Promise<{ fixture: SalvageFixture; c
     storage.scanRecords(0, 0, { visit: () => true });
   });
   fixture.flush();
-  // No block has more.
+  // A block holds at most this many keys.
   const corruptKeys = KEYS.slice(0, 32);
   return { fixture, corruptKeys };
 }
@@ -48,7 +48,7 @@ function valueAt(fixture: SalvageFixture, key: string): string | undefined {
 
 const damageOf = (fixture: SalvageFixture): string | null => fixture.simulated.member.state.corruption.text;
 
-test("a corrupt block is dropped once its keys are overwritten or deleted and compacted, also for a start after a kill", async () => {
+test("a corrupt block is dropped once its keys are overwritten or deleted and compacted, and stays dropped after a kill", async () => {
   const { fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
   const [deleted, ...overwritten] = corruptKeys as [string, ...string[]];
   fixture.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(deleted) });
@@ -68,7 +68,7 @@ test("a corrupt block is dropped once its keys are overwritten or deleted and co
   assert.deepEqual([KEYS.map((key) => valueAt(fixture, key)), damageOf(fixture)], [expected, null]);
 });
 
-test("a compaction that needs a corrupt record names its key, leaves a member that starts, and the next one tries again", async () => {
+test("a compaction that needs a corrupt record names its key and leaves the member startable, and the next compaction retries", async () => {
   const { fixture, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
   const kept = corruptKeys[4]!;
   for (const key of corruptKeys) if (key !== kept) fixture.put(key, "new");
@@ -96,7 +96,7 @@ test("a compaction that needs a corrupt record names its key, leaves a member th
   );
 });
 
-test("a compaction up to a revision before a corrupt block is carried out, and the corruption is not forgotten", async () => {
+test("a compaction up to a revision before a corrupt block completes, and the corruption stays reported", async () => {
   const fixture = await SalvageFixture.start(1);
   for (const value of ["1", "2"]) fixture.put("early", value);
   fixture.flush();
@@ -112,13 +112,13 @@ test("a compaction up to a revision before a corrupt block is carried out, and t
   );
 });
 
-test("a corrupt dictionary is not forgotten while its file has records", async () => {
+test("a corrupt dictionary stays reported while its file has records", async () => {
   const { fixture } = await corrupted(0);
   compact(fixture);
   assert.notEqual(damageOf(fixture), null);
 });
 
-test("a key under a lease can be overwritten although its record cannot be read, and leaves its lease", async () => {
+test("a key with a lease can be overwritten although its record is unreadable, and is detached from the lease", async () => {
   const { simulated } = (await corrupted(FIRST_BLOCK + 5)).fixture;
   simulated.storage.readRecord = () => {
     throw new StorageCorruptError("simulated", 0, "corrupt");
@@ -183,7 +183,7 @@ test("with random writes, compactions and kills around a flipped bit, no key is 
     }
     assert.equal(simulated.failure, null, `seed ${seed}`);
     simulated.kill();
-    // The salvage corrects the bit, so it also reads whatever the compactions have left in the corrupt block.
+    // Salvage corrects the bit, so it also reads whatever the compactions have left in the corrupt block.
     const salvaged = [...fixture.salvage().contents.keys].map(([key, { value }]) => [key, value] as const);
     assert.deepEqual(new Map(salvaged), model, `seed ${seed}`);
     if (seed % 2 === 1) continue;

@@ -29,7 +29,10 @@ const LOST = {
 const key = (revision: number): Buffer => Buffer.from(`k${revision}`);
 const ALL = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
 
-/** A lone member whose keys k2 to k9 were written at those revisions, of which 4 and 5 have rotted since its start. */
+/**
+ * Returns a single member whose keys k2 to k9 were written at those revisions. Revisions 4 and 5 became corrupt after
+ * its start.
+ */
 async function corrupted(valueBytes = 10): Promise<SimulatedMember> {
   const simulated = await SimulatedMember.serving();
   for (let revision = 2; revision <= 9; revision++) put(simulated, key(revision), Buffer.alloc(valueBytes, revision));
@@ -49,7 +52,7 @@ function statusOf(simulated: SimulatedMember, call: FakeCall): FakeCall["status"
   return call.status;
 }
 
-test("reads that need a damaged record end with DATA_LOSS and its revisions, and the others are answered", async () => {
+test("reads that need a corrupt record fail with DATA_LOSS and its revisions, and other reads succeed", async () => {
   const simulated = await corrupted();
   const calls = [
     simulated.send(`${KV}/Range`, RangeRequest, { key: key(4) }),
@@ -65,7 +68,7 @@ test("reads that need a damaged record end with DATA_LOSS and its revisions, and
   assert.deepEqual([status.errors, simulated.failure], [[LOST.message], null]);
 });
 
-test("an election whose leader's key is damaged says DATA_LOSS too", async () => {
+test("an election whose leader key is corrupt also fails with DATA_LOSS", async () => {
   const simulated = await SimulatedMember.serving();
   for (const name of ["a", "b", "e/1"]) put(simulated, Buffer.from(name));
   assert.equal(simulated.stop(), null);
@@ -78,7 +81,7 @@ test("an election whose leader's key is damaged says DATA_LOSS too", async () =>
   }
 });
 
-test("an answer in pieces is cut off at the damage, and its client is told why when it asks again", async () => {
+test("a chunked response is reset at the corruption, and the client gets the reason when it retries", async () => {
   const simulated = await corrupted(100_000);
   const first = simulated.send(`${KV}/Range`, RangeRequest, ALL);
   simulated.settle();
@@ -87,7 +90,7 @@ test("an answer in pieces is cut off at the damage, and its client is told why w
   assert.equal(simulated.call(`${KV}/Range`, RangeRequest, { ...ALL, key: key(6) }, RangeResponse).kvs.length, 4);
 });
 
-test("a write whose answer needs a damaged record says that it was carried out", async () => {
+test("a write whose response needs a corrupt record reports that it was applied", async () => {
   const simulated = await corrupted();
   const call = simulated.send(`${KV}/Put`, PutRequest, { key: key(4), prevKv: true });
   assert.equal(statusOf(simulated, call)?.code, StatusCode.DataLoss);
@@ -95,7 +98,7 @@ test("a write whose answer needs a damaged record says that it was carried out",
   assert.equal(put(simulated, key(2)), 11);
 });
 
-test("no watcher gets events with a gap: the stream that needs the damage learns why, the others that they should go on", async () => {
+test("no watcher gets events with a gap: the stream that needs the corrupt record gets the reason, and the others are told to resume", async () => {
   const simulated = await corrupted();
   const watch = (createRequest: object) => {
     const stream = simulated.openStream("/etcdserverpb.Watch/Watch");
@@ -119,7 +122,7 @@ test("no watcher gets events with a gap: the stream that needs the damage learns
   assert.equal(simulated.failure, null);
 });
 
-test("a compaction that meets damage is given up, and the member goes on", async () => {
+test("a compaction that hits corruption is aborted, and the member keeps running", async () => {
   const simulated = await corrupted();
   for (const revision of [8, 9]) {
     const call = simulated.send(`${KV}/Compact`, CompactionRequest, { revision, physical: true });
@@ -130,7 +133,7 @@ test("a compaction that meets damage is given up, and the member goes on", async
 });
 
 // covers: AP-08
-test("an entry that needs a damaged record halts the member, and no part of it reaches the database", async () => {
+test("an entry that needs a corrupt record halts the member, and no part of it reaches the database", async () => {
   const simulated = await corrupted();
   const flushedIndex = simulated.member.state.backend.flushedIndex;
   const success = [{ requestPut: { key: key(1) } }, { requestPut: { key: key(4), ignoreValue: true } }];
@@ -150,7 +153,7 @@ test("an entry that needs a damaged record halts the member, and no part of it r
   );
 });
 
-test("damage is forgotten with the database that the leader's snapshot replaces, and found anew in the next", async () => {
+test("corruption is cleared when the leader's snapshot replaces the database, and is detected again in the new one", async () => {
   const { cluster, follower } = await withLaggingFollower();
   const { corruption } = follower.member.state;
   const error = new StorageCorruptError("simulated", 0, "rot");
@@ -161,7 +164,7 @@ test("damage is forgotten with the database that the leader's snapshot replaces,
   assert.notEqual(corruption.text, null);
 });
 
-test("a leader whose damage keeps it from writing a snapshot hands over, and the follower gets one from the next", async () => {
+test("a leader too corrupt to write a snapshot transfers leadership, and the follower gets a snapshot from the new leader", async () => {
   const { cluster, follower } = await withLaggingFollower();
   const { leader } = cluster;
   const { backend, corruption } = leader.member.state;

@@ -1,4 +1,4 @@
-/** The checkpoint of the key index while the member runs; what a start makes of one is in member.test.ts. */
+/** Tests the key index checkpoint on a running member. member.test.ts covers its use at startup. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -69,11 +69,11 @@ class Fixture {
 
   turns(): void {
     while (this.platform.runTurn()) {
-      // All of them.
+      // Run all turns.
     }
   }
 
-  /** Keys a start finds by the file in place; null if it refuses the file. */
+  /** Returns the number of keys that startup loads from the checkpoint, or null if it rejects the file. */
   keysOfFile(): number | null {
     let isRefused = false;
     const backend = new Backend({ storage: new MemoryStorage({ image: this.storage.image }) });
@@ -88,7 +88,7 @@ class Fixture {
   }
 }
 
-test("the file is written when enough is new, a slice a turn, and put in place when storage has caught up", () => {
+test("the checkpoint is written after enough changes, one slice per turn, and published once storage is flushed", () => {
   const fixture = new Fixture();
   fixture.put(48);
   fixture.file.saveIfDue();
@@ -109,7 +109,7 @@ test("the file is written when enough is new, a slice a turn, and put in place w
   assert.equal(fixture.disk.exists(`${PATH}.tmp`), false, "not due again");
 });
 
-test("a transaction counts with each key that it changes, because a start reads each", () => {
+test("each key that a transaction changes counts toward the threshold, because startup reads each", () => {
   const fixture = new Fixture();
   const write = fixture.store.begin();
   for (let i = 0; i < 50; i++) write.put(Buffer.of(0x6b, i), 0, 2, Buffer.of(), 0, 0, 0n);
@@ -118,7 +118,7 @@ test("a transaction counts with each key that it changes, because a start reads 
   assert.equal(fixture.disk.exists(`${PATH}.tmp`), true);
 });
 
-test("a file being written holds compaction back, and says when it no longer does", () => {
+test("a checkpoint being written blocks compaction, and reports when it no longer does", () => {
   const fixture = new Fixture();
   fixture.put(60);
   fixture.file.saveIfDue();
@@ -128,14 +128,14 @@ test("a file being written holds compaction back, and says when it no longer doe
   fixture.turns();
   assert.equal(fixture.releases, 1);
   while (fixture.store.compactionStep(1000)) {
-    // To the end.
+    // Run to completion.
   }
   assert.equal(fixture.store.pendingCompactions, 0);
   fixture.flush();
   assert.equal(fixture.keysOfFile(), 60);
 });
 
-test("a stop gives up the file being written, at any slice, and writes the present one", () => {
+test("a stop abandons the checkpoint being written, at any slice, and writes a current one", () => {
   for (let slices = 0; slices < 9; slices++) {
     const fixture = new Fixture();
     fixture.put(60);
@@ -143,7 +143,7 @@ test("a stop gives up the file being written, at any slice, and writes the prese
     for (let i = 0; i < slices; i++) fixture.platform.runTurn();
     fixture.put(5);
     fixture.flush();
-    // The file may have been put in place by that; what was put since is then in a new one.
+    // That may have published the checkpoint. Later puts then go into a new one.
     fixture.file.saveNow();
     assert.equal(fixture.keysOfFile(), 65, `${slices} slices`);
     fixture.waiting = [];
@@ -152,13 +152,13 @@ test("a stop gives up the file being written, at any slice, and writes the prese
     assert.equal(fixture.disk.exists(`${PATH}.tmp`), false);
     fixture.store.compact(fixture.store.revision);
     while (fixture.store.compactionStep(1000)) {
-      // To the end.
+      // Run to completion.
     }
     assert.equal(fixture.store.pendingCompactions, 0, "nothing is held back");
   }
 });
 
-test("a file that cannot be written, whatever the disk refuses, is no file and no harm", () => {
+test("a checkpoint that fails on any disk error leaves no file and does no harm", () => {
   const fixture = new Fixture();
   fixture.put(60);
   fixture.flush();
@@ -178,12 +178,12 @@ test("a file that cannot be written, whatever the disk refuses, is no file and n
   }
   fixture.store.compact(fixture.store.revision);
   while (fixture.store.compactionStep(1000)) {
-    // To the end.
+    // Run to completion.
   }
   assert.equal(fixture.store.pendingCompactions, 0);
 });
 
-test("a broken invariant ends the process, also while the file is read or written", () => {
+test("a broken invariant crashes the process, even while the checkpoint is read or written", () => {
   const fixture = new Fixture();
   fixture.put(60);
   fixture.flush();
@@ -196,7 +196,7 @@ test("a broken invariant ends the process, also while the file is read or writte
       return null;
     };
   };
-  // The file is looked for, created, written and renamed.
+  // The disk calls are: check for the file, create, write and rename.
   for (const fail of [1, 2, 3]) {
     failAt(fail);
     assert.throws(() => fixture.file.saveNow(), isBroken);
@@ -208,7 +208,7 @@ test("a broken invariant ends the process, also while the file is read or writte
   assert.throws(() => fixture.place.reader()!(16), isBroken);
 });
 
-test("a read of more than the file has takes no more memory than the file", () => {
+test("a read beyond the end of the file allocates no more memory than the file's size", () => {
   const fixture = new Fixture();
   fixture.put(5);
   fixture.flush();
@@ -235,7 +235,7 @@ property("a damaged file is refused, or gives all keys", (round) => {
   }
 });
 
-test("a quiet member writes the file long before it is due, and a busy one does not", () => {
+test("a quiet member writes the checkpoint long before it is due, and a busy one does not", () => {
   const fixture = new Fixture();
   const look = () => {
     fixture.file.saveIfQuiet();

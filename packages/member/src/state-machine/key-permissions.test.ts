@@ -9,7 +9,9 @@ import { checkLease, checkPut } from "./key-permissions.ts";
 const LEASE = 7n;
 const KEYS = ["b", "c", "a"].map((text) => Buffer.from(text));
 
-/** Root, and a user `some` who may write up to `c` and read nothing; a lease that counts how often its keys are looked at. */
+/**
+ * Creates root, a user `some` who may write keys up to `c` and read none, and a lease that counts accesses to its keys.
+ */
 function setUp(): { guarded: { auth: AuthStore; lessor: Lessor }; looked: () => number } {
   const auth = new AuthStore({ put() {}, scan() {} });
   auth.begin();
@@ -48,7 +50,7 @@ class CountingLessor extends Lessor {
 
 const caller = (user: string) => ({ user, revision: null });
 
-test("a lease is refused to whoever may not do the same to each of its keys", () => {
+test("a lease operation is rejected unless the user has the same access to each of its keys", () => {
   const { guarded: state } = setUp();
   assert.equal(checkLease(state, caller("some"), LEASE, Access.Write), null, "no key, nothing to refuse");
   state.lessor.attach(LEASE, KEYS[0]!);
@@ -62,7 +64,7 @@ test("a lease is refused to whoever may not do the same to each of its keys", ()
   assert.equal(checkLease(state, caller("some"), LEASE, Access.Write), null);
 });
 
-test("no key of a lease is looked at for an administrator, nor while auth is off", () => {
+test("a lease's keys are not examined for an administrator, nor while auth is disabled", () => {
   const { guarded: state, looked } = setUp();
   for (const key of KEYS) state.lessor.attach(LEASE, key);
   const put = { buffer: KEYS[0]!, keyStart: 0, keyEnd: 1, lease: LEASE, prevKv: false };
@@ -77,7 +79,7 @@ test("no key of a lease is looked at for an administrator, nor while auth is off
   assert.equal(looked(), before);
 });
 
-test("who may write ranges with gaps between them is asked once for each, however many keys a lease has", () => {
+test("a user with several disjoint ranges costs one check per range, however many keys the lease has", () => {
   const { guarded: state, looked } = setUp();
   const { auth, lessor } = state;
   for (const [key, rangeEnd] of [

@@ -5,7 +5,7 @@ import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 
 const MIB = 1024 * 1024;
 
-test("members keep few large entries in memory, and the leader more of them while a follower is away", async () => {
+test("members keep few large entries in memory, and the leader keeps more while a follower is inactive", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const write = (): void => {
     const request = { key: Buffer.from("k"), value: Buffer.alloc(MIB / 2) };

@@ -1,4 +1,7 @@
-/** Entries that change so many keys that applying them takes many turns: others go on, and nobody ever sees half of one. */
+/**
+ * Entries that change so many keys that they take many turns to apply. Other requests proceed, and no reader sees a
+ * partial entry.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -27,7 +30,7 @@ import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const KEYS = 300;
-/** So many of them are applied in each turn. */
+/** The number of keys applied per turn. */
 const BUDGET = { applyBudget: 8 };
 const FIRST = Buffer.from("k");
 const END = Buffer.from("l");
@@ -53,7 +56,7 @@ function fill(simulated: SimulatedMember, lease: bigint): void {
   simulated.settle();
 }
 
-/** How many there are by this member's own account, which needs no turn. */
+/** Returns the key count directly from the member's store, without running a turn. */
 function count(simulated: SimulatedMember): number {
   const request = { key: FIRST, rangeEnd: END, serializable: true };
   const call = simulated.send("/etcdserverpb.KV/Range", RangeRequest, request);
@@ -66,7 +69,7 @@ function deleteAll(simulated: SimulatedMember): FakeCall {
   return simulated.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key: FIRST, rangeEnd: END });
 }
 
-/** One turn after the other until the call is answered; `between` sees each. Returns how many there were. */
+/** Runs turns until the call completes, calling `between` for each. Returns the number of turns. */
 function turnsUntil(simulated: SimulatedMember, call: FakeCall, between: () => void): number {
   let turns = 0;
   for (; call.status === null; turns++) {
@@ -77,7 +80,7 @@ function turnsUntil(simulated: SimulatedMember, call: FakeCall, between: () => v
   return turns;
 }
 
-test("a delete of many keys lets others through, and they see all keys until they see none", async () => {
+test("a delete of many keys does not block other requests, which see all of the keys and then none", async () => {
   const simulated = await filled();
   const { revision } = simulated.member.state.store;
   const call = deleteAll(simulated);
@@ -93,13 +96,13 @@ test("a delete of many keys lets others through, and they see all keys until the
   assert.equal(simulated.member.state.store.revision, revision + 1);
 });
 
-test("what comes behind a delete of many keys is answered when it is done, however long that takes", async () => {
+test("requests queued behind a delete of many keys complete after it, however long it takes", async () => {
   const simulated = await filled();
   const call = deleteAll(simulated);
   for (let step = 0; !simulated.member.state.store.isWriting; step++) simulated.runOneEvent(step % 3);
   const read = simulated.send("/etcdserverpb.KV/Range", RangeRequest, { key: FIRST, rangeEnd: END });
   const written = simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k"), value: FIRST });
-  // Each turn takes a second: longer in all than anybody waits for a leader.
+  // Each turn takes a second, which in total exceeds the request timeout.
   turnsUntil(simulated, call, () => simulated.platform.fireNext(simulated.platform.nowMs + 1000));
   simulated.settle();
   assert.deepEqual([call.status?.code, read.status?.code, written.status?.code], [0, 0, 0]);
@@ -108,7 +111,7 @@ test("what comes behind a delete of many keys is answered when it is done, howev
 });
 
 // covers: AP-01, AP-08
-test("a member that is crashed, killed or stopped in the midst of a delete has all the keys afterwards, or none", async () => {
+test("a member that crashes, is killed or is stopped during a delete has either all of the keys or none afterwards", async () => {
   const seen = new Set<number>();
   for (let seed = 0; seed < 60; seed++) {
     const random = new SeededRandom(seed);
@@ -132,7 +135,7 @@ test("a member that is crashed, killed or stopped in the midst of a delete has a
   assert.deepEqual(seen, new Set([0, KEYS]));
 });
 
-test("a lease with many keys is there with all of them, or gone with all of them", async () => {
+test("a lease with many keys is revoked atomically with all of them", async () => {
   const simulated = await filled({ lease: LEASE });
   const revoke = simulated.send("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID: LEASE });
   simulated.runOneEvent(1);
@@ -155,7 +158,7 @@ test("a lease with many keys is there with all of them, or gone with all of them
   }
 });
 
-test("of lists of many users a turn applies no more than one", async () => {
+test("a turn applies at most one listing of many users", async () => {
   const simulated = new SimulatedMember();
   await simulated.boot(BUDGET);
   for (let i = 0; i < 10; i++) {
@@ -173,7 +176,7 @@ test("of lists of many users a turn applies no more than one", async () => {
 
 const HOLDERS = 40;
 
-/** Users who all hold a role. */
+/** Returns a member whose users all have one role. */
 async function withRole(seed: number): Promise<SimulatedMember> {
   const simulated = new SimulatedMember({ seed });
   await simulated.boot(BUDGET);
@@ -183,13 +186,13 @@ async function withRole(seed: number): Promise<SimulatedMember> {
     simulated.send("/etcdserverpb.Auth/UserAdd", AuthUserAddRequest, { name, options: { noPassword: true } });
     simulated.send("/etcdserverpb.Auth/UserGrantRole", AuthUserGrantRoleRequest, { user: name, role: "r" });
   }
-  // Until storage has them: a start is not to apply them again.
+  // Wait until they are flushed, so that a restart does not apply them again.
   simulated.advance(2000);
   return simulated;
 }
 
 // covers: AP-01, AP-08
-test("a role is deleted over many turns, and a member that ends in the midst has it from all users or from none", async () => {
+test("a role is deleted over many turns, and after an interruption either all users have it or none", async () => {
   const seen = new Set<number>();
   for (let seed = 0; seed < 12; seed++) {
     const random = new SeededRandom(seed);
@@ -212,7 +215,7 @@ test("a role is deleted over many turns, and a member that ends in the midst has
   assert.deepEqual(seen, new Set([0, HOLDERS]));
 });
 
-test("of changes to a role with many permissions a turn applies a few", async () => {
+test("a turn applies only a few changes to a role with many permissions", async () => {
   const simulated = new SimulatedMember();
   await simulated.boot(BUDGET);
   simulated.send("/etcdserverpb.Auth/RoleAdd", AuthRoleAddRequest, { name: "r" });
@@ -231,7 +234,7 @@ test("of changes to a role with many permissions a turn applies a few", async ()
   assert.equal(answered(), 1);
 });
 
-test("of long values a turn stores, keeps or answers a few, however short the requests", async () => {
+test("a turn stores, copies or returns only a few long values, however short the requests are", async () => {
   const simulated = new SimulatedMember();
   await simulated.boot(BUDGET);
   const key = FIRST;

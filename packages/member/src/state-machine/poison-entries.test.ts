@@ -1,6 +1,6 @@
 /**
- * No request may end the process: neither when it is decoded, nor, worse, when its entry is applied, because then every
- * start would end the same way.
+ * No request may crash the process, either when it is decoded or, worse, when its entry is applied, because then every
+ * restart would crash the same way.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -29,7 +29,7 @@ const UNARY = [
 ];
 const STREAMS = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive"];
 
-/** Ten-byte and other varints where things break: signs, 2^31, 2^53, 2^63. */
+/** Varints at boundary values, including ten-byte ones: signs, 2^31, 2^53, 2^63. */
 const VARINTS = [
   0n,
   1n,
@@ -59,7 +59,7 @@ function varint(value: bigint): number[] {
   return bytes;
 }
 
-/** A well-formed protobuf message of random low-numbered fields, nested as deep as chance has it. */
+/** Returns a well-formed protobuf message with random low-numbered fields and random nesting. */
 function randomMessage(random: SeededRandom, depth: number): number[] {
   const bytes: number[] = [];
   const count = random.below(5);
@@ -77,7 +77,7 @@ function randomMessage(random: SeededRandom, depth: number): number[] {
 }
 
 // covers: AP-08, AP-14, LE-09
-test("no well-formed request ends the process, and what it left in the log is applied again after a crash", async () => {
+test("no well-formed request crashes the process, and its WAL entry is reapplied after a power failure", async () => {
   const simulated = await SimulatedMember.serving({ settings: { snapshotCount: 100000 } });
   const random = new SeededRandom(7);
   for (let round = 0; round < 6; round++) {
@@ -118,7 +118,7 @@ test("every integer field of every request may have any value", async () => {
   for (const path of [...UNARY, ...STREAMS]) {
     for (let field = 1; field <= 13; field++) {
       for (const value of VARINTS) {
-        // A key, or an id, in front, so that checks for their absence do not end it early.
+        // Prefix a key or an ID, so that validation does not reject the request early.
         for (const prefix of [[], [0x0a, 1, 97], [0x08, 5]]) {
           const bytes = Buffer.from([...prefix, ...varint(BigInt(field) << 3n), ...varint(value)]);
           for (const wrap of STREAMS.includes(path) ? [bytes, Buffer.from([0x0a, bytes.length, ...bytes])] : [bytes]) {

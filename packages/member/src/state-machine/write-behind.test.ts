@@ -51,7 +51,7 @@ beforeEach(() => {
   );
 });
 
-test("who writes many keys of small tables is held back before a batch grows large", () => {
+test("writes to many keys of small tables get backpressure before a batch grows large", () => {
   let written = 0;
   for (; written < TOO_MANY && !writeBehind.isLagging; written++) {
     const key = Buffer.alloc(4);
@@ -62,12 +62,12 @@ test("who writes many keys of small tables is held back before a batch grows lar
   }
   assert.ok(written < 30_000, `${written} keys in one batch`);
   while (storage.step()) {
-    // All that is under way, and what follows it.
+    // Complete the current flush and the following ones.
   }
   assert.equal(writeBehind.isLagging, false);
 });
 
-test("an entry that deletes millions of keys makes nobody wait until it is flushed; what others write still does", () => {
+test("an entry that deletes millions of keys causes no backpressure, but other writes still do", () => {
   const value = Buffer.alloc(64 * 1024);
   let sub = 0;
   while (backend.unflushedBytes < 200 * 1024 * 1024) backend.append(2, sub++, true, value, 0, 700);
@@ -82,12 +82,12 @@ test("an entry that deletes millions of keys makes nobody wait until it is flush
   }
   assert.ok(main < 1100, `${main} values of 64 KiB`);
   while (storage.step() || platform.fireNext(platform.nowMs + 1000)) {
-    // All that is under way, and what follows it.
+    // Complete the current flush and the following ones.
   }
   assert.deepEqual([writeBehind.isLagging, backend.largeEntryBytes], [false, 0]);
 });
 
-test("who writes little makes the database commit once a second, beside the log's hundred syncs", () => {
+test("a light write load commits the database once a second, compared with a hundred WAL fsyncs", () => {
   let commits = 0;
   for (let written = 1; written <= 500; written++) {
     backend.append(written + 1, 0, false, RECORD, 0, RECORD.length);
@@ -95,7 +95,7 @@ test("who writes little makes the database commit once a second, beside the log'
     writeBehind.applied(RECORD.length);
     const untilMs = platform.nowMs + 10;
     while (platform.fireNext(untilMs)) {
-      // Everything due by then.
+      // Fire all timers due by then.
     }
     while (storage.step()) commits++;
   }
@@ -103,8 +103,8 @@ test("who writes little makes the database commit once a second, beside the log'
   assert.ok(backend.flushedIndex >= 400);
 });
 
-test("the more is written, the larger a compaction's slices and the shorter its pauses", () => {
-  // Written while a slice is waited for, and whether another compaction waits: what follows.
+test("the higher the write load, the larger a compaction's slices and the shorter its pauses", () => {
+  // Each step has the writes during a pause, whether another compaction is queued, and the expected result.
   const steps = [
     { written: 0, pending: 1, budget: 1000, pauseMs: 10 },
     { written: 333, pending: 1, budget: 1000, pauseMs: 10 },
@@ -151,7 +151,7 @@ test("the more is written, the larger a compaction's slices and the shorter its 
     assert.ok(platform.fireNext(platform.nowMs + 1000));
   }
   while (platform.fireNext(platform.nowMs + 1000)) {
-    // To the end.
+    // Run to completion.
   }
   const seen = steps.map(({ written, pending }, i) => ({
     written,
@@ -162,7 +162,7 @@ test("the more is written, the larger a compaction's slices and the shorter its 
   assert.deepEqual(seen, steps);
 });
 
-test("a compaction waits for storage to take what it has dropped, and then goes on to its end", () => {
+test("a compaction waits for storage to flush the dropped records, and then runs to completion", () => {
   let left = TOO_MANY;
   const store = {
     get pendingCompactions() {

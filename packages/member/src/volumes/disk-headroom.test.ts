@@ -25,12 +25,12 @@ test("the margin is 64 MiB with the WAL for a small database, and 184 MiB for th
   assert.equal(roomOf(volume(1000), { walBytes: 0, databaseBytes: 4096 * MIB }), 1000 - 184);
 });
 
-test("the room stays the same when the WAL or the reserve file takes free space", () => {
+test("the headroom stays the same when the WAL or the reserve file uses free space", () => {
   assert.equal(roomOf(volume(68), { walBytes: 48 * MIB }), roomOf(volume(100)));
   assert.equal(roomOf(volume(92), { reserveFileBytes: 8 * MIB }), roomOf(volume(100)));
 });
 
-test("a volume without a size has room, and one without inodes has none", () => {
+test("an unlimited volume has headroom, and one without free inodes has none", () => {
   assert.equal(roomOf(UNLIMITED_VOLUME), Number.POSITIVE_INFINITY);
   const states = [15, 16, 32].map((freeInodes) => {
     const { roomBytes, missingBytes, limitedBy } = reportsOf(volume(1000, { freeInodes }), null, EMPTY)[0]!;

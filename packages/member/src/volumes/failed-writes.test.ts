@@ -1,4 +1,4 @@
-/** Each kind of call by which a member changes its disk fails for lack of space, from a start to a stop. */
+/** Makes each kind of disk-modifying call fail for lack of space, from a member's start to its stop. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -8,7 +8,7 @@ import { MEMBER_DIRECTORY, SimulatedMember } from "../testing/simulated-member.t
 
 const KIB = 1024;
 const KEY_COUNT = 3;
-/** They fill three segments of the WAL. */
+/** This many puts fill three WAL segments. */
 const PUT_COUNT = 14;
 const WRITES: readonly SimDiskCall[] = ["write", "writeDurably", "rename", "makeDirectory", "truncate"];
 
@@ -72,7 +72,10 @@ class Run {
   }
 }
 
-/** A member that has run once, and whose calls that need space fail if `fails` says so. Their kinds are such as "write db/N.rev". */
+/**
+ * Returns a member that has run once, and whose disk calls run out of space when `fails` returns true. A kind is, for
+ * example, "write db/N.rev".
+ */
 async function runWith(fails: (kind: string) => boolean): Promise<Run> {
   const run = new Run();
   const { simulated } = run;
@@ -88,7 +91,7 @@ async function runWith(fails: (kind: string) => boolean): Promise<Run> {
   return run;
 }
 
-test("only a write of the WAL makes a member exit for lack of space, and the next start has every acknowledged write", async () => {
+test("only a WAL write makes a member exit for lack of space, and the next start has every acknowledged write", async () => {
   const kinds: string[] = [];
   assert.equal(await (await runWith((kind) => kinds.push(kind) < 0)).live(PUT_COUNT), null);
   const exits = new Set<string>();

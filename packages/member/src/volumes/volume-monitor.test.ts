@@ -1,4 +1,4 @@
-/** Whole members on simulated volumes that fill up: the alarm comes in time, and the space comes back. */
+/** Complete members on simulated volumes that fill up: the alarm is raised in time, and the space is reclaimed. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createCipheriv } from "node:crypto";
@@ -20,7 +20,7 @@ import { MEMBER_DIRECTORY, type SimulatedMachine } from "../testing/simulated-ma
 import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const MIB = 1024 * 1024;
-/** All margins follow from the size of a segment, and the tests take time by the byte. */
+/** All margins derive from the segment size, and the tests' run time grows with the bytes written. */
 const SEGMENT_BYTES = MIB / 8;
 const VOLUME_BYTES = 48 * SEGMENT_BYTES;
 const SIZES = {
@@ -53,7 +53,7 @@ class Writer {
     this.#keyCount = keyCount;
   }
 
-  /** Sends `count` puts in one turn. Returns how many were refused. */
+  /** Sends `count` puts in one turn. Returns how many were rejected. */
   burst(machine: SimulatedMachine, count = 1): number {
     const sent: [string, Buffer, FakeCall][] = [];
     for (let i = 0; i < count; i++) {
@@ -105,14 +105,14 @@ async function alone(settings: Partial<SimulatedMachine["settings"]> = {}): Prom
   return simulated;
 }
 
-/** Another program takes all that is free. */
+/** Simulates another program that uses all free space. */
 function fillUp({ disk }: SimulatedMachine): void {
   const file = disk.open(FOREIGN_FILE, disk.exists(FOREIGN_FILE) ? "write" : "create");
   file.truncate(file.sizeBytes() + disk.freeBytes);
   file.close();
 }
 
-test("on a roomy volume there is no reserve file, and no window", async () => {
+test("a volume with plenty of space has no reserve file and no append window", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.disk.capacityBytes = 2048 * MIB;
   new Writer(simulated).burst(simulated);
@@ -126,7 +126,7 @@ for (const [burst, rounds] of [
   [1, 2],
   [300, 1],
 ] as const) {
-  test(`history written ${burst} puts at a time raises the alarm before the volume is full, and a compaction ends it`, async () => {
+  test(`history written ${burst} puts at a time raises the alarm before the volume is full, and a compaction clears it`, async () => {
     const simulated = await alone();
     const writer = new Writer(simulated);
     for (let round = 0; round < rounds; round++) {
@@ -146,7 +146,7 @@ for (const [burst, rounds] of [
   });
 }
 
-test("deleting every third key of a volume full of live keys gives their space back, although another program took the rest", async () => {
+test("deleting every third key on a volume full of live keys reclaims their space, although another program took the rest", async () => {
   const simulated = await alone();
   const writer = new Writer(simulated, 1000);
   writer.untilRefused(simulated);
@@ -164,7 +164,7 @@ test("deleting every third key of a volume full of live keys gives their space b
   writer.verify(simulated);
 });
 
-test("when another program fills the volume the member goes on, raises the alarm unasked, and ends it when there is room", async () => {
+test("when another program fills the volume, the member keeps running, raises the alarm without a write, and clears it when there is space", async () => {
   const simulated = await alone();
   const writer = new Writer(simulated);
   simulated.advance(1000);
@@ -184,7 +184,7 @@ test("when another program fills the volume the member goes on, raises the alarm
   assert.ok(simulated.disk.contents(RESERVE).length >= 2 * SEGMENT_BYTES, "the reserve is made again");
 });
 
-test("a full directory without a reserve, whose WAL has more than fits into the database, starts and is compacted", async () => {
+test("a member on a full volume without a reserve, whose WAL holds more than the database can absorb, starts and can be compacted", async () => {
   const simulated = new SimulatedMember(SIZES);
   await simulated.boot();
   const writer = new Writer(simulated);
@@ -211,7 +211,7 @@ test("a full directory without a reserve, whose WAL has more than fits into the 
   writer.verify(simulated);
 });
 
-test("on a full volume that copies on write, a member that has exited starts again and is compacted", async () => {
+test("on a full copy-on-write volume, a member that has exited restarts and can be compacted", async () => {
   const simulated = await alone();
   const { disk } = simulated;
   const writer = new Writer(simulated);
@@ -230,7 +230,7 @@ test("on a full volume that copies on write, a member that has exited starts aga
   writer.verify(simulated);
 });
 
-test("a disk quota, which no measurement shows, raises the alarm too, and a compaction ends it", async () => {
+test("a file system quota, which measurements do not reveal, also raises the alarm, and a compaction clears it", async () => {
   const simulated = await alone();
   const { disk } = simulated;
   disk.capacityBytes = 4096 * MIB;
@@ -240,7 +240,7 @@ test("a disk quota, which no measurement shows, raises the alarm too, and a comp
       ? systemError("EDQUOT", call, path)
       : null;
   const writer = new Writer({ settle: () => simulated.advance(100), advance: (ms) => simulated.advance(ms) });
-  // The first time, trimming the WAL makes room again.
+  // The first time, trimming the WAL frees enough space.
   for (let i = 0; i < 2; i++) {
     writer.untilRefused(simulated, 5);
     simulated.advance(5000);
@@ -267,7 +267,7 @@ test("a WAL on a small volume of its own stays within it under any load, and rai
   writer.verify(simulated);
 });
 
-test("a member that compacts by itself does so before its volume is full", async () => {
+test("automatic compaction runs before the volume is full", async () => {
   const simulated = await alone({ autoCompaction: { mode: "recent", retentionMs: 86_400_000 } });
   // A member keeps 8 MiB of history in any case, so this volume is larger.
   simulated.disk.capacityBytes = 16 * MIB;
@@ -312,7 +312,7 @@ for (const through of ["the leader", "the other follower"] as const) {
   });
 }
 
-test("clients that keep trying under the alarm do not fill the WAL", async () => {
+test("clients that keep retrying during the alarm do not fill the WAL", async () => {
   const { cluster, small } = await withSmallFollower();
   fillUp(small);
   cluster.advance(1000);
@@ -325,7 +325,7 @@ test("clients that keep trying under the alarm do not fill the WAL", async () =>
   assert.ok(small.resources.wal.writtenBytes - writtenBytes < MIB / 2);
 });
 
-test("once the full member is down and its alarm disarmed, the others go on; it comes back without ending", async () => {
+test("once the full member is down and its alarm disarmed, the other members continue, and it rejoins without exiting", async () => {
   const { cluster, small } = await withSmallFollower();
   fillUp(small);
   cluster.advance(1000);
