@@ -33,8 +33,8 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   }
 
   /**
-   * Converts the databases that an earlier release has written; call it before {@link open}, which refuses those. `onProgress` gets a
-   * line for people every few seconds. Rejects with StorageCorruptError or ConversionError.
+   * Converts databases written by an earlier release. Call it before {@link open}, which rejects those. `onProgress`
+   * receives a status line every few seconds. Rejects with StorageCorruptError or ConversionError.
    */
   async convert(onProgress: (text: string) => void = () => {}): Promise<void> {
     const directories = databasesIn(this.#machine.disk, this.#directory).filter((directory) =>

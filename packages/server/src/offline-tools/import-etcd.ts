@@ -62,8 +62,8 @@ export interface MigrationSummary {
 }
 
 /**
- * Rejects with RefusedError, EtcdLogDamagedError, EtcdLogMissingError, SnapshotCorruptError or SnapshotError, whose messages name
- * the file and the place in it. Nothing is left behind then.
+ * Imports the member. Rejects with RefusedError, EtcdLogDamagedError, EtcdLogMissingError, SnapshotCorruptError or
+ * SnapshotError, whose messages name the file and the position in it. A failed import leaves no files behind.
  */
 export function importEtcd(options: ImportOptions): Promise<MigrationSummary> {
   return withSystemErrors(() => importMember(options));

@@ -60,9 +60,9 @@ export interface RestoreOptions {
 }
 
 /**
- * Rejects with Error for a bad URL, with BootstrapError for a configuration that makes no sense, with RefusedError if a directory
- * is not free or the revision cannot be raised so far, and with FileError, DigestError, SnapshotCorruptError or SnapshotError (such
- * as no space) for the file. Nothing is left behind then.
+ * Restores the snapshot. Rejects with Error for an invalid URL, with BootstrapError for an inconsistent configuration,
+ * with RefusedError if a directory is not empty or the revision bump is too large, and with FileError, DigestError,
+ * SnapshotCorruptError or SnapshotError (such as no space) for the file. A failed restore leaves no files behind.
  */
 export async function restoreSnapshot(options: RestoreOptions, log: Log): Promise<void> {
   const { snapshotPath, dataDirectory, walDirectory, segmentBytes, isSynced = true } = options;

@@ -46,8 +46,8 @@ export interface SalvageSources {
 const BCRYPT_COST = 10;
 
 /**
- * `scratch` does not exist; it has the copy's snapshot afterwards, and is the caller's to remove.
- * Throws SnapshotCorruptError for a corrupt backup, and the system's error.
+ * Salvages the directory into a snapshot in `scratch`, which must not exist yet and which the caller must remove.
+ * Throws SnapshotCorruptError for a corrupt backup, and file system errors.
  */
 export function salvageCopy(
   paths: MemberPaths,

@@ -173,11 +173,13 @@ interface KeysHashOptions {
 }
 
 /**
- * `quorate utl hashkv`: the hash of all keys up to a revision, which members compare, of files on a disk: a snapshot, the database
- * of a stopped etcd, or a data directory of ours. The files are only read, while etcdutl opens them for writing.
+ * `quorate utl hashkv`: computes the key-value hash up to a revision, the same one that members compare. It works on a
+ * snapshot, the database of a stopped etcd, or a Quorate data directory. The files are only read, whereas etcdutl opens
+ * them for writing.
  *
- * For a data directory this hashes its database, which has everything after a clean stop; after a crash the log may have more.
- * Rejects with FileError, SnapshotCorruptError, RefusedError, DirectoryLockError, CompactedError or FutureRevisionError.
+ * For a data directory it hashes the database, which is complete after a clean shutdown; after a crash the WAL may hold
+ * newer entries. Rejects with FileError, SnapshotCorruptError, RefusedError, DirectoryLockError, CompactedError or
+ * FutureRevisionError.
  */
 export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
   const { path, revision, log } = options;

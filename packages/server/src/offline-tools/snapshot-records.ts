@@ -11,9 +11,9 @@ import { IntegrityError } from "./errors.ts";
 import { SnapshotFile } from "./snapshot-file.ts";
 
 /**
- * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is
- * none. A deletion has its key and `modRevision` alone. The bytes of key and value are borrowed until `visit` returns. A digest is
- * checked first, if the file has one. From the call of `opened` on the file may be removed.
+ * Visits every record in revision order. Returns the last revision and the compaction revision, which is below 1 if the
+ * store was never compacted. A deletion has only its key and `modRevision`. Key and value bytes are borrowed until
+ * `visit` returns. The file's digest, if any, is verified first. The file may be removed once `opened` has been called.
  * Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotCorruptError.
  */
 export async function visitSnapshotRecords(

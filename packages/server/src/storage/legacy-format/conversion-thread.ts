@@ -24,7 +24,7 @@ const ASSUMED_BYTES_PER_MS = 30_000;
 /** The fraction of the total time that the copy step takes. The compare step takes the rest. */
 const COPY_SHARE = 0.7;
 
-/** As `convertDirectories`. Rejects with StorageCorruptError or {@link ConversionError}. */
+/** Runs `convertDirectories` in a worker thread. Rejects with StorageCorruptError or {@link ConversionError}. */
 export async function convertInThread(directories: readonly string[], options: ConversionOptions): Promise<void> {
   const reporter = new Reporter(directories, options);
   const problem = await new Promise<SerializedError | null>((resolve) => {

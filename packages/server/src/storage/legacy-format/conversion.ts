@@ -60,10 +60,11 @@ const REPORT_INTERVAL_BYTES = 8 * 1024 * 1024;
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
 /**
- * Brings the directories to the present format; those that have it already lose what is left of format 1. `report` is called
- * before anything is written, and after each stretch.
- * @throws StorageCorruptError for a damaged `db`, an Error with the code "ENOSPC" if there is too little space, or another of the
- * disk. Unless the switch has begun, the new files are removed then, and the earlier release opens the directories as before.
+ * Converts the directories to the current format, and removes leftover format 1 files from already converted ones.
+ * `report` is called before the first write, and then periodically.
+ * @throws StorageCorruptError if `db` is corrupt, an Error with the code "ENOSPC" if space runs out, or another disk
+ * error. Unless the switch step has begun, the new files are then removed, and the earlier release can still open the
+ * directories.
  */
 export function convertDirectories(
   machine: StorageDisk,

@@ -75,7 +75,7 @@ interface Tree {
   readonly pageCount: number;
 }
 
-/** The constructor and `scan` throw StorageCorruptError, or the disk's error. */
+/** An LMDB file opened for scanning. The constructor and `scan` throw StorageCorruptError or a disk error. */
 export class LmdbFile {
   readonly #file: DiskFile;
   readonly #fileBytes: number;
