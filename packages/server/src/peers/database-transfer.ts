@@ -10,7 +10,7 @@
  * applied index of the database. The file is in bbolt format, unless X-Quorate-Format names the donor's native storage
  * format. The response header X-Quorate-Snapshot holds the Raft snapshot metadata, in base64.
  *
- * A new observer also downloads the member's key index checkpoint (member/src/state-machine/index-file.ts), so that it
+ * A new observer also downloads the member's key index checkpoint (member/src/state-machine/index-checkpoint.ts), so that it
  * has to read only the newer records, as the member would at startup. A checkpoint is a cache with its own checksums,
  * and its reader validates it against the database, so a failure of this request only slows down the start.
  *

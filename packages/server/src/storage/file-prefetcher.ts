@@ -12,7 +12,7 @@ export class FilePrefetcher {
   readonly #waiting = new Set<() => void>();
   #runningCount = 0;
 
-  /** As StoragePlatform.fetch. Errors are left to the read that follows. */
+  /** Implements StoragePlatform.fetch. Errors are ignored, because the actual read that follows reports them. */
   add(path: string, offset: number, sizeBytes: number, done: () => void): void {
     const ended = (): void => {
       this.#runningCount--;
