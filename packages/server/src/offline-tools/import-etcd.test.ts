@@ -243,7 +243,7 @@ test("a database and a WAL that do not match are rejected", async () => {
   rmSync(path);
   writeSnapFile(disk, `${directory}/member/snap`, { data: NO_BYTES, metadata: { ...metadata, index: index(1) } });
   renameSync(`${directory}/member/snap/${snapFileName({ ...metadata, index: 1 })}`, path);
-  await refused(directory, /\.snap is corrupt at offset 0: it is of entry 1 of term 3/);
+  await refused(directory, /\.snap is damaged at offset 0: it is of entry 1 of term 3/);
 });
 
 test("a removed member, and a member that never ran, are rejected", async () => {

@@ -476,7 +476,7 @@ test("a redirect, a missing response and an endless response each fail within th
     ],
     ["", 100, /request timed out/],
     [`HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n${"x".repeat(5_000_000)}`, LIMIT_MS, /too large/],
-    ["HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{}", 100, /closed|aborted|cut off|timed out/],
+    ["HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{}", 100, /closed|aborted|truncated|timed out/],
   ] as const) {
     const server = createServer((socket) => {
       socket.on("error", () => {});
