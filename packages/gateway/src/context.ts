@@ -56,7 +56,7 @@ export interface StreamReader {
    * If true, the stream fails when its client loses the permission to read the requested keys. Any failure is then
    * delivered immediately, even while the call is paused, and undelivered messages are dropped. Default: false.
    */
-  readonly requiresRights?: boolean;
+  readonly requiresPermissions?: boolean;
   /** Called with each complete message. The reader may keep the buffer. */
   received(message: Buffer): void;
   /** The last callback. `failure` is null if the stream completed successfully. */

@@ -49,7 +49,7 @@ export class ChangeStream implements StreamReader {
    * With `max-age`, that bound applies instead.
    */
   readonly requiresLeader: boolean;
-  readonly requiresRights = true;
+  readonly requiresPermissions = true;
   readonly #reader: ChangeListener;
   readonly #call: RunningCall;
   readonly #batcher: ElementBatcher;

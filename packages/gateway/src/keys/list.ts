@@ -217,7 +217,7 @@ interface ListPage {
 class ListPageReader implements StreamReader {
   /** Pause the stream after each chunk, because the next chunk may not be needed. */
   readonly highWaterBytes = 1;
-  readonly requiresRights = true;
+  readonly requiresPermissions = true;
   readonly #services: Services;
   readonly #origin: CallOrigin;
   readonly #request: ListRequest;
@@ -353,7 +353,7 @@ function sendValues(context: ViewContext, request: KeyRequest, range: ValuesRang
 class ValueLines implements StreamReader, ExchangeOwner {
   /** Receive one chunk per event-loop turn. */
   readonly highWaterBytes = 1;
-  readonly requiresRights = true;
+  readonly requiresPermissions = true;
   readonly #timers: Timers;
   readonly #request: KeyRequest;
   readonly #exchange: HttpExchange;
