@@ -32,7 +32,7 @@ export async function runAdminCommand(name: AdminCommand, args: readonly string[
   const [first = "", ...words] = args;
   const completable = { name: "quorate", summary: "", commands: [command] };
   if (handleCompletionRequest(completable, GLOBAL_FLAGS, [first, name, ...words], output)) return EXIT.ok;
-  const io = { ...given, accessHere: defaultConnectionFlags };
+  const io: CommandIo = { ...given, localClusterFlags: defaultConnectionFlags };
   const runnable = "commands" in command ? groupInSession(command, io) : inSession(command, io);
   const root = { ...completable, commands: [runnable] };
   const formatter = ctlFormatter([], "quorate ctl", GLOBAL_FLAGS, io.showsHints);

@@ -151,10 +151,11 @@ export class Session {
   }
 
   async #useLocalCluster(): Promise<void> {
-    const { localClusterFlags: accessHere } = this.io;
-    if (accessHere === undefined || ["endpoints", "cacert", "cert"].some((name) => this.#values.isSet(name))) return;
+    const { localClusterFlags } = this.io;
+    if (localClusterFlags === undefined || ["endpoints", "cacert", "cert"].some((name) => this.#values.isSet(name)))
+      return;
     const dataDirectory = this.#values.isSet("data-dir") ? this.#values.text("data-dir") : undefined;
-    this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await accessHere(dataDirectory)).values);
+    this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await localClusterFlags(dataDirectory)).values);
   }
 
   async #valuesFor(endpoints: string): Promise<FlagValues> {

@@ -83,7 +83,7 @@ function sortOf(name: string): View["sort"] {
  */
 function checkComplete({ received, missing }: TrafficReports): void {
   const unreachable = missing
-    .filter(({ hasNoStatistics: keepsNone, isObserver }) => !keepsNone && !isObserver)
+    .filter(({ hasNoStatistics, isObserver }) => !hasNoStatistics && !isObserver)
     .map(({ name }) => name);
   if (unreachable.length > 0) throw new CommandError(EXIT.error, `the calls at ${unreachable.join(", ")} are missing`);
   if (received.length === 0) throw new CommandError(EXIT.error, "no member keeps traffic statistics");

@@ -20,9 +20,9 @@ async function remarks(
   };
   const session = {
     values: new FlagValues(command.flags!, new Map(given.map((name) => [name, "true"]))),
-    surroundings: { stdin: Readable.from([Buffer.from("typed")]) },
+    io: { stdin: Readable.from([Buffer.from("typed")]) },
     connect: async () => connection,
-    remark: (text: string) => void said.push(text),
+    notice: (text: string) => void said.push(text),
   };
   await command.run(session as unknown as Session, operands, null);
   return said.join("\n");

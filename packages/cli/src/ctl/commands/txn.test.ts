@@ -17,9 +17,9 @@ async function countsOf(input: string): Promise<readonly number[]> {
   };
   const session = {
     values: new FlagValues(txn.flags!, new Map()),
-    surroundings: { stdin: Readable.from([Buffer.from(input)]), err: () => {} },
+    io: { stdin: Readable.from([Buffer.from(input)]), err: () => {} },
     connect: async () => connection,
-    remark: () => {},
+    notice: () => {},
   };
   await txn.run(session as unknown as Session, [], null);
   return counts;
