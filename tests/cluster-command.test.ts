@@ -240,7 +240,7 @@ for (const [server, flags] of [
     const one = await runQuorate(["cluster", "status", `--endpoints=${up.endpoints.split(",")[0]}`]);
     assert.match(one.stdout, new RegExp(`Everything is well: ${leading.name} leads 3 voting members; .*1 failure`));
     const release = server === "quorate" ? `Quorate ${VERSIONS.own}` : `etcd ${members[0].version}`;
-    assert.equal(one.stdout.split(`| ${release} |`).length - 1, 3, one.stdout);
+    assert.equal(one.stdout.split(`| ${release} `).length - 1, 3, one.stdout);
     if (server === "quorate") assert.equal(members[0].version, VERSIONS.etcd);
     // etcd reports its quota only since 3.6.
     if (server === "quorate") assert.match(one.stdout, /\| QUOTA USED \|.*\n.*\n(\| m\d .*\| 0 % +\| +\|\n){3}/);

@@ -28,7 +28,7 @@ const KEY = "leased";
 /** `readsOurFormat`: the way back is a plain restart. */
 const RELEASES = [
   { title: "the last release", name: LAST_RELEASE, readsOurFormat: true, shownAs: /^Quorate \d+\.\d+\.\d+$/ },
-  { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false, shownAs: /^Quorate < 1\.0\.0$/ },
+  { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false, shownAs: /^etcd 3\.7\.1 \(or Quorate 0\.1\)$/ },
 ] as const;
 
 for (const { title, name, readsOurFormat, shownAs } of RELEASES) {

@@ -1,32 +1,30 @@
 /**
  * Determines which server and release a member runs, for the VERSION column of `quorate cluster status`. The Status RPC cannot tell,
  * because Quorate returns there the etcd version whose API it implements. Since 1.0.0, Quorate's self-report contains its release.
- * Without a self-report, the gRPC services that the member offers distinguish etcd from Quorate.
+ * A member without the self-report service is etcd or Quorate 0.1, which gRPC cannot tell apart if their API version is the same.
  */
 import { StatusRequest } from "@quorate/api/messages";
 import type { ReportedMember } from "@quorate/health";
-import { VERSIONS } from "@quorate/membership";
 import type { Endpoint } from "../connection/endpoint-client.ts";
+
+/** The etcd version that Quorate 0.1 returns in its Status response. */
+const QUORATE_0_1_API_VERSION = "3.7.1";
 
 /** Returns the release of a member from its self-report, or from what an observer has relayed; "" if neither is available. */
 export function reportedRelease({ report, etcdVersion }: Pick<ReportedMember, "report" | "etcdVersion">): string {
   if (report !== null) return `Quorate ${report.version}`;
-  return etcdVersion === null ? "" : unprobedRelease(etcdVersion);
+  return etcdVersion === null ? "" : etcdRelease(etcdVersion);
 }
 
 /** Resolves with the release of a member that has returned no self-report. `apiVersion` is from its Status response. Never rejects. */
 export async function probeRelease(endpoint: Endpoint, apiVersion: string): Promise<string> {
-  const [isQuorate, hasReports] = await Promise.all([
-    offersService(endpoint, "quorate.KV"),
-    offersService(endpoint, "quorate.Diagnosis"),
-  ]);
-  if (isQuorate === null) return unprobedRelease(apiVersion);
-  if (!isQuorate) return `etcd ${apiVersion}`;
-  return hasReports === false ? "Quorate < 1.0.0" : "Quorate";
+  const hasReports = await offersService(endpoint, "quorate.Diagnosis");
+  if (hasReports === null) return `etcd ${apiVersion} or Quorate`;
+  return hasReports ? "Quorate" : etcdRelease(apiVersion);
 }
 
-function unprobedRelease(apiVersion: string): string {
-  return `etcd ${apiVersion}${apiVersion === VERSIONS.etcd ? " or Quorate" : ""}`;
+function etcdRelease(apiVersion: string): string {
+  return `etcd ${apiVersion}${apiVersion === QUORATE_0_1_API_VERSION ? " (or Quorate 0.1)" : ""}`;
 }
 
 /**

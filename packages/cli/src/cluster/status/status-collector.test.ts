@@ -272,17 +272,17 @@ test("if no endpoint lists the members, the finding says whether they are down o
   }
 });
 
-test("without a self-report, the services that a member offers distinguish etcd from Quorate", async (t) => {
-  const status = () => ({ version: "3.7.1" });
+test("without a self-report, a member is shown as etcd unless it offers the report service or may be Quorate 0.1", async (t) => {
   const members: Init<Member>[] = [];
-  const offered = [[], ["/quorate.KV/Versions"], ["/quorate.KV/Versions", "/quorate.Diagnosis/Report"]];
+  const offered = [[], [], ["/quorate.Diagnosis/Report"]];
   const ports: number[] = [];
   for (const [i, failingMethods] of offered.entries()) {
+    const status = () => ({ version: i === 0 ? "3.6.4" : "3.7.1" });
     ports.push(await play(t, { id: BigInt(i + 1), status, members: () => members, failingMethods }));
     members.push(listed(BigInt(i + 1), ports[i]!));
   }
   assert.deepEqual(
     (await ask(ports)).report!.members.map(({ release }) => release),
-    ["etcd 3.7.1", "Quorate < 1.0.0", "Quorate"],
+    ["etcd 3.6.4", "etcd 3.7.1 (or Quorate 0.1)", "Quorate"],
   );
 });
