@@ -8,23 +8,23 @@ export type Duration = number | string;
  * process's working directory.
  */
 export interface MemberFlags {
-  /** IP address or DNS name of this machine. Stands for the URLs below, and for certificates. */
+  /** IP address or DNS name of this host. Sets the URLs below and enables TLS with the built-in CA. */
   readonly address?: string | undefined;
-  /** Invitation by quorate cluster invite, or names under which all members are found: a,b:2380. */
+  /** Join token from quorate cluster invite, or host names that resolve to all members: a,b:2380. */
   readonly join?: string | undefined;
-  /** Only serve: follow the members of a running cluster, and never vote. Default: `false`. */
+  /** Run as a read replica: replicate from a running cluster and serve clients, but never vote. Default: `false`. */
   readonly observer?: boolean | undefined;
-  /** With names to join: lets in whoever knows it. At least 16 characters. */
+  /** With host names in --join: shared secret that admits a member. At least 16 characters. */
   readonly joinSecret?: string | undefined;
-  /** With names to join: machines without data that it takes to begin a cluster. Default: `3`. */
+  /** With host names in --join: number of hosts without data needed to bootstrap a cluster. Default: `3`. */
   readonly joinCount?: number | undefined;
-  /** With names to join: members leave when their StatefulSet shrinks. Default: `false`. */
+  /** With host names in --join: members leave when their StatefulSet is scaled down. Default: `false`. */
   readonly followStatefulSet?: boolean | undefined;
-  /** In a StatefulSet: after SIGTERM, serve on while the quorum needs it. Default: `false`. */
+  /** In a StatefulSet: after SIGTERM, keep serving while the quorum needs this member. Default: `false`. */
   readonly keepQuorum?: boolean | undefined;
-  /** More names for the certificate of a member that makes its own. */
+  /** Additional names (SANs) for the certificate that the built-in CA issues to this member. */
   readonly certificateNames?: readonly string[] | undefined;
-  /** When members with --address move together: the new addresses of all of them. */
+  /** The new addresses of all members, when members with --address change address together. */
   readonly newAddresses?: readonly string[] | undefined;
   /** Human-readable name for this member. Default: `"default"`. */
   readonly name?: string | undefined;
@@ -33,19 +33,19 @@ export interface MemberFlags {
    * `join`, `<name>.etcd`.
    */
   readonly dataDir?: string | undefined;
-  /** Path to a dedicated directory for the log. */
+  /** Path to a dedicated directory for the write-ahead log (WAL). */
   readonly walDir?: string | undefined;
-  /** Convert a data directory of etcd in place. True under the name etcd. Default: `false`. */
+  /** Convert an etcd data directory in place. Defaults to true when invoked as etcd. Default: `false`. */
   readonly importEtcd?: boolean | undefined;
-  /** Entries applied before old ones leave the log. Default: `10000`. */
+  /** Number of applied entries that triggers a snapshot and truncates the Raft log. Default: `10000`. */
   readonly snapshotCount?: number | undefined;
-  /** Old entries that stay in the log for slow followers. Default: `5000`. */
+  /** Number of entries kept in the Raft log after a snapshot, for slow followers. Default: `5000`. */
   readonly snapshotCatchupEntries?: number | undefined;
   /** Milliseconds between heartbeats. Default: `100`. */
   readonly heartbeatInterval?: number | undefined;
   /** Milliseconds without a leader before an election. Default: `1000`. */
   readonly electionTimeout?: number | undefined;
-  /** Wait only briefly for a leader after a start. Default: `true`. */
+  /** Shorten the first election timeout after startup. Default: `true`. */
   readonly initialElectionTickAdvance?: boolean | undefined;
   /**
    * URLs to listen on for peers. Default: `["http://127.0.0.1:0"]`, a free port. Members of a cluster of several need
@@ -58,49 +58,49 @@ export interface MemberFlags {
    * `["http://127.0.0.1:2379"]`.
    */
   readonly listenClientUrls?: readonly string[] | undefined;
-  /** URLs to serve plain HTTP on, apart from gRPC. */
+  /** URLs to listen on for HTTP clients, separately from gRPC. */
   readonly listenClientHttpUrls?: readonly string[] | undefined;
   /** Extra URLs for metrics and health. */
   readonly listenMetricsUrls?: readonly string[] | undefined;
-  /** Most snapshot files to keep. No effect here: snapshots leave no files behind. */
+  /** Maximum number of snapshot files to keep. No effect here: snapshots leave no files behind. */
   readonly maxSnapshots?: number | undefined;
-  /** Most files of the log to keep. No effect here: the log reuses its files. */
+  /** Maximum number of WAL files to keep. No effect here: the WAL reuses its files. */
   readonly maxWals?: number | undefined;
   /** Keep the database's pages in memory. No effect here: Node cannot lock memory; turn swap off instead. */
   readonly memoryMlock?: boolean | undefined;
-  /** Most bytes of live keys and values; 0: 2 GiB, negative: none. Default: `0`. */
+  /** Storage quota for live keys and values, in bytes; 0: 2 GiB, negative: none. Default: `0`. */
   readonly quotaBackendBytes?: number | undefined;
-  /** Most bytes of earlier revisions; 0: as the quota, negative: none. Default: `0`. */
+  /** Size limit for old revisions, in bytes; 0: same as the quota, negative: none. Default: `0`. */
   readonly historyLimitBytes?: number | undefined;
-  /** End the alarm NOSPACE by itself when space was freed. Default: `true`. */
+  /** Disarm the NOSPACE alarm automatically once space has been freed. Default: `true`. */
   readonly autoDisarmNospace?: boolean | undefined;
-  /** Most connections of clients; 0: as many as there are files for. Default: `32768`. */
+  /** Maximum number of client connections; 0: limited only by file descriptors. Default: `32768`. */
   readonly maxClientConnections?: number | undefined;
   /** How bbolt keeps its free pages: map or array. No effect here: the database has no pages. */
   readonly backendBboltFreelistType?: string | undefined;
-  /** Longest time before applied state is flushed; 0: 1s. Default: `"0s"`. */
+  /** Maximum time before applied state is flushed; 0: 1s. Default: `"0s"`. */
   readonly backendBatchInterval?: Duration | undefined;
-  /** Most operations before applied state is flushed; 0: 10000. Default: `0`. */
+  /** Maximum number of operations before applied state is flushed; 0: 10000. Default: `0`. */
   readonly backendBatchLimit?: number | undefined;
-  /** Most operations in a transaction. Default: `128`. */
+  /** Maximum number of operations in a transaction. Default: `128`. */
   readonly maxTxnOps?: number | undefined;
-  /** Most bytes in a client request. Default: `1572864`. */
+  /** Maximum size of a client request, in bytes. Default: `1572864`. */
   readonly maxRequestBytes?: number | undefined;
-  /** Most calls that one connection may have open. Default: `100000`. */
+  /** Maximum number of concurrent calls on one connection. Default: `100000`. */
   readonly maxConcurrentStreams?: number | undefined;
-  /** Clients that ping more often are cut off. Default: `"5s"`. */
+  /** Minimum interval between a client's pings; clients that ping more often are disconnected. Default: `"5s"`. */
   readonly grpcKeepaliveMinTime?: Duration | undefined;
-  /** Silence after which a client is pinged; 0: never. Default: `"2h0m0s"`. */
+  /** Idle time after which a client is pinged; 0: never. Default: `"2h0m0s"`. */
   readonly grpcKeepaliveInterval?: Duration | undefined;
-  /** Cut a client off that does not answer a ping by then; 0: never ping. Default: `"20s"`. */
+  /** Disconnect a client that does not respond to a ping within this time; 0: never ping. Default: `"20s"`. */
   readonly grpcKeepaliveTimeout?: Duration | undefined;
   /** Share ports with other processes (SO_REUSEPORT). Default: `false`. */
   readonly socketReusePort?: boolean | undefined;
-  /** Always so: ports in TIME_WAIT can be taken. Default: `false`. */
+  /** Always enabled: ports in TIME_WAIT can be bound (SO_REUSEADDR). Default: `false`. */
   readonly socketReuseAddress?: boolean | undefined;
   /** Serve the API as JSON under /v3/, and keys under /kv/. Default: `true`. */
   readonly enableGrpcGateway?: boolean | undefined;
-  /** Serve a page to look at the cluster under /ui/; it needs the gateway. Default: `true`. */
+  /** Serve the web console under /ui/; requires --enable-grpc-gateway. Default: `true`. */
   readonly enableConsole?: boolean | undefined;
   /** Read timeout of peer connections, 5s at least. Default: `"5s"`. */
   readonly raftReadTimeout?: Duration | undefined;
@@ -112,9 +112,9 @@ export interface MemberFlags {
   readonly initialAdvertisePeerUrls?: readonly string[] | undefined;
   /** Members of a new cluster: name=url,name2=url2. */
   readonly initialCluster?: string | undefined;
-  /** new, or existing to join a cluster that runs. Default: `"new"`. */
+  /** new, or existing to join a running cluster. Default: `"new"`. */
   readonly initialClusterState?: "new" | "existing" | undefined;
-  /** Sets clusters with the same URLs apart. Default: `"etcd-cluster"`. */
+  /** Distinguishes clusters that have the same URLs. Default: `"etcd-cluster"`. */
   readonly initialClusterToken?: string | undefined;
   /** URLs that clients use. Default: those that the member listens on. */
   readonly advertiseClientUrls?: readonly string[] | undefined;
@@ -122,62 +122,63 @@ export interface MemberFlags {
   readonly discoveryToken?: string | undefined;
   /** Endpoints of another cluster, for v3 discovery. */
   readonly discoveryEndpoints?: readonly string[] | undefined;
-  /** Time to connect to a discovery endpoint. Default: `"2s"`. */
+  /** Timeout for connecting to a discovery endpoint. Default: `"2s"`. */
   readonly discoveryDialTimeout?: Duration | undefined;
-  /** Time for an answer of v3 discovery. Default: `"5s"`. */
+  /** Timeout for a v3 discovery request. Default: `"5s"`. */
   readonly discoveryRequestTimeout?: Duration | undefined;
   /** Idle time before a discovery endpoint is pinged. Default: `"2s"`. */
   readonly discoveryKeepaliveTime?: Duration | undefined;
-  /** Time for the answer to such a ping. Default: `"6s"`. */
+  /** Timeout for the response to a keepalive ping to a discovery endpoint. Default: `"6s"`. */
   readonly discoveryKeepaliveTimeout?: Duration | undefined;
   /** No TLS to endpoints without a scheme. Default: `true`. */
   readonly discoveryInsecureTransport?: boolean | undefined;
   /** Accept any certificate of an endpoint. Default: `false`. */
   readonly discoveryInsecureSkipTlsVerify?: boolean | undefined;
-  /** Certificate shown to discovery endpoints. */
+  /** Client certificate for discovery endpoints. */
   readonly discoveryCert?: string | undefined;
-  /** Key of that certificate. */
+  /** Private key for --discovery-cert. */
   readonly discoveryKey?: string | undefined;
   /** CA of discovery endpoints. */
   readonly discoveryCacert?: string | undefined;
   /** User of the discovery cluster. */
   readonly discoveryUser?: string | undefined;
-  /** Password of that user. */
+  /** Password for --discovery-user. */
   readonly discoveryPassword?: string | undefined;
-  /** If discovery fails; exit is all there is. Default: `"exit"`. */
+  /** What to do if discovery fails; only exit is supported. Default: `"exit"`. */
   readonly discoveryFallback?: string | undefined;
   /** DNS domain for SRV bootstrap. */
   readonly discoverySrv?: string | undefined;
   /** Suffix of the SRV service name. */
   readonly discoverySrvName?: string | undefined;
-  /** Refuse membership changes that risk quorum. Default: `true`. */
+  /** Reject membership changes that risk quorum loss. Default: `true`. */
   readonly strictReconfigCheck?: boolean | undefined;
-  /** Ask before an election whether it could be won. Default: `true`. */
+  /** Enable Raft pre-vote: check that an election can be won before starting it. Default: `true`. */
   readonly preVote?: boolean | undefined;
   /**
-   * What to keep: 10h, 30m, 5 (hours), 1000; 0: all. With --address or --join: a day, unless given. Default: `"0"`.
+   * History to keep: 10h, 30m, 5 (hours), 1000 (revisions); 0: all. With --address or --join the default is a day.
+   * Default: `"0"`.
    */
   readonly autoCompactionRetention?: string | undefined;
-  /** periodic (keep a time) or revision (keep a number). Default: `"periodic"`. */
+  /** periodic (retention is a duration) or revision (retention is a number of revisions). Default: `"periodic"`. */
   readonly autoCompactionMode?: "periodic" | "revision" | undefined;
-  /** What becomes of data of the v2 API. No effect here: there is no v2 store. */
+  /** Deprecation stage of the v2 store. No effect here: there is no v2 store. */
   readonly v2Deprecation?: string | undefined;
   /** TLS certificate of the client port. */
   readonly certFile?: string | undefined;
   /** TLS key of the client port. */
   readonly keyFile?: string | undefined;
   /**
-   * Certificate that the server shows when it dials its own client port. No effect here: the server never dials its
+   * Certificate that the server presents when it dials its own client port. No effect here: the server never dials its
    * own port.
    */
   readonly clientCertFile?: string | undefined;
-  /** Key of that certificate. No effect here: the server never dials its own port. */
+  /** Private key for --client-cert-file. No effect here: the server never dials its own port. */
   readonly clientKeyFile?: string | undefined;
-  /** Require certificates, which name the user. Default: `false`. */
+  /** Require client certificates (mTLS), and use their common name as the user. Default: `false`. */
   readonly clientCertAuth?: boolean | undefined;
-  /** CA of client certificates; alone it makes them mandatory. */
+  /** CA of client certificates; setting it makes them mandatory. */
   readonly trustedCaFile?: string | undefined;
-  /** Client certificates that are revoked. */
+  /** Revocation list (CRL) for client certificates. */
   readonly clientCrlFile?: string | undefined;
   /** Names a client certificate must match. */
   readonly clientCertAllowedHostname?: readonly string[] | undefined;
@@ -197,7 +198,7 @@ export interface MemberFlags {
   readonly peerTrustedCaFile?: string | undefined;
   /** Self-signed peer-port certificate. Default: `false`. */
   readonly peerAutoTls?: boolean | undefined;
-  /** Peer certificates that are revoked. */
+  /** Revocation list (CRL) for peer certificates. */
   readonly peerCrlFile?: string | undefined;
   /** Common names a peer certificate must have. */
   readonly peerCertAllowedCn?: readonly string[] | undefined;
@@ -213,22 +214,22 @@ export interface MemberFlags {
   readonly tlsMinVersion?: "TLS1.2" | "TLS1.3" | undefined;
   /** TLS1.2, TLS1.3 or empty. */
   readonly tlsMaxVersion?: "TLS1.2" | "TLS1.3" | undefined;
-  /** Origins of web pages that may ask; *: all. Unless it is set, none may read or write keys. Default: `["*"]`. */
+  /** Allowed CORS origins; *: all. Unless it is set, no other origin may read or write keys. Default: `["*"]`. */
   readonly cors?: readonly string[] | undefined;
   /**
-   * Host names that plain HTTP may ask for; *: all. Unless it is set, a member on loopback refuses web pages under
-   * foreign names. Default: `["*"]`.
+   * Allowed Host headers on plaintext HTTP; *: all. Unless it is set, a member on loopback rejects browsers that use
+   * unknown names. Default: `["*"]`.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
-  /** End watches whose user may no longer read the keys, as those under /kv/ always do. Default: `false`. */
+  /** Cancel watches whose user has lost read permission, as is always done under /kv/. Default: `false`. */
   readonly recheckWatchPermissions?: boolean | undefined;
-  /** User in whose name requests without credentials read keys under /kv/ at this member; none if empty. */
+  /** User as whom unauthenticated requests read keys under /kv/ on this member; none if empty. */
   readonly anonymousReader?: string | undefined;
-  /** Token kind: simple, jwt,OPTION=VALUE,..., or nothing. Default: `"simple"`. */
+  /** Auth token type: simple, jwt,OPTION=VALUE,..., or empty for none. Default: `"simple"`. */
   readonly authToken?: string | undefined;
   /** Cost of password hashes, 4 to 31. Default: `10`. */
   readonly bcryptCost?: number | undefined;
-  /** Seconds a simple token lives unused. Default: `300`. */
+  /** Seconds after which an unused simple token expires. Default: `300`. */
   readonly authTokenTtl?: number | undefined;
   /** Serve profiles to clients under /debug/pprof/. Default: `false`. */
   readonly enablePprof?: boolean | undefined;
@@ -236,13 +237,13 @@ export interface MemberFlags {
   readonly metrics?: "basic" | "extensive" | undefined;
   /** Send traces of requests to an OpenTelemetry collector. Default: `false`. */
   readonly enableDistributedTracing?: boolean | undefined;
-  /** Address at which the collector takes OTLP by gRPC. Default: `"localhost:4317"`. */
+  /** Address of the collector, which must accept OTLP over gRPC. Default: `"localhost:4317"`. */
   readonly distributedTracingAddress?: string | undefined;
   /** Name of the cluster in traces. Default: `"etcd"`. */
   readonly distributedTracingServiceName?: string | undefined;
   /** Name of this member in traces; none if empty. */
   readonly distributedTracingInstanceId?: string | undefined;
-  /** How many of a million requests are traced that belong to no trace yet. Default: `0`. */
+  /** Requests sampled per million, among those that are not already part of a trace. Default: `0`. */
   readonly distributedTracingSamplingRate?: number | undefined;
   /** Only zap's line format. Default: `"zap"`. */
   readonly logger?: string | undefined;
@@ -252,39 +253,41 @@ export interface MemberFlags {
   readonly logLevel?: "debug" | "info" | "warn" | "error" | "panic" | "fatal" | undefined;
   /** json or console. Default: `"json"`. */
   readonly logFormat?: "json" | "console" | undefined;
-  /** Begin a new log file before one grows too large. Default: `false`. */
+  /** Rotate the log file by size. Default: `false`. */
   readonly enableLogRotation?: boolean | undefined;
   /** When to do so and which old files to keep, as JSON; see `quorate serve --help`. */
   readonly logRotationConfigJson?: string | undefined;
   /** Slower calls are logged. Default: `"300ms"`. */
   readonly warningUnaryRequestDuration?: Duration | undefined;
-  /** Make backups, in this folder or at s3://BUCKET/PREFIX (with the AWS_* variables). */
+  /** Take automatic backups to this directory or to s3://BUCKET/PREFIX (configured by AWS_* environment variables). */
   readonly backupTo?: string | undefined;
   /** Time between backups, such as 15m or 1d. Default: `"1h"`. */
   readonly backupEvery?: string | undefined;
-  /** Keep all backups of the first span, then one per unit: 30d is one a day. Default: `"24h,30d"`. */
+  /**
+   * Backup retention: keep all backups of the first span, then one per unit; 30d is one a day. Default: `"24h,30d"`.
+   */
   readonly backupKeep?: string | undefined;
   /** Time between corruption checks; 0: off. Default: `"0s"`. */
   readonly corruptCheckTime?: Duration | undefined;
   /** Time between checks, with the gate CompactHashCheck. Default: `"1m0s"`. */
   readonly compactHashCheckTime?: Duration | undefined;
-  /** Records gone through in one slice of a compaction while little is written; 0: 1000. Default: `0`. */
+  /** Records processed per compaction batch under low write load; 0: 1000. Default: `0`. */
   readonly compactionBatchLimit?: number | undefined;
-  /** Pause between slices of a compaction while little is written; 0: 10ms. Default: `"0s"`. */
+  /** Pause between compaction batches under low write load; 0: 10ms. Default: `"0s"`. */
   readonly compactionSleepInterval?: Duration | undefined;
   /** Time between progress notifications; 0: 10m. Default: `"0s"`. */
   readonly watchProgressNotifyInterval?: Duration | undefined;
   /** Slower applies are logged. Default: `"100ms"`. */
   readonly warningApplyDuration?: Duration | undefined;
-  /** Defragment at a start that can free so much; 0: never. Default: `0`. */
+  /** Defragment at startup if that frees at least this many megabytes; 0: never. Default: `0`. */
   readonly bootstrapDefragThresholdMegabytes?: number | undefined;
-  /** Most learners in the cluster; must be the same everywhere. Default: `1`. */
+  /** Maximum number of learners in the cluster; must be the same on all members. Default: `1`. */
   readonly maxLearners?: number | undefined;
   /** Time between checks whether a downgrade is done; 0: never. Default: `"5s"`. */
   readonly downgradeCheckTime?: Duration | undefined;
-  /** Keep the data, and make a cluster of this member alone. Default: `false`. */
+  /** Keep the data, and create a new single-member cluster. Default: `false`. */
   readonly forceNewCluster?: boolean | undefined;
-  /** Sync nothing: a crash of the machine loses data. Default: `false`. */
+  /** Disable fsync: a host crash loses data. Default: `false`. */
   readonly unsafeNoFsync?: boolean | undefined;
   /** Common names of clients. */
   readonly clientCertAllowedCn?: readonly string[] | undefined;
