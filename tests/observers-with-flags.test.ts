@@ -129,7 +129,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       const observer = await cluster.observe();
       await untilLogged(
         observer,
-        /clients and observers have all 2 places of this member: raise its --max-client-connections/,
+        /clients and observers have all 2 connection slots of this member: raise its --max-client-connections/,
       );
       await store.close();
       await watching;

@@ -13,7 +13,7 @@ import { parseDestination } from "./backup-names.ts";
 import { unexpandedIn, VARIABLE } from "./unexpanded-paths.ts";
 
 const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
-const LITERAL = "; a folder of just that name is written as ./NAME or as a file:// URL";
+const LITERAL = "; a directory with exactly that name is written as ./NAME or as a file:// URL";
 
 /** Patterns of text that is not meant as a directory, each with the error message that says what to write instead. */
 const NOT_DIRECTORIES: readonly (readonly [RegExp, string])[] = [

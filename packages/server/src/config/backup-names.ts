@@ -57,10 +57,10 @@ export type DestinationAddress =
  * @throws Error with a message for the user. The message omits the URL, which may contain a password.
  */
 export function parseDestination(text: string): DestinationAddress {
-  if (text === "") throw new Error("a place for backups is a folder or s3://BUCKET/PREFIX, and cannot be empty");
+  if (text === "") throw new Error("a backup destination is a directory or s3://BUCKET/PREFIX, and cannot be empty");
   if (!/^(?:s3:|[a-z][a-z\d+.-]*:\/\/)/i.test(text)) return { kind: "folder", text: resolve(text) };
   if (!text.startsWith("s3://")) {
-    throw new Error("a place for backups is a folder or s3://BUCKET/PREFIX; the server goes into AWS_ENDPOINT_URL");
+    throw new Error("a backup destination is a directory or s3://BUCKET/PREFIX; the server goes into AWS_ENDPOINT_URL");
   }
   const [bucket = "", ...rest] = text.slice("s3://".length).split("/");
   if (!/^[a-z\d][a-z\d.-]{1,61}[a-z\d]$/.test(bucket)) {

@@ -92,24 +92,24 @@ test("a refusal names the line and the kind of value that is wanted, and no secr
 test("a likely mistake gives a remark with its line and the key that is probably meant", () => {
   const table: readonly [string, readonly string[]][] = [
     ["Name: a\n", ["1: Name is taken for name"]],
-    ["\nnmae: a\n", ["2: nobody knows nmae, which is ignored; name may be meant"]],
-    ["lisen-client-url: a\n", ["1: nobody knows lisen-client-url, which is ignored; listen-client-urls may be meant"]],
-    ["ETCD_DATA_DIR: a\n", ["1: nobody knows ETCD_DATA_DIR, which is ignored; data-dir may be meant"]],
+    ["\nnmae: a\n", ["2: unknown key nmae, which is ignored; name may be meant"]],
+    ["lisen-client-url: a\n", ["1: unknown key lisen-client-url, which is ignored; listen-client-urls may be meant"]],
+    ["ETCD_DATA_DIR: a\n", ["1: unknown key ETCD_DATA_DIR, which is ignored; data-dir may be meant"]],
     [
       "experimental-corrupt-check-time: 1\n",
-      ["1: nobody knows experimental-corrupt-check-time, which is ignored; corrupt-check-time may be meant"],
+      ["1: unknown key experimental-corrupt-check-time, which is ignored; corrupt-check-time may be meant"],
     ],
     [
       "peer-cert-file: a\n",
-      ["1: nobody knows peer-cert-file, which is ignored; peer-transport-security.cert-file may be meant"],
+      ["1: unknown key peer-cert-file, which is ignored; peer-transport-security.cert-file may be meant"],
     ],
-    ["colour: red\n", ["1: nobody knows colour, which is ignored"]],
+    ["colour: red\n", ["1: unknown key colour, which is ignored"]],
     ["name: a\nname: b\n", ["2: name is given again; the last one counts"]],
     ["name: a\n---\nname: b\n", ["2: a second document begins here; only the first is read"]],
     ["# nothing\n", ["1: it says nothing: everything has its default"]],
     [
       "discovery:\nproxy: off\nname: a\ndiscovery-fallback: proxy\n",
-      ["4: of older etcds, and without effect: discovery-fallback, proxy"],
+      ["4: obsolete keys, which have no effect: discovery-fallback, proxy"],
     ],
   ];
   for (const [text, warnings] of table) assert.deepEqual(remarksOn(text), warnings, text);

@@ -59,7 +59,7 @@ export function settingsOf(document: FileDocument): FileSettings {
   if (reader.obsoleteKeys.size > 0) {
     const [line] = reader.obsoleteKeys.values();
     const names = [...reader.obsoleteKeys.keys()].join(", ");
-    warnings.push({ line: line!, text: `of older etcds, and without effect: ${names}` });
+    warnings.push({ line: line!, text: `obsolete keys, which have no effect: ${names}` });
   }
   return { settings: reader.settings, warnings: warnings.sort((a, b) => a.line - b.line) };
 }
@@ -97,7 +97,7 @@ class SettingsReader {
   #warnUnknown(given: string, line: number): void {
     const likely = likelyKey(given);
     const question = likely === null ? "" : `; ${likely} may be meant`;
-    this.warnings.push({ line, text: `nobody knows ${given}, which is ignored${question}` });
+    this.warnings.push({ line, text: `unknown key ${given}, which is ignored${question}` });
   }
 
   #set(flag: Flag, value: FileValue): void {

@@ -168,7 +168,7 @@ test("a number, duration, boolean, URL or choice is taken without the blanks and
   );
 });
 
-test("a text is taken as it stands, and what may not have been meant is said", () => {
+test("a text is used verbatim, and what may not have been meant is said", () => {
   const texts = {
     ETCD_NAME: "member-1  # checked",
     ETCD_DATA_DIR: '"/data"',

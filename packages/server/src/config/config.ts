@@ -300,8 +300,8 @@ function checkTiming(heartbeatMs: number, electionMs: number): void {
 }
 
 const NO_FSYNC =
-  "--unsafe-no-fsync: nothing is forced to the disk! If the machine crashes or loses power, writes that were acknowledged " +
-  "are lost, and this member may have to be replaced; if only this process ends, nothing is lost";
+  "--unsafe-no-fsync: fsync is disabled! If the machine crashes or loses power, writes that were acknowledged " +
+  "are lost, and this member may have to be replaced; if only this process exits, nothing is lost";
 
 /**
  * Returns the startup warnings about settings that are accepted but have no effect or are dangerous. `reusePortProblem`

@@ -43,7 +43,7 @@ export function joinTokenOf(values: SettingValues): string | null {
   }
   if (text.includes("q1-")) return text;
   throw new ConfigError(
-    '--join takes an invitation, which begins with q1- and which "quorate cluster invite" prints, or names together with --join-secret',
+    '--join takes a join token, which begins with q1- and which "quorate cluster invite" prints, or names together with --join-secret',
   );
 }
 

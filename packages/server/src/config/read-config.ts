@@ -56,7 +56,7 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
     });
   }
   for (const { name, why } of environment.suspicious) {
-    log.warn(`the value of ${name} is taken as it stands, ${why}`, {
+    log.warn(`the value of ${name} is used verbatim, ${why}`, {
       "variable-name": name,
       "variable-value": redactedVariable(name, process.env[name]!),
     });

@@ -157,9 +157,7 @@ function rejectWithAutoTls(port: TlsPort, text: (name: string) => string): void 
   const isGiven = (name: string): boolean => (name === certAuth ? isTrue(text(name)) : text(name) !== "");
   for (const name of [trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname]) {
     if (!isGiven(name)) continue;
-    throw new Error(
-      `--${name} cannot be combined with --${auto}: no authority signs such certificates; use --${certFile}`,
-    );
+    throw new Error(`--${name} cannot be combined with --${auto}: no CA signs such certificates; use --${certFile}`);
   }
 }
 

@@ -80,7 +80,7 @@ export function createLimiters(
       ...(endpoint === "peer" ? { graceMs: PEER_GRACE_MS } : {}),
       advice: {
         "open-files-limit": descriptorLimit,
-        advice: `look for who opens connections and keeps them, or raise ${raise}`,
+        advice: `find the clients that hold connections open, or raise ${raise}`,
       },
     });
   return { client: limiterOf("client"), peer: limiterOf("peer"), metrics: limiterOf("metrics") };

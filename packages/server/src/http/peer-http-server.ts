@@ -94,7 +94,9 @@ export class PeerHttpServer {
       limiter.release(connection);
       request.on("error", () => {}).resume();
       const advice = "raise its --max-client-connections, or its limit of open files";
-      response.writeHead(503).end(`clients and observers have all ${limiter.slots} places of this member: ${advice}\n`);
+      response
+        .writeHead(503)
+        .end(`clients and observers have all ${limiter.slots} connection slots of this member: ${advice}\n`);
       return;
     }
     this.#limiter?.release(connection);

@@ -9,6 +9,8 @@ export function answerProbe(request: IncomingMessage, response: ServerResponse):
   // Close the connection, so that the member handles the next probe if it is running by then.
   response.writeHead(isLive ? 200 : 503, { "content-type": "text/plain; charset=utf-8", connection: "close" });
   response.end(
-    isLive ? "ok\n" : "this machine waits to become a member, or converts or mends its database; its log says more\n",
+    isLive
+      ? "ok\n"
+      : "this machine waits to become a member, or is converting or repairing its database; see its log output\n",
   );
 }

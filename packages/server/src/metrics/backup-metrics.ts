@@ -12,7 +12,7 @@ export function watchBackups(registry: MetricsRegistry, backups: BackupsView): v
   registry.sampled(
     "gauge",
     "quorate_backup_last_success_timestamp_seconds",
-    "When the last good backup that this member knows of was begun, by whichever member; 0 if there is none.",
+    "Start time of the last successful backup known to this member, taken by any member; 0 if there is none.",
     () => (backups.report().last?.timeMs ?? 0) / 1000,
   );
   registry.sampled(
@@ -24,7 +24,7 @@ export function watchBackups(registry: MetricsRegistry, backups: BackupsView): v
   registry.sampled(
     "counter",
     "quorate_backup_failures_total",
-    "This member's attempts at a backup that failed.",
+    "Failed backup attempts of this member.",
     () => backups.failureCount,
   );
 }

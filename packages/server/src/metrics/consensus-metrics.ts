@@ -107,19 +107,19 @@ function readRows({ counters }: ServedMember): Row[] {
     [
       "counter",
       "quorate_bounded_reads_waited_total",
-      "Reads and watches that had to wait until this member was within their bound on age or revision.",
+      "Reads and watches that waited until this member met their staleness or revision bound.",
       () => counters.boundWaits,
     ],
     [
       "counter",
       "quorate_bounded_reads_refused_total",
-      "Reads and watches that were refused because this member was behind their bound on age or revision.",
+      "Reads and watches rejected because this member lagged beyond their staleness or revision bound.",
       () => counters.boundRefusals,
     ],
     [
       "counter",
       "quorate_bounded_watches_ended_total",
-      "Watch streams that were ended because this member had become older than they allow.",
+      "Watch streams closed because this member exceeded their staleness bound.",
       () => counters.boundWatchesEnded,
     ],
   ];

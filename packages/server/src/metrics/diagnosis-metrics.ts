@@ -16,7 +16,7 @@ type Series = readonly (readonly [labels: Readonly<Record<string, string>>, valu
 const GAUGES: readonly (readonly [name: string, help: string, read: (report: SelfReport) => Series])[] = [
   [
     "quorate_certificate_expiry_timestamp_seconds",
-    "When a certificate of this member ends, or the first of the authorities that vouch for it.",
+    "Expiry time of a certificate of this member, or of the first of its CA certificates to expire.",
     ({ certificates }) =>
       certificates.map(({ shownTo, renewer, untilMs }) => [
         { shown_to: shownTo, of: renewer === "authority" ? "authority" : "member" },
@@ -31,7 +31,7 @@ const GAUGES: readonly (readonly [name: string, help: string, read: (report: Sel
   ],
   [
     "quorate_write_pending_seconds",
-    "How long the write under way has waited for the disk; 0 if there is none.",
+    "How long the write in progress has waited for the disk; 0 if there is none.",
     ({ writes = {} }) =>
       Object.entries<{ pendingMs: number }>(writes).map(([to, { pendingMs }]) => [{ to }, pendingMs / 1000]),
   ],

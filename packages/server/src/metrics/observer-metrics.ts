@@ -10,19 +10,27 @@ export function watchObservers(
   const { replicationSender: feeds, upstream } = member;
   const gauge = (name: string, help: string, read: () => number | boolean): void =>
     registry.sampled("gauge", name, help, () => Number(read()));
-  gauge("quorate_is_observer", "1 if this process only serves, and never votes.", () => member.isObserver);
+  gauge(
+    "quorate_is_observer",
+    "1 if this process is an observer (a non-voting read replica).",
+    () => member.isObserver,
+  );
   if (upstream === null) {
-    gauge("quorate_observers_connected", "Observers that have a line to this member.", () => feeds.observers.length);
+    gauge(
+      "quorate_observers_connected",
+      "Observers (read replicas) connected to this member.",
+      () => feeds.observers.length,
+    );
     gauge(
       "quorate_observers_fed",
-      "Observers that follow this member's entries.",
+      "Observers that replicate from this member.",
       () => feeds.observers.filter(({ source }) => source === member.id).length,
     );
     return;
   }
   gauge(
     "quorate_observer_has_source",
-    "1 if this observer follows a member's entries.",
+    "1 if this observer is replicating from a member.",
     () => upstream.sourceId !== NO_NODE,
   );
   gauge(
@@ -32,13 +40,13 @@ export function watchObservers(
   );
   gauge(
     "quorate_observer_behind_seconds",
-    "For how long this observer has been behind or without a source; 0 while it keeps up.",
+    "Replication lag: how long this observer has been lagging or without a source; 0 while it keeps up.",
     () => upstream.behindMs / 1000,
   );
   registry.sampled(
     "counter",
     "quorate_observer_databases_fetched_total",
-    "Whole databases that this observer has fetched from members.",
+    "Full database snapshots that this observer has fetched from members.",
     () => upstream.fetchedCount,
   );
 }

@@ -63,7 +63,13 @@ export function watchConnectionLimiters(registry: MetricsRegistry, limiters: rea
   for (const limiter of limiters) {
     const labels = { endpoint: limiter.endpoint };
     registry.sampled("gauge", "quorate_connections", "Open connections.", () => limiter.count, labels);
-    registry.sampled("gauge", "quorate_connections_limit", "Most connections at a time.", () => limiter.slots, labels);
+    registry.sampled(
+      "gauge",
+      "quorate_connections_limit",
+      "Maximum number of concurrent connections.",
+      () => limiter.slots,
+      labels,
+    );
     registry.sampled(
       "counter",
       "quorate_connections_turned_away_total",

@@ -31,7 +31,8 @@ export interface ServerMetricsDeps {
   readonly features: readonly Feature[];
 }
 
-const HEAVY_HITTERS_HELP = "Clients that ask too much of this member, five at most. `quorate top` names them.";
+const HEAVY_HITTERS_HELP =
+  "Heavy hitters: clients that put excessive load on this member, at most five. `quorate top` names them.";
 
 export class ServerMetrics {
   readonly hooks: RpcHooks;

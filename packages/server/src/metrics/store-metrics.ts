@@ -14,7 +14,7 @@ const VOLUME_METRICS = [
   [
     "quorate_volume_room_bytes",
     "roomBytes",
-    "What can still be written to the volume before the alarm NOSPACE; negative beyond that.",
+    "Bytes that can still be written to the volume before the NOSPACE alarm; negative beyond that.",
   ],
 ] as const;
 
@@ -283,7 +283,7 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
   registry.sampled(
     "gauge",
     "quorate_live_bytes",
-    "What counts against the quota: live keys and their values, leases and users.",
+    "Bytes that count against the quota: live keys and their values, leases and users.",
     () => member.spaceQuota.usage.liveBytes,
   );
   registry.sampled(
@@ -298,10 +298,13 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "The limit of the history; negative: none.",
     () => member.spaceQuota.usage.historyLimitBytes,
   );
-  registry.sampled("gauge", "quorate_database_damaged", "1 if this member knows of damage in its database.", () =>
-    member.state.corruption.text === null ? 0 : 1,
+  registry.sampled(
+    "gauge",
+    "quorate_database_damaged",
+    "1 if this member has detected corruption in its database.",
+    () => (member.state.corruption.text === null ? 0 : 1),
   );
-  registry.sampled("gauge", "quorate_disk_bytes", "What the files of the database take on the disk.", () =>
+  registry.sampled("gauge", "quorate_disk_bytes", "Disk space used by the database files.", () =>
     member.state.backend.storage.diskBytes(),
   );
   for (const [name, figure, help] of VOLUME_METRICS) {
@@ -312,7 +315,7 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
   registry.sampled(
     "gauge",
     "quorate_unflushed_bytes",
-    "Applied state that the database does not have yet; the log has it.",
+    "Applied state that is in the WAL but not yet flushed to the database.",
     () => member.state.backend.unflushedBytes,
   );
 }

@@ -222,8 +222,8 @@ export class SupervisedServer implements Host {
 
   async #repair({ error }: ActionOf<"repair">): Promise<Outcome> {
     const log = this.#log;
-    if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
-    else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
+    if (error === null) log.warn("this member is stopping briefly to fetch an intact database from a peer");
+    else if (error instanceof MemberHalted) log.warn("this member cannot continue with its database", { error });
     else this.#platform.log.error("the database is corrupt", { error });
     const { repairDatabase } = await import("../recovery/database-repair.ts");
     const repair = (): Promise<boolean> => repairDatabase(this.#config, this.#platform, { canRun: error === null });
@@ -240,7 +240,7 @@ export class SupervisedServer implements Host {
     const { rejoin } = await import("../recovery/member-rejoin.ts");
     // With a join secret the process waits for its cluster instead of exiting, so log the cause now.
     if (error !== null && this.#config.builtInCa?.autoBootstrap) {
-      const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
+      const text = `this member was ${cause}, and is waiting to rejoin; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });
     }
     // Respond to probes, because contacting the peers may take long. With a join secret, the wait for a join token

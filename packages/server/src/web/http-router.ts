@@ -114,7 +114,7 @@ export class HttpRouter {
     }
     const cors = origins.admit(request, name === "keys");
     if (cors === null) {
-      exchange.respond(403, PLAIN, "pages of other origins may not ask here; --cors names those that may\n");
+      exchange.respond(403, PLAIN, "cross-origin requests are not allowed; --cors lists the allowed origins\n");
       return false;
     }
     exchange.commonHeaders = cors;
