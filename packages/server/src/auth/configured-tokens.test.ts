@@ -26,7 +26,7 @@ test("an empty --auth-token makes every token invalid, and issues none", async (
   assert.equal(refusalToIssue(authToken), "AuthFailed");
 });
 
-test("jwt without keys refuses the start", async () => {
+test("JWT without keys fails at startup", async () => {
   const authToken = parseAuthToken("jwt,sign-method=RS256", 300);
   await assert.rejects(tokensOf({ authToken }, deps), { kind: "JwtKey", message: "auth: missing key data" });
   assert.equal(refusalToIssue(authToken), "VerifyOnly");

@@ -15,7 +15,7 @@ import { JwtTokens } from "./jwt-tokens.ts";
 
 for (const method of ["RS256", "ES384", "HS512", "PS256", "EdDSA"]) {
   const skip = without(method === "EdDSA" ? "etcd 3.6" : "etcd");
-  test(`${method}: a token of a real etcd with the same key stands for its user here, and ours for its user there`, {
+  test(`${method}: Quorate and a real etcd with the same key accept each other's tokens`, {
     skip,
   }, async (t) => {
     const directory = await mkdtemp(join(tmpdir(), "quorate-jwt-etcd-"));

@@ -23,7 +23,7 @@ after(() => rmSync(directory, { recursive: true }));
 const START_MS = 1_700_000_000_000;
 const NOW = START_MS / 1000;
 
-/** What a signed token may not depend on is not there. */
+/** A clock with wall time only, because a JWT must not depend on monotonic time. */
 class FakeClock {
   nowMs = START_MS;
   wallMs(): number {
@@ -70,7 +70,7 @@ async function open(method: SignMethod, options: { isVerifyOnly?: boolean; optio
   return { clock, tokens: await JwtTokens.open(configOf(method, options), { clock, log: silentLog }) };
 }
 
-/** Null as well if too many wait. */
+/** Resolves a token to its identity, or to null if it is invalid or the queue is full. */
 const resolve = (tokens: JwtTokens, token: string): Promise<Identity | null> =>
   new Promise((done) => tokens.resolve(token, (told) => done(told === "busy" ? null : told)));
 const issue = (tokens: JwtTokens, user: string, revision = 5): Promise<string | null> =>
@@ -82,7 +82,7 @@ const decoded = (part: string): unknown => JSON.parse(Buffer.from(part, "base64u
 
 const CLAIMS = { username: "alice", revision: 7, exp: NOW + 60 };
 
-/** A token made without the library under test. */
+/** Signs a token without the library under test. */
 function made(
   method: SignMethod,
   claims: unknown,
@@ -117,7 +117,7 @@ function isSigned(method: SignMethod, token: string): boolean {
 }
 
 for (const method of SIGN_METHODS) {
-  test(`${method}: takes a token that another library signed with the key, and issues one that it takes`, async () => {
+  test(`${method}: accepts a token that another library signed with the key, and issues one that it accepts`, async () => {
     const { tokens } = await open(method);
     assert.deepEqual(await resolve(tokens, made(method, CLAIMS)), { user: "alice", revision: 7 });
     const token = (await issue(tokens, "bob"))!;
@@ -138,12 +138,12 @@ test("a server with the public key alone verifies, and cannot issue", async () =
   }
 });
 
-test("nothing of a log-in goes into the log but the user", async () => {
+test("a login logs nothing but the user name", async () => {
   const { tokens } = await open("HS256");
   assert.equal(tokens.nonce(), "");
 });
 
-test("a verified token is known at once, until it expires", async () => {
+test("a verified token is served from the cache until it expires", async () => {
   const { clock, tokens } = await open("RS256");
   const token = made("RS256", CLAIMS);
   assert.equal(tokens.known(token), undefined);
@@ -158,7 +158,7 @@ test("a verified token is known at once, until it expires", async () => {
   assert.equal(await resolve(tokens, token), null);
 });
 
-test("a token that was issued here is known at once", async () => {
+test("a locally issued token is cached immediately", async () => {
   const { clock, tokens } = await open("ES256", { options: ",ttl=10s" });
   const token = (await issue(tokens, "alice"))!;
   assert.deepEqual(tokens.known(token), { user: "alice", revision: 5 });
@@ -166,7 +166,7 @@ test("a token that was issued here is known at once", async () => {
   assert.equal(tokens.known(token), undefined);
 });
 
-test("a token before its time, or after it, is nobody's; without an end it lives on, as in etcd", async () => {
+test("a token that is not yet valid or has expired is rejected; one without expiry stays valid, as in etcd", async () => {
   const { clock, tokens } = await open("HS256");
   assert.equal(await resolve(tokens, made("HS256", { ...CLAIMS, exp: NOW })), null);
   assert.equal(await resolve(tokens, made("HS256", { ...CLAIMS, exp: NOW - 1 })), null);
@@ -179,7 +179,7 @@ test("a token before its time, or after it, is nobody's; without an end it lives
 });
 
 // covers: AU-04 (etcd#15677)
-test("a token without user or revision, or with others than a text and a number, is nobody's", async () => {
+test("a token whose user or revision is missing or has the wrong type is rejected", async () => {
   const { tokens } = await open("RS256");
   const claims: unknown[] = [
     {},
@@ -192,7 +192,7 @@ test("a token without user or revision, or with others than a text and a number,
     { ...CLAIMS, revision: "7" },
     { ...CLAIMS, revision: null },
     { ...CLAIMS, revision: -1 },
-    // No entry of the log could hold it.
+    // This revision would not fit into a Raft entry.
     { ...CLAIMS, revision: 2 ** 53 },
     { ...CLAIMS, revision: 1e308 },
     [],
@@ -204,7 +204,7 @@ test("a token without user or revision, or with others than a text and a number,
 });
 
 // covers: AU-04
-test("a token without signature, alg none in any spelling, is nobody's", async () => {
+test("an unsigned token, with alg none in any spelling, is rejected", async () => {
   const { tokens } = await open("RS256");
   for (const alg of ["none", "None", "NONE", "nOnE", ""]) {
     const signed = `${base64({ alg, typ: "JWT" })}.${base64(CLAIMS)}`;
@@ -216,7 +216,7 @@ test("a token without signature, alg none in any spelling, is nobody's", async (
 });
 
 // covers: AU-04
-test("a token signed with HMAC under the text of the RSA public key is nobody's", async () => {
+test("a token signed by HMAC with the RSA public key as the secret is rejected", async () => {
   const { tokens } = await open("RS256");
   for (const alg of ["HS256", "HS384", "HS512", "RS256"]) {
     for (const secret of [
@@ -233,7 +233,7 @@ test("a token signed with HMAC under the text of the RSA public key is nobody's"
 });
 
 // covers: AU-04
-test("a token of another algorithm than the configured one is nobody's, though the key is the right one", async () => {
+test("a token with another algorithm than the configured one is rejected, even with the right key", async () => {
   for (const configured of SIGN_METHODS) {
     const { tokens } = await open(configured);
     for (const other of SIGN_METHODS) {
@@ -243,7 +243,7 @@ test("a token of another algorithm than the configured one is nobody's, though t
   }
 });
 
-test("a token signed with another key, or altered, or torn, is nobody's", async () => {
+test("a token that is signed with another key, altered or truncated is rejected", async () => {
   const { tokens } = await open("RS256");
   assert.equal(await resolve(tokens, made("RS256", CLAIMS, { key: rsaOther.privateKey })), null);
   const token = made("RS256", CLAIMS);
@@ -256,7 +256,7 @@ test("a token signed with another key, or altered, or torn, is nobody's", async 
   }
 });
 
-test("a key that a token brings along is not used", async () => {
+test("a key embedded in a token is not used", async () => {
   const { tokens } = await open("RS256");
   const jwk = rsaOther.publicKey.export({ format: "jwk" });
   for (const more of [{ jwk }, { jku: "http://127.0.0.1/" }, { kid: "../../etc/passwd" }, { crit: ["exp"], exp: 1 }]) {
@@ -265,7 +265,7 @@ test("a key that a token brings along is not used", async () => {
   }
 });
 
-test("garbage, huge texts and texts of dots are nobody's", async () => {
+test("garbage, huge strings and strings of dots are rejected", async () => {
   const { tokens } = await open("RS256");
   for (const text of [
     "",
@@ -283,7 +283,7 @@ test("garbage, huge texts and texts of dots are nobody's", async () => {
   }
 });
 
-test("calls with the same token wait for one verification; of too many others nothing is said", async () => {
+test("calls with the same token share one verification, and excess tokens get no verdict", async () => {
   const { tokens } = await open("HS256");
   const token = made("HS256", CLAIMS);
   const same = Array.from({ length: 100 }, () => resolve(tokens, token));
@@ -297,7 +297,7 @@ test("calls with the same token wait for one verification; of too many others no
   assert.notEqual(await resolve(tokens, made("HS256", { ...CLAIMS, username: "bob" })), null);
 });
 
-test("4,096 tokens are remembered; an older one is verified anew", async () => {
+test("4,096 tokens are cached, and an evicted one is verified again", async () => {
   const { tokens } = await open("HS256");
   const all = Array.from({ length: 4097 }, (_, i) => made("HS256", { ...CLAIMS, revision: i }));
   for (const token of all) assert.notEqual(await resolve(tokens, token), null);
@@ -306,7 +306,7 @@ test("4,096 tokens are remembered; an older one is verified anew", async () => {
   assert.equal((await resolve(tokens, all[0]!))?.revision, 0);
 });
 
-test("keys that cannot be used refuse the start, in etcd's words where it has some", async () => {
+test("unusable keys fail at startup, with etcd's message where it has one", async () => {
   const rsaPublic = fileOf(publicPem(rsa.publicKey));
   const rsaPrivate = fileOf(privatePem(rsa.privateKey));
   const small = generateKeyPairSync("rsa", { modulusLength: 1024 });
@@ -354,7 +354,7 @@ test("keys that cannot be used refuse the start, in etcd's words where it has so
   }
 });
 
-test("keys in the older forms, and a certificate for the public one, are taken", async () => {
+test("keys in older formats are accepted, and so is a certificate as the public key", async () => {
   const files: [SignMethod, string, KeyObject][] = [
     ["RS256", `priv-key=${fileOf(rsa.privateKey.export({ type: "pkcs1", format: "pem" }).toString())}`, rsa.privateKey],
     ["RS256", `pub-key=${fileOf(rsa.publicKey.export({ type: "pkcs1", format: "pem" }).toString())}`, rsa.privateKey],
@@ -381,7 +381,7 @@ test("keys are the same however an editor saved their file", async () => {
   }
 });
 
-test("unknown options are worth a warning, and a refused token leaves nothing of itself in the log", async () => {
+test("unknown options cause a warning, and no part of a rejected token is logged", async () => {
   const lines: [string, LogFields | undefined][] = [];
   const note = (message: string, fields?: LogFields): void => {
     lines.push([message, fields]);

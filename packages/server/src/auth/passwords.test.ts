@@ -15,7 +15,7 @@ import {
   type StartPasswordThread,
 } from "./passwords.ts";
 
-/** A thread for which a test answers. */
+/** A fake bcrypt thread whose responses the test supplies. */
 class FakeThread {
   readonly asked: PasswordRequest[] = [];
   readonly owners: PasswordThreadListener[] = [];
@@ -38,7 +38,7 @@ class FakeThread {
 }
 
 const OPEN: PasswordCall = { isOpen: true, connection: {} };
-/** Always draws the last place. */
+/** A fake random source that always picks the last queue position. */
 const LAST = { below: (bound: number) => bound - 1 };
 const HASH = "$2a$04$XZhCtnJPHBSDJAcVtnIgHevBVRpTjVKsQD1O6AKpd/.r8RIOmttl2";
 const OTHER_HASH = "$2a$04$yeIQA8d3kll0I1kyhyWlEuFL0HTQ3iziFDRbeCG1PRJk9WX3l/RYm";
@@ -76,7 +76,7 @@ function hashing(passwords: Passwords, password: string): string[] {
   return heard;
 }
 
-test("the thread is started by the first job and ended after half a minute without one", () => {
+test("the thread starts at the first job and stops after 30 idle seconds", () => {
   const { world: deps, thread, passwords } = setUp();
   assert.equal(thread.owners.length, 0);
   const first = verifying(passwords);
@@ -107,7 +107,7 @@ test("one job runs at a time, the others in the order they came", () => {
   assert.deepEqual([wrong, hashed], [["wrong"], [HASH]]);
 });
 
-test("a right password is remembered for its user and stored hash, and for nothing else", () => {
+test("a correct password is cached only for its user and stored hash", () => {
   const { thread, passwords } = setUp();
   verifying(passwords);
   thread.verified(true);
@@ -119,7 +119,7 @@ test("a right password is remembered for its user and stored hash, and for nothi
   assert.equal(thread.asked.length, 1 + others.length);
 });
 
-test("a wrong password is never remembered, neither as right nor as wrong", () => {
+test("a wrong password is never cached", () => {
   const { thread, passwords } = setUp();
   verifying(passwords, { password: "nope" });
   thread.verified(false);
@@ -127,7 +127,7 @@ test("a wrong password is never remembered, neither as right nor as wrong", () =
   assert.equal(thread.asked.length, 2);
 });
 
-test("a user that is dropped is checked anew", () => {
+test("a dropped user's password is verified again", () => {
   const { thread, passwords } = setUp();
   verifying(passwords);
   thread.verified(true);
@@ -137,7 +137,7 @@ test("a user that is dropped is checked anew", () => {
   assert.deepEqual(verifying(passwords), []);
 });
 
-test("1,024 right passwords are remembered; the one not used for the longest is forgotten", () => {
+test("1,024 correct passwords are cached, and the least recently used is evicted", () => {
   const { thread, passwords } = setUp();
   for (let i = 0; i < 1024; i++) {
     verifying(passwords, { user: `u${i}` });
@@ -150,7 +150,7 @@ test("1,024 right passwords are remembered; the one not used for the longest is 
   assert.deepEqual(verifying(passwords, { user: "u1" }), []);
 });
 
-test("a thousand log-ins of one user at once cost one bcrypt", () => {
+test("a thousand concurrent logins of one user cost one bcrypt run", () => {
   const { thread, passwords } = setUp();
   const heard = Array.from({ length: 1000 }, () => verifying(passwords));
   assert.equal(thread.asked.length, 1);
@@ -159,7 +159,7 @@ test("a thousand log-ins of one user at once cost one bcrypt", () => {
   assert.equal(thread.asked.length, 1);
 });
 
-test("4,096 jobs wait, and the next is told: too many requests", () => {
+test("4,096 jobs can wait, and the next fails with TooManyRequests", () => {
   const { thread, passwords } = setUp();
   const heard = Array.from({ length: 4097 }, (_, i) => verifying(passwords, { user: `u${i}` }));
   assert.deepEqual(verifying(passwords, { user: "late" }), ["TooManyRequests"]);
@@ -184,7 +184,7 @@ test("guessing one user's password does not make other users wait", () => {
   assert.deepEqual(hashed, [HASH]);
 });
 
-test("guessing does not keep that user out: when 64 checks wait, the next takes a place drawn by lot", () => {
+test("password guessing does not lock the user out: when 64 checks wait, the next evicts a random one", () => {
   const { thread, passwords } = setUp();
   const guesses = Array.from({ length: 65 }, (_, i) => verifying(passwords, { password: `guess ${i}` }));
   const right = verifying(passwords, { password: "right" });
@@ -196,7 +196,7 @@ test("guessing does not keep that user out: when 64 checks wait, the next takes 
   assert.deepEqual(verifying(passwords, { password: "guess 64" }), [], "whoever was pushed out may come again");
 });
 
-test("work that no call waits for any more is not done, and makes room", () => {
+test("jobs that no call waits for are dropped, which frees queue space", () => {
   const { thread, passwords } = setUp();
   verifying(passwords, { user: "first" });
   const gone = { isOpen: true, connection: {} };
@@ -224,7 +224,7 @@ test("a job that runs for two minutes is given up, and the next has a new thread
   assert.deepEqual(second, ["right"]);
 });
 
-test("a thread that is lost costs its job, not the others", () => {
+test("a crashed thread fails only its current job", () => {
   const { thread, passwords } = setUp();
   const first = verifying(passwords);
   const second = verifying(passwords, { user: "bob" });
@@ -234,7 +234,7 @@ test("a thread that is lost costs its job, not the others", () => {
   assert.deepEqual(second, ["wrong"]);
 });
 
-test("calls that wait when the server stops are told, and nothing is begun afterwards", () => {
+test("waiting calls fail when the server stops, and no job starts afterwards", () => {
   const { world: deps, thread, passwords } = setUp();
   const heard = [verifying(passwords), verifying(passwords, { user: "bob" }), hashing(passwords, "x")];
   passwords.stop();
@@ -244,7 +244,7 @@ test("calls that wait when the server stops are told, and nothing is begun after
   assert.deepEqual(verifying(passwords), ["Stopped"]);
 });
 
-test("what is no bcrypt hash fits no password, which takes as long to say as with one", () => {
+test("an invalid hash matches no password, and takes as long to check as a valid one", () => {
   const { thread, passwords } = setUp();
   for (const hash of [
     "",
@@ -273,7 +273,7 @@ test("a password of more than 72 bytes is not hashed, whatever its number of cha
   assert.equal(thread.asked.length, 1);
 });
 
-test("a cost that bcrypt does not take means 10, with a warning", () => {
+test("an out-of-range cost selects 10, with a warning", () => {
   const deps = new ManualPlatform();
   const warned: (LogFields | undefined)[] = [];
   const log = { ...silentLog, warn: (_message: string, fields?: LogFields) => warned.push(fields) };
@@ -289,7 +289,7 @@ test("a cost that bcrypt does not take means 10, with a warning", () => {
 
 const LONG = "x".repeat(72);
 
-/** Hashes made by golang.org/x/crypto/bcrypt, which etcd uses, and whether it takes the password for them. */
+/** Hashes from golang.org/x/crypto/bcrypt, which etcd uses, and whether that library accepts the password for each. */
 const MADE_BY_GO: readonly [string, string, boolean][] = [
   ["", "$2a$04$p2dZUtk.UQSvOqceD8YVR.4CIlYNeOpMIg9fzEAndzz4Z1sTv74z6", true],
   ["123", "$2a$04$yeIQA8d3kll0I1kyhyWlEuFL0HTQ3iziFDRbeCG1PRJk9WX3l/RYm", true],
@@ -305,7 +305,7 @@ const MADE_BY_GO: readonly [string, string, boolean][] = [
   [`${LONG.slice(2)}éz`, "$2a$04$DrVcvmYPSfgY2x9XXKHvFedEcwFjg3s0xCu6Dz9axKvshwy9CllGe", true],
   [`${LONG.slice(3)}€😀`, "$2a$04$XeRZtUvAAC7rN2v7rkI.qeVZWC5PS0bGWhN/KQDev7oqPTHn2DpBS", true],
   [`${LONG.slice(1)}😀`, "$2a$04$dKySBE1xt54ontofSGYGs.pXP5ieD4HpuEazzAwEfqnQi06PDZ2Gi", false],
-  // Whatever stands behind the 2, the algorithm is the same.
+  // The letter after "$2" does not change the algorithm.
   ["abc", "$2b$04$XZhCtnJPHBSDJAcVtnIgHevBVRpTjVKsQD1O6AKpd/.r8RIOmttl2", true],
   ["abc", "$2y$04$XZhCtnJPHBSDJAcVtnIgHevBVRpTjVKsQD1O6AKpd/.r8RIOmttl2", true],
   ["abc", "$2$04$XZhCtnJPHBSDJAcVtnIgHevBVRpTjVKsQD1O6AKpd/.r8RIOmttl2", true],
@@ -314,7 +314,7 @@ const MADE_BY_GO: readonly [string, string, boolean][] = [
   ["abc", "", false],
 ];
 
-test("the thread takes exactly the passwords that Go's bcrypt takes, and what it hashes it takes", async (t) => {
+test("the thread accepts exactly the passwords that Go's bcrypt accepts, and verifies its own hashes", async (t) => {
   const passwords = new Passwords({
     cost: 4,
     timers: new MachineTimers(),
@@ -344,7 +344,7 @@ test("the thread takes exactly the passwords that Go's bcrypt takes, and what it
   }
 });
 
-test("the event loop turns while passwords are hashed", async (t) => {
+test("the event loop keeps running while passwords are hashed", async (t) => {
   const passwords = new Passwords({
     cost: 9,
     timers: new MachineTimers(),
@@ -364,7 +364,7 @@ test("the event loop turns while passwords are hashed", async (t) => {
   assert.ok(turns > 20, `${turns} turns`);
 });
 
-test("the thread stands back behind all others", { skip: platform() !== "linux" }, async (t) => {
+test("the thread has a lower priority than all others", { skip: platform() !== "linux" }, async (t) => {
   const before = nicenessOfThreads();
   const passwords = new Passwords({
     cost: 4,
@@ -381,7 +381,7 @@ test("the thread stands back behind all others", { skip: platform() !== "linux" 
   for (const [id, niceness] of before) assert.equal(after.get(id) ?? niceness, niceness);
 });
 
-/** Thread id → niceness, of this process. */
+/** Returns the nice value of each thread of this process, by thread ID. */
 function nicenessOfThreads(): Map<string, number> {
   const found = new Map<string, number>();
   for (const id of readdirSync("/proc/self/task")) {
@@ -389,10 +389,10 @@ function nicenessOfThreads(): Map<string, number> {
     try {
       stat = readFileSync(`/proc/self/task/${id}/stat`, "utf8");
     } catch {
-      // It has ended since they were listed.
+      // The thread has exited since the directory was listed.
       continue;
     }
-    // Fields are counted from behind the name, which may hold anything: the 17th of them.
+    // The nice value is the 17th field after the name, which may contain any character.
     found.set(id, Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[16]));
   }
   return found;

@@ -12,14 +12,14 @@ test("the defaults are simple tokens of 300 seconds and passwords of cost 10", (
   assert.equal(config.bcryptCostConfigured, 10);
 });
 
-test("flags say otherwise, and a TTL of 0 is the default", () => {
+test("the auth flags override the defaults, and a TTL of 0 selects the default", () => {
   const config = configOf(parseArguments(["--auth-token=simple", "--auth-token-ttl=7", "--bcrypt-cost=4"]), false);
   assert.deepEqual(config.authToken, { kind: "simple", ttlMs: 7000 });
   assert.equal(config.bcryptCostConfigured, 4);
   assert.deepEqual(parseAuthToken("simple", 0), { kind: "simple", ttlMs: 300_000 });
 });
 
-test("nothing at all means no tokens", () => {
+test("an empty --auth-token disables tokens", () => {
   assert.deepEqual(configOf(parseArguments(["--auth-token="]), false).authToken, { kind: "none" });
 });
 
@@ -36,7 +36,7 @@ test("jwt takes every algorithm, files and a TTL", () => {
   }
 });
 
-test("a jwt lives five minutes by default; an unknown option is only worth a warning", () => {
+test("a JWT expires after five minutes by default, and an unknown option only causes a warning", () => {
   assert.deepEqual(parse("jwt,sign-method=HS256,priv-key=secret,pub-key=,ttl=,color=blue"), {
     kind: "jwt",
     signMethod: "HS256",
@@ -47,7 +47,7 @@ test("a jwt lives five minutes by default; an unknown option is only worth a war
   });
 });
 
-test("options that etcd refuses are refused in its words", () => {
+test("options that etcd rejects are rejected with its messages", () => {
   const refused = [
     "jwt",
     "jwt,priv-key=a",

@@ -21,14 +21,14 @@ const SPELLINGS: Readonly<Record<string, readonly string[]>> = {
   [resolve("backups")]: ["backups", "./backups"],
 };
 
-test("what has one meaning is expanded", () => {
+test("unambiguous variables and ~ are expanded", () => {
   for (const [meant, texts] of Object.entries(SPELLINGS))
     for (const text of texts) assert.equal(read(text), meant, text);
   const { username, homedir } = userInfo();
   assert.equal(read(`~${username}/b`), join(homedir, "b"));
 });
 
-test("what only looks like a path is rejected with its cause, and without its password", () => {
+test("text that only looks like a path is rejected with the reason, and without its password", () => {
   const rejected: readonly (readonly [RegExp, ...string[]])[] = [
     [/home directory/, "~somebody-else/b", "~+"],
     [/variable (UNSET|EMPTY|constructor) is empty or not set/, "$UNSET/b", "/b/${EMPTY}", "$constructor"],
@@ -66,7 +66,7 @@ test("what only looks like a path is rejected with its cause, and without its pa
   assert.throws(() => readDestination("~/b", { HOME: "/" }), /home directory/);
 });
 
-test("commands that read also find a folder that an earlier release has made of the literal text", (t) => {
+test("read-only commands also find a directory that an earlier release created under the unexpanded name", (t) => {
   const root = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(root, { recursive: true }));
   for (const name of ["$POD", "$UNSET"]) {

@@ -5,13 +5,13 @@ import { backupName, backupOf, parseDestination } from "./backup-names.ts";
 
 const NAME = "quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db";
 
-test("a name tells the second, the revision and the cluster", () => {
+test("a backup's name contains the time, the revision and the cluster ID", () => {
   const told = { timeMs: Date.UTC(2026, 11, 24, 18), revision: 4711, clusterId: "cdf818194e3a8c32" };
   assert.equal(backupName({ ...told, timeMs: told.timeMs + 999 }), NAME);
   assert.deepEqual(backupOf(NAME, 7), { name: NAME, ...told, series: "", sizeBytes: 7 });
 });
 
-test("a name that only resembles a backup's is none", () => {
+test("a name that only resembles a backup's is not parsed", () => {
   const alike = [`${NAME}.bak`, `old/${NAME}`, `${NAME}\n`, "backup.db", ""];
   const changed = [
     NAME.replace("1224", "0231"),
@@ -21,7 +21,7 @@ test("a name that only resembles a backup's is none", () => {
   for (const name of [...alike, ...changed]) assert.equal(backupOf(name), null, name);
 });
 
-test("all spellings of a place have one text", () => {
+test("all spellings of a destination have the same canonical form", () => {
   assert.deepEqual(parseDestination("backups/"), { kind: "folder", text: resolve("backups") });
   assert.deepEqual(parseDestination("s3://vault//a/b/"), {
     kind: "bucket",
@@ -32,7 +32,7 @@ test("all spellings of a place have one text", () => {
   assert.deepEqual(parseDestination("s3://vault"), { kind: "bucket", text: "s3://vault", bucket: "vault", prefix: "" });
 });
 
-test("a mistyped URL does not become a folder, and its password is not repeated", () => {
+test("a mistyped URL is not treated as a directory, and its password is not echoed", () => {
   const typed = [
     "",
     "s3:/vault",

@@ -10,7 +10,7 @@ function configWith(settings: Readonly<Record<string, string>>): Config {
   return configOf(new Map(Object.entries(settings)), false);
 }
 
-test("a place is enough: a backup each hour, all of a day, and one a day for thirty", () => {
+test("--backup-to alone takes hourly backups, and keeps all for a day and one a day for thirty days", () => {
   assert.equal(configWith({}).backups, null);
   assert.deepEqual(configWith({ "backup-to": "s3://vault/a/" }).backups, {
     destination: "s3://vault/a",
@@ -25,7 +25,7 @@ test("an interval may be in days, or as Go writes durations", () => {
   assert.deepEqual(["1d", "1h30m"].map(everyMsOf), [86_400_000, 5_400_000]);
 });
 
-test("values that make no sense are refused by their flag's name", () => {
+test("invalid values are rejected with their flag's name", () => {
   const refused = {
     "backup-to": ["gs://vault"],
     "backup-every": ["", "0", "-1h", "10ms", "5", "hourly"],
@@ -42,11 +42,11 @@ test("values that make no sense are refused by their flag's name", () => {
   }
 });
 
-test("an interval without a place is warned of", () => {
+test("an interval without a destination causes a warning", () => {
   assert.deepEqual(configWith({ "backup-every": "5m" }).notices, ["--backup-every has no effect without --backup-to"]);
 });
 
-test("a variable's quotes and blanks are dropped without a warning, and a remote path is refused", () => {
+test("quotes and whitespace in an environment variable are stripped without a warning, and a remote path is rejected", () => {
   const { settings, suspicious } = parseEnvironment({ ETCD_BACKUP_TO: ' "s3://vault" ' }, new Map());
   assert.deepEqual([configOf(settings, false).backups?.destination, suspicious], ["s3://vault", []]);
   assert.throws(() => configWith({ "backup-to": "backup@nas:/srv" }), /--backup-to: this names another machine/);

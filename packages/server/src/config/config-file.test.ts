@@ -44,7 +44,7 @@ test("a file gives the same settings as in etcd 3.7.1", () => {
   for (const [text, values] of table) assert.deepEqual(valuesIn(text), values, JSON.stringify(text));
 });
 
-test("a value that etcd refuses is taken if it can mean only one thing", () => {
+test("a value that etcd rejects is accepted if it is unambiguous", () => {
   const table: readonly [string, Record<string, string>][] = [
     ["name: 5\n", { name: "5" }],
     ["name: on\n", { name: "on" }],
@@ -56,7 +56,7 @@ test("a value that etcd refuses is taken if it can mean only one thing", () => {
   for (const [text, values] of table) assert.deepEqual(valuesIn(text), values, text);
 });
 
-test("a refusal names the line and the kind of value that is wanted, and no secret", () => {
+test("an error names the line and the expected type, and reveals no secret", () => {
   const table: readonly [string | Buffer, string][] = [
     [Buffer.from("# für\nname: München\n", "latin1"), "line 2: this is no text in UTF-8: save the file as UTF-8"],
     [Buffer.from("name: a\n", "utf16le"), "line 1: this is no text in UTF-8: save the file as UTF-8"],
@@ -89,7 +89,7 @@ test("a refusal names the line and the kind of value that is wanted, and no secr
   assert.throws(() => read("name:\u00a0a\npre-vote: no\n"), /line 1 has a blank from a web page/);
 });
 
-test("a likely mistake gives a remark with its line and the key that is probably meant", () => {
+test("a likely mistake causes a warning with its line and the probably intended key", () => {
   const table: readonly [string, readonly string[]][] = [
     ["Name: a\n", ["1: Name is taken for name"]],
     ["\nnmae: a\n", ["2: unknown key nmae, which is ignored; name may be meant"]],
@@ -115,7 +115,7 @@ test("a likely mistake gives a remark with its line and the key that is probably
   for (const [text, warnings] of table) assert.deepEqual(remarksOn(text), warnings, text);
 });
 
-test("truths are YAML 1.1's, in three spellings each", () => {
+test("booleans follow YAML 1.1, in three capitalizations each", () => {
   for (const word of ["y", "Y", "yes", "Yes", "YES", "on", "On", "ON", "true", "True", "TRUE"]) {
     assert.equal(booleanOf(word), true, word);
   }
@@ -127,7 +127,7 @@ test("truths are YAML 1.1's, in three spellings each", () => {
   assert.ok(!isNull("nULL"));
 });
 
-test("whole numbers are those of Go's source code, and floats without a rest", () => {
+test("integers follow Go's literals, and include floats without a fraction", () => {
   const table: readonly [string, bigint | null][] = [
     ["1_000", 1000n],
     ["1__0", 10n],
@@ -162,14 +162,14 @@ test("whole numbers are those of Go's source code, and floats without a rest", (
   for (const [word, value] of table) assert.equal(integerOf(word), value, word);
 });
 
-test("a number in another spelling than its own may be meant as text", () => {
+test("a number in non-canonical notation may be meant as a string", () => {
   for (const word of ["0123", "1.10", "1e3", "0x10", "+5", "1234567890123456789"]) assert.ok(isOddNumber(word), word);
   for (const word of ["5", "-1", "1.5", "1_1", "a1", "1e400", "on"]) assert.ok(!isOddNumber(word), word);
 });
 
 const TEXT = "name: Zoë\n# 2\n";
 
-test("a text is the same however an editor saved it", () => {
+test("a file decodes to the same text in every supported encoding and line ending", () => {
   const utf16 = Buffer.from(TEXT, "utf16le");
   const table: Readonly<Record<string, Buffer>> = {
     "UTF-8": Buffer.from(TEXT),
@@ -184,7 +184,7 @@ test("a text is the same however an editor saved it", () => {
   assert.equal(textOf(Buffer.alloc(0)), "");
 });
 
-test("bytes that are no text in the file's encoding become U+FFFD", () => {
+test("bytes that are invalid in the file's encoding become U+FFFD", () => {
   assert.equal(textOf(Buffer.from("Zoë", "latin1")), "Zo\ufffd");
   assert.equal(textOf(Buffer.from([0xff, 0xfe, 0x61, 0, 0x3d, 0xd8])), "a\ufffd");
   assert.equal(textOf(Buffer.from([0xff, 0xfe, 0x61, 0, 0x62])), "a\ufffd");

@@ -1,4 +1,7 @@
-/** Whatever an operator writes, in a file, a flag or a variable, becomes a configuration or a complaint of ours. */
+/**
+ * Property test: any input in a file, flag or environment variable yields either a configuration or one of Quorate's
+ * own errors.
+ */
 import assert from "node:assert/strict";
 import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { type Config, configOf } from "./config.ts";

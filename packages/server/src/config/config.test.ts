@@ -31,7 +31,7 @@ test("a connection's streams have a limit unless the flag is 0", () => {
   }
 });
 
-test("0 and less mean the default where a limit below 1 would never end anything", () => {
+test("0 and negative values select the default for limits that must be at least 1", () => {
   for (const limit of ["0", "-5"]) {
     const config = configFrom(`--compaction-batch-limit=${limit}`, `--backend-batch-limit=${limit}`);
     assert.deepEqual([config.compactionBatchLimit, config.flushOperations], [1000, 10_000]);
@@ -46,7 +46,7 @@ test("one dash or two, = or the next argument, and the last of several wins", ()
   assert.equal(config.maxTxnOps, 7);
 });
 
-test("numbers are Go's", () => {
+test("numbers are parsed as in Go", () => {
   const quota = (text: string) => configFrom(`--quota-backend-bytes=${text}`).quotaBytes;
   const table: [string, number][] = [
     ["1_000", 1000],
@@ -68,7 +68,7 @@ test("a boolean takes its value only after =", () => {
   assert.throws(() => parseArguments(["--pre-vote", "false"]), new ConfigError('"false" is not a valid flag'));
 });
 
-test("bad syntax is a usage error in Go's words", () => {
+test("bad syntax is a usage error with Go's message", () => {
   const table: [string[], string][] = [
     [["--nope"], "flag provided but not defined: -nope"],
     [["--experimental-corrupt-check-time=1s"], "flag provided but not defined: -experimental-corrupt-check-time"],
@@ -93,7 +93,7 @@ test("bad syntax is a usage error in Go's words", () => {
   assert.throws(() => parseArguments(["-h"]), HelpRequested);
 });
 
-test("rules between flags are refused in etcd's words", () => {
+test("conflicting flags are rejected with etcd's messages", () => {
   const table: [string[], string][] = [
     [["stray"], '"stray" is not a valid flag'],
     [
@@ -117,7 +117,7 @@ test("rules between flags are refused in etcd's words", () => {
   for (const [args, message] of table) assert.throws(() => configFrom(...args), new ConfigError(message));
 });
 
-test("variables set flags that the command line leaves out, and may not repeat the others", () => {
+test("environment variables set flags that the command line omits, and must not duplicate the others", () => {
   const given = parseArguments(["--name=a"]);
   const found = parseEnvironment(
     { ETCD_DATA_DIR: "/d", ETCD_NAME: "b", ETCD_MAX_TXN_OPS: "", ETCD_WHO: "?", PATH: "x" },
@@ -133,7 +133,7 @@ test("variables set flags that the command line leaves out, and may not repeat t
   );
 });
 
-test("the line ends of Windows in a file of variables do not count", () => {
+test("Windows line endings in an environment file are ignored", () => {
   const { settings } = parseEnvironment({ ETCD_NAME: "a\r", ETCD_MAX_TXN_OPS: "7\r", ETCD_DATA_DIR: "\r" }, new Map());
   assert.deepEqual(
     [...settings],
@@ -144,7 +144,7 @@ test("the line ends of Windows in a file of variables do not count", () => {
   );
 });
 
-test("a number, duration, boolean, URL or choice is taken without the blanks and quotes around it", () => {
+test("whitespace and quotes are stripped from a number, duration, boolean, URL or choice", () => {
   const table: readonly (readonly [variable: string, value: string, meant: string])[] = [
     ["MAX_TXN_OPS", '"7"', "7"],
     ["MAX_TXN_OPS", " 7\n", "7"],
@@ -214,7 +214,7 @@ test("initial-cluster groups URLs by name", () => {
   ]);
 });
 
-test("clustering flags are refused in etcd's words", () => {
+test("invalid clustering flags are rejected with etcd's messages", () => {
   const conflict =
     "multiple discovery or bootstrap flags are set. " +
     'Choose one of "initial-cluster", "discovery-endpoints" or "discovery-srv"';
@@ -245,7 +245,7 @@ test("clustering flags are refused in etcd's words", () => {
   );
 });
 
-test("an initial cluster groups URLs by name, wherever they stand", () => {
+test("an initial cluster groups URLs by name, in any order", () => {
   const { initialCluster } = configFrom("--initial-cluster=a=http://a:2,b=HTTP://b:1, a= http://a:1 ,a=http://a:1,");
   assert.deepEqual(initialCluster, [
     { name: "a", peerUrls: ["http://a:1", "http://a:2"] },
@@ -312,7 +312,7 @@ test("discovery is configured by flags or a file", () => {
   );
 });
 
-test("a member that listens on all addresses advertises the machine's, if it was told nothing else", () => {
+test("a member that listens on all addresses advertises the host's address by default", () => {
   const config = (...args: string[]) => configOf(parseArguments(args), false, () => "10.1.2.3");
   const listening = ["--name=a", "--listen-peer-urls=http://0.0.0.0:7000", "--listen-client-urls=http://0.0.0.0:7001"];
   const found = config(...listening, "--advertise-client-urls=http://localhost:2379");
@@ -348,7 +348,7 @@ test("the default route names the interface", () => {
   assert.deepEqual(["10.1.0.1", "10.0.0.1", "10.0.0.200", "11.0.0.1"].map(towards), ["wide", "middle", "narrow", null]);
 });
 
-test("a member that was invited finds its address beside the one that invites, also with IPv6", () => {
+test("a member with a join token picks its address in the subnet of the token's peer, also with IPv6", () => {
   const own = ["127.0.0.1/8", "10.1.0.2/16", "fe80::2/64", "2001:db8::2/64"].map((cidr) => {
     const address = cidr.replace(/\/.*/, "");
     return { cidr, address, internal: address === "127.0.0.1" };
@@ -359,14 +359,14 @@ test("a member that was invited finds its address beside the one that invites, a
     assert.equal(addressInSameSubnet(far, own), null);
 });
 
-test("an empty --join and an --address of all machines are refused", () => {
+test("an empty --join and a wildcard --address are rejected", () => {
   assert.throws(() => configFrom("--join="), /--join has no value/);
   for (const all of ["0.0.0.0", "::", "[::]"]) {
     assert.throws(() => configFrom(`--address=${all}`), /stands for all addresses/, all);
   }
 });
 
-test("a member with --address is not advertised where its certificate is not good", () => {
+test("a member with --address cannot advertise an address for which its certificate is invalid", () => {
   const advertising = (url: string) => configFrom("--address=10.0.0.1", `--initial-advertise-peer-urls=${url}`);
   assert.deepEqual(advertising("https://10.0.0.1:12380").advertisePeerUrls, ["https://10.0.0.1:12380"]);
   for (const url of ["https://db1:2380", "http://10.0.0.1:2380", "https://10.0.0.11:2380"]) {
@@ -374,7 +374,7 @@ test("a member with --address is not advertised where its certificate is not goo
   }
 });
 
-test("web pages may ask a member on loopback alone under names that were given, and any other under all", () => {
+test("browsers may reach a loopback-only member only under configured names, and any other member under all names", () => {
   const listening = (urls: string, ...more: string[]) =>
     configFrom(`--listen-client-urls=${urls}`, "--advertise-client-urls=http://Node1.org:2379", ...more).pageHosts;
   assert.deepEqual(configFrom().pageHosts, ["localhost"]);
@@ -416,7 +416,7 @@ test("a flag that has no effect here gives one notice, with the reason", () => {
   for (const [argument, notice] of table) assert.deepEqual(noticesWith(argument), [notice]);
 });
 
-test("a flag that asks for what happens anyway gives no notice", () => {
+test("a flag that requests the existing behavior gives no notice", () => {
   const asIs = ["--memory-mlock=F", "--max-wals=5", "--socket-reuse-address"];
   assert.deepEqual(noticesWith(...asIs, "--feature-gates=LeaseCheckpoint=true,LeaseCheckpointPersist=true"), []);
 });
@@ -447,7 +447,7 @@ test("a bare number is hours or revisions, anything else a duration, and an empt
 });
 
 // covers: QU-08
-test("a retention that would compact without a pause, or means nothing, is refused", () => {
+test("a retention that is invalid or would compact continuously is rejected", () => {
   for (const [mode, retention, problem] of [
     ["", "0", /^undefined auto-compaction-mode$/],
     ["sometimes", "0", /^unknown auto-compaction-mode "sometimes"$/],
@@ -465,7 +465,7 @@ test("a retention that would compact without a pause, or means nothing, is refus
   }
 });
 
-test("an ETCD_ADDRESS that a script or an application has for itself is left alone", () => {
+test("an ETCD_ADDRESS that belongs to a script or application is ignored", () => {
   const address = (environment: Record<string, string>, ...args: string[]) =>
     parseEnvironment(environment, parseArguments(args)).settings.get("address");
   for (const ETCD_ADDRESS of ["10.0.0.1", "2001:db8::1"]) assert.equal(address({ ETCD_ADDRESS }), ETCD_ADDRESS);

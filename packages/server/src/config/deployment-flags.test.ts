@@ -1,4 +1,7 @@
-/** How others start etcd: each of these command lines, environments and files starts a member here as well, without a warning. */
+/**
+ * The command lines, environments and files with which other tools start etcd must also start a Quorate member, without
+ * a warning.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

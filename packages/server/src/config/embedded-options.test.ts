@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { settingsOfFields, withFieldNames } from "./embedded-options.ts";
 
-test("fields become what the flags would say", () => {
+test("option fields produce the same settings as the flags", () => {
   const fields = {
     name: "m1",
     listenClientUrls: ["http://127.0.0.1:1", "http://127.0.0.1:2"],
@@ -29,7 +29,7 @@ test("fields become what the flags would say", () => {
   );
 });
 
-test("a field that does not exist or has the wrong type is refused in one sentence", () => {
+test("an unknown field or one of the wrong type is rejected in one sentence", () => {
   for (const [fields, message] of [
     [{ port: 1 }, "there is no option port"],
     [{ "data-dir": "x" }, "there is no option data-dir; it is called dataDir"],

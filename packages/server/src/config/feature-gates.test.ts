@@ -8,7 +8,7 @@ function configWith(gates: string) {
   return configOf(parseArguments([`--feature-gates=${gates}`]), false);
 }
 
-test("gates are off or on as in etcd, and change what they name", () => {
+test("feature gates have etcd's defaults, and change the corresponding settings", () => {
   const plain = configOf(new Map(), false);
   assert.deepEqual([plain.leaseCheckpointMs, plain.fastLeaseKeepAlive], [null, true]);
   const set = configWith(" LeaseCheckpoint = T ,,FastLeaseKeepAlive=0,LeaseCheckpointPersist=True");
@@ -19,7 +19,7 @@ test("gates are off or on as in etcd, and change what they name", () => {
   assert.equal(configWith("AllBeta=false,FastLeaseKeepAlive=true").fastLeaseKeepAlive, true);
 });
 
-test("malformed gates are a usage error in Go's words", () => {
+test("malformed gates are a usage error with Go's message", () => {
   const table: [string, string][] = [
     ["Foo=true", "unrecognized feature gate: Foo"],
     ["Foo", "missing bool value for Foo"],
@@ -37,14 +37,14 @@ test("malformed gates are a usage error in Go's words", () => {
   }
 });
 
-test("gates that do not fit together are refused", () => {
+test("incompatible gates are rejected", () => {
   assert.throws(
     () => configWith("LeaseCheckpointPersist=true"),
     new ConfigError("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint"),
   );
 });
 
-test("all alpha features come with one gate, but for those that are named", () => {
+test("AllAlpha enables all alpha features, except those that are set explicitly", () => {
   const features = ({ leaseCheckpointMs, stopsServingOnDefrag, prioritisesRevocations }: Config) => [
     leaseCheckpointMs !== null,
     stopsServingOnDefrag,
@@ -55,7 +55,7 @@ test("all alpha features come with one gate, but for those that are named", () =
   assert.deepEqual(features(configWith("AllAlpha=true,StopGRPCServiceOnDefrag=false")), [true, false, true]);
 });
 
-test("a member calls others from the first address it advertises that is not this machine's alone", () => {
+test("a member dials peers from its first advertised non-loopback address", () => {
   const urls = (...all: string[]) => `--initial-advertise-peer-urls=${all.join(",")}`;
   const addressWith = (...args: string[]) => configOf(parseArguments(args), false).peerLocalAddress;
   const isOn = "--feature-gates=SetMemberLocalAddr=true";

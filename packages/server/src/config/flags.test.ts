@@ -35,7 +35,7 @@ test("a flag is read by the configuration, or its help says why it has no effect
   assert.deepEqual(unread.sort(), READ_ELSEWHERE);
 });
 
-test("the help has a line for each flag at which scripts look for it, and etcd's list of feature gates", () => {
+test("the help lists each flag in the format that scripts match, and etcd's feature gates", () => {
   const help = flagList();
   assert.match(help, /^\s*--unsafe-no-fsync\b/m);
   assert.match(
@@ -49,6 +49,6 @@ test("the help says beside a flag why it has no effect", () => {
   assert.match(flagList(), /--memory-mlock 'false'\n.* No effect here: Node cannot lock memory/);
 });
 
-test("docs/reference/flags.md says what the table of flags says", () => {
+test("docs/reference/flags.md matches the flag table", () => {
   assert.equal(readFileSync(REFERENCE_PATH, "utf8"), flagReference(), "out of date: run npm run docs:flags");
 });

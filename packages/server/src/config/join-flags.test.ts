@@ -13,7 +13,7 @@ const codeFor = (peer: string): string =>
     Buffer.alloc(1),
   );
 
-test("a name as the address is advertised, and the member listens everywhere, in plain text on loopback alone", () => {
+test("a DNS name in --address is advertised, and the member listens on all addresses, with plaintext only on loopback", () => {
   const config = configFrom(
     "--address=DB-1.db.shop.svc.",
     "--join=db.shop.svc",
@@ -30,7 +30,7 @@ test("a name as the address is advertised, and the member listens everywhere, in
   assert.deepEqual(config.builtInCa!.autoBootstrap!.pod, { set: "db", ordinal: 1 });
 });
 
-test("members with an address keep a day of history, unless a flag of the automatic compaction is given", () => {
+test("members with --address keep a day of history, unless an auto-compaction flag is set", () => {
   const day = { mode: "recent", retentionMs: 86_400_000 };
   for (const [args, kept] of [
     [["--address=db"], day],
@@ -44,7 +44,7 @@ test("members with an address keep a day of history, unless a flag of the automa
   }
 });
 
-test("names, addresses and ports are read as people write them, and a secret without its line end", () => {
+test("names, addresses and ports are parsed in their usual forms, and a secret loses its trailing newline", () => {
   const {
     seeds: places,
     secret,
@@ -57,13 +57,13 @@ test("names, addresses and ports are read as people write them, and a secret wit
   assert.deepEqual([secret, pod], ["0123456789abcdef", null]);
 });
 
-test("an invitation stays one beside a secret, and has room for a long name", () => {
+test("a join token is recognized even with --join-secret, and can hold a long host name", () => {
   const peer = `${"a.".repeat(100)}b:2380`;
   assert.deepEqual(decodeJoinToken(codeFor(peer)).peers, [peer]);
   assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).builtInCa!.joinToken, codeFor("a:1"));
 });
 
-test("what cannot be meant is refused in one sentence", () => {
+test("invalid join flags are rejected in one sentence", () => {
   const refusals: [string[], RegExp][] = [
     [["--join=db"], /takes an invitation, .* or names together with --join-secret/],
     [["--join=db", "--join-secret=short"], /at least 16 characters/],
@@ -82,7 +82,7 @@ test("what cannot be meant is refused in one sentence", () => {
   for (const [args, text] of refusals) assert.throws(() => configFrom(...args), text, args.join(" "));
 });
 
-test("names are shown, and secrets and invitations are not", () => {
+test("host names are shown, while secrets and join tokens are redacted", () => {
   const shown = redactedArguments(["--join=db", SECRET, "--join", codeFor("a:1")]).join(" ");
   assert.match(shown, /^--join=db --join-secret=(\S+) --join \1$/);
 });

@@ -6,7 +6,7 @@ import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";
 import { reusePortProblem } from "./listen-urls.ts";
 
-test("two listeners have one port if both say so", async (context) => {
+test("two listeners can share a port if both set SO_REUSEPORT", async (context) => {
   const problem = reusePortProblem(process.platform);
   if (problem !== null) return context.skip(problem);
   const urls = parseUrls(`http://127.0.0.1:${await freePort()}`);
@@ -21,7 +21,7 @@ test("two listeners have one port if both say so", async (context) => {
   }
 });
 
-test("an old Node cannot share ports, and is told which one can", () => {
+test("on an old Node, the reason why ports cannot be shared names the required version", () => {
   assert.equal(reusePortProblem("linux", "20.20.2"), "Node 20.20.2 cannot share ports; use 22.12 or newer");
   assert.deepEqual(
     ["22.11.0", "22.12.0", "24.0.0"].map((version) => reusePortProblem("linux", version) === null),

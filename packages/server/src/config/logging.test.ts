@@ -7,7 +7,7 @@ function logWith(flags: Readonly<Record<string, string>>): LogConfig {
   return logOf(new SettingValues(new Map(Object.entries(flags))));
 }
 
-test("a level is taken in capitals and by zap's other names", () => {
+test("a log level is case-insensitive and accepts zap's aliases", () => {
   const levels = { WARN: "warn", warning: "warn", Debug: "debug", DPANIC: "panic", "": "info" };
   for (const [text, level] of Object.entries(levels)) assert.equal(logWith({ "log-level": text }).level, level);
   assert.throws(() => logWith({ "log-level": "loud" }), { message: 'unrecognized level: "loud"' });
@@ -20,7 +20,7 @@ test("an output given twice is written to once, and none given means the default
   assert.deepEqual(outputs(""), ["default"]);
 });
 
-test("settings that etcd refuses are refused in its words", () => {
+test("settings that etcd rejects are rejected with its messages", () => {
   const refusals: [Readonly<Record<string, string>>, string][] = [
     [{ "log-format": "JSON" }, "unknown log format: JSON, supported values json, console"],
     [{ logger: "capnslog" }, "--logger=capnslog is removed in v3.5"],
@@ -54,7 +54,7 @@ test("the settings are lumberjack's, with names in any case, and missing ones ha
   });
 });
 
-test("rotation asks for one file among the outputs, with etcd's words", () => {
+test("rotation requires exactly one file output, with etcd's message", () => {
   for (const outputs of [["default"], ["stdout"], ["a.log", "b.log"]]) {
     assert.throws(() => logRotationOf(outputs, "{}"), {
       message: "--log-outputs requires a single file path when --log-rotate-config-json is defined",
@@ -62,7 +62,7 @@ test("rotation asks for one file among the outputs, with etcd's words", () => {
   }
 });
 
-test("a setting that cannot be read is refused by name", () => {
+test("an invalid rotation setting is rejected by name", () => {
   const refusals: [string, RegExp][] = [
     ["", /^improperly formatted log rotation config: unexpected end of JSON input$/],
     ["x", /^improperly formatted log rotation config: unexpected token 'x'/],

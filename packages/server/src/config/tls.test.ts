@@ -11,13 +11,13 @@ const configFrom = (...args: string[]): Config => configOf(parseArguments(args),
 const client = ["--cert-file=c", "--key-file=k"];
 const peer = ["--peer-cert-file=c", "--peer-key-file=k"];
 
-test("without TLS flags nobody can connect by TLS, and dialling shows nothing", () => {
+test("without TLS flags a port accepts no TLS, and presents no certificate when dialing", () => {
   const { tls, peerTls } = configFrom();
   assert.deepEqual([tls.keyPair, tls.selfSigned, tls.requireClientCertificate], [null, null, false]);
   assert.deepEqual([peerTls.keyPair, peerTls.dialKeyPair, peerTls.serverName], [null, null, null]);
 });
 
-test("the flags of either port make the same shape", () => {
+test("the client and peer flags produce the same TLS configuration", () => {
   const shared = {
     keyPair: { certFile: "c", keyFile: "k" },
     dialKeyPair: { certFile: "dc", keyFile: "dk" },
@@ -56,20 +56,20 @@ test("the flags of either port make the same shape", () => {
   assert.equal(ciphers, peerCiphers);
 });
 
-test("an authority alone makes certificates mandatory, and only client-cert-auth makes them names", () => {
+test("a trusted CA alone makes client certificates mandatory, and only client-cert-auth makes them user names", () => {
   const { tls } = configFrom(...client, "--trusted-ca-file=ca");
   assert.deepEqual([tls.requireClientCertificate, tls.usesCommonNames], [true, false]);
   const auth = configFrom(...client, "--client-cert-auth").tls;
   assert.deepEqual([auth.requireClientCertificate, auth.usesCommonNames, auth.trustedCaFile], [true, true, null]);
 });
 
-test("members found by a domain's records have to be of the domain, unless an authority vouches for them", () => {
+test("members discovered by SRV records need a certificate for the domain, unless a trusted CA is configured", () => {
   assert.equal(configFrom("--discovery-srv=example.com").peerTls.serverName, "example.com");
   assert.equal(configFrom("--discovery-srv=example.com", "--peer-trusted-ca-file=ca").peerTls.serverName, null);
   assert.equal(configFrom("--discovery-srv=example.com").tls.serverName, null);
 });
 
-test("only a file can set common names of clients, and 0 years, which mean one", () => {
+test("only a file can set the allowed common names of clients, or a validity of 0 years, which means one", () => {
   const section = { "cert-file": "c", "key-file": "k", "allowed-cn": ["a", "b"] };
   const { tls } = configOf(settingsOfFile({ "client-transport-security": section }), true);
   assert.deepEqual(tls.allowedCommonNames, ["a", "b"]);
@@ -78,7 +78,7 @@ test("only a file can set common names of clients, and 0 years, which mean one",
   assert.throws(() => parseArguments(["--client-cert-allowed-cn=a"]), /not defined/);
 });
 
-test("certificates of our own are for the hosts listened on, in the data directory", () => {
+test("self-signed certificates cover the listen hosts, and are stored in the data directory", () => {
   const urls = "https://127.0.0.1:2379,https://localhost:2379,unixs:///tmp/x,https://[::1]:2379";
   const { tls, peerTls } = configFrom(
     ...["--auto-tls", "--peer-auto-tls", "--data-dir=/d", "--self-signed-cert-validity=3"],
@@ -98,7 +98,7 @@ test("certificates of our own are for the hosts listened on, in the data directo
 });
 
 // covers: SA-16
-test("cipher suites go by IANA's names, and only those HTTP/2 permits are taken", () => {
+test("cipher suites use IANA names, and only those that HTTP/2 permits are offered", () => {
   const all13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
   const ciphers = (text: string): string => configFrom(`--cipher-suites=${text}`).peerTls.ciphers;
   assert.equal(
@@ -118,7 +118,7 @@ test("cipher suites go by IANA's names, and only those HTTP/2 permits are taken"
   });
 });
 
-test("flags that contradict each other are refused in etcd's words", () => {
+test("contradictory flags are rejected with etcd's messages", () => {
   const exclusive = 'AllowedCNs and AllowedHostnames are mutually exclusive (cns=["a" "b"], hostnames=["h"])';
   const url = "--listen-client-urls=https://127.0.0.1:9";
   const table: readonly (readonly [readonly string[], string | RegExp])[] = [
@@ -159,7 +159,7 @@ test("flags that contradict each other are refused in etcd's words", () => {
       ["--listen-peer-urls=https://127.0.0.1:9"],
       "cannot listen on TLS for 127.0.0.1:9: KeyFile and CertFile are not presented",
     ],
-    // etcd lets everybody in.
+    // etcd accepts this combination and admits every client.
     [["--auto-tls", "--client-cert-auth"], /^--client-cert-auth cannot be combined with --auto-tls/],
     [["--peer-auto-tls", "--peer-trusted-ca-file=ca"], /^--peer-trusted-ca-file cannot be combined with --peer-auto/],
   ];

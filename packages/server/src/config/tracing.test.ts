@@ -7,7 +7,7 @@ function tracingWith(flags: Readonly<Record<string, string>>): TracingConfig | n
   return tracingOf(new SettingValues(new Map([["enable-distributed-tracing", "true"], ...Object.entries(flags)])));
 }
 
-test("without --enable-distributed-tracing its companions are not looked at", () => {
+test("without --enable-distributed-tracing the other tracing flags are ignored", () => {
   const flags = { "enable-distributed-tracing": "false", "distributed-tracing-sampling-rate": "-1" };
   assert.equal(tracingWith(flags), null);
 });
@@ -29,7 +29,7 @@ test("a collector's address has the forms of gRPC's targets", () => {
   }
 });
 
-test("a sampling rate is refused with etcd's words", () => {
+test("an invalid sampling rate is rejected with etcd's message", () => {
   const refused = (rate: string, reason: string): void => {
     assert.throws(() => tracingWith({ "distributed-tracing-sampling-rate": rate }), {
       message: `distributed tracing configurition is not valid: (${reason})`,

@@ -8,7 +8,7 @@ import { FindingLog } from "./finding-log.ts";
 const WELL = [member(1), member(2), member(3)];
 const down = (problem: string): ReportedMember[] => [member(1), member(2), silent(3, { problem })];
 
-/** A member whose timer fires when the test says so. */
+/** A finding log whose timer the test fires manually. */
 class Watched {
   readonly lines: (readonly [message: string, fields: LogFields | undefined])[] = [];
   readonly log: FindingLog;
@@ -30,7 +30,7 @@ class Watched {
     this.log.start();
   }
 
-  /** Resolves with the messages that these looks have logged. */
+  /** Runs one check per report, and resolves with the logged messages. */
   async sees(...looks: readonly (readonly ReportedMember[])[]): Promise<string[]> {
     const before = this.lines.length;
     for (const members of looks) {
@@ -44,7 +44,7 @@ class Watched {
   }
 }
 
-test("a finding is logged with its command when two looks have it, once a day while it lasts, and when it has ended", async () => {
+test("a finding is logged with its command after two checks, daily while it lasts, and when it is resolved", async () => {
   const watched = new Watched();
   assert.deepEqual(await watched.sees(WELL, down("connection refused")), []);
   assert.deepEqual(await watched.sees(down("connection refused")), ["the diagnosis has a finding"]);
@@ -59,18 +59,18 @@ test("a finding is logged with its command when two looks have it, once a day wh
   assert.deepEqual(watched.log.findings, []);
 });
 
-test("what comes and goes from look to look is not logged", async () => {
+test("a finding that flaps between checks is not logged", async () => {
   assert.deepEqual(await new Watched().sees(down(""), WELL, down(""), WELL, WELL), []);
 });
 
-test("a report that makes no sense is logged, and the looks go on", async () => {
+test("a malformed report is logged, and the checks continue", async () => {
   const watched = new Watched();
   assert.deepEqual(await watched.sees([member(1, JSON.parse('{"certificates":null}'))], WELL), [
     "cannot diagnose the cluster",
   ]);
 });
 
-test("a look that is under way at the end logs nothing, and none follows", async () => {
+test("a check in progress at shutdown logs nothing, and no further check runs", async () => {
   const watched = new Watched();
   await watched.sees(down(""));
   const seen = watched.sees(down(""));

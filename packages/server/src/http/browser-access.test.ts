@@ -11,7 +11,7 @@ import { BrowserHostCheck, HostsFile, Origins } from "./browser-access.ts";
 const page = { "accept-language": "", "accept-encoding": "gzip, deflate" };
 const given = new BrowserHostCheck(["db.org"]);
 
-test("a page may ask under addresses, names of this machine and those that were given", () => {
+test("a browser may use IP addresses, localhost names and configured names", () => {
   const own = [
     "localhost:2379",
     "127.0.0.2",
@@ -24,7 +24,7 @@ test("a page may ask under addresses, names of this machine and those that were 
   for (const host of own) assert.equal(given.rejectionFor(requestOf({ host, headers: page })), null, host);
 });
 
-test("a page under any other name is refused, and told the flag", () => {
+test("a browser that uses any other name is rejected with a hint about the flag", () => {
   const foreign = [
     "evil.org:2379",
     "localhost.evil.org",
@@ -44,7 +44,7 @@ test("a page under any other name is refused, and told the flag", () => {
   );
 });
 
-test("a page may ask under names of this machine's /etc/hosts, as it is at the time", (t) => {
+test("a browser may use the names currently in /etc/hosts", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-hosts-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "hosts");
@@ -58,13 +58,13 @@ test("a page may ask under names of this machine's /etc/hosts, as it is at the t
   assert.deepEqual(["etcd.local", "new"].filter(mayAsk), ["new"]);
 });
 
-test("programs may ask under any name, and pages too where TLS has shown it or all are allowed", () => {
+test("non-browser clients may use any name, and so may browsers with TLS or when all names are allowed", () => {
   for (const headers of [
     {},
     // What the fetch of Node and of Deno sends.
     { "accept-language": "*", "sec-fetch-mode": "cors", "accept-encoding": "gzip, deflate" },
     { "accept-language": "*", "accept-encoding": "gzip,br" },
-    // What browsers send over https: with a PUT and for a WebSocket, when a proxy has taken TLS off.
+    // What browsers send over https: for a PUT and for a WebSocket, after a proxy has terminated TLS.
     { origin: "https://db", "accept-language": "en", "sec-fetch-site": "same-origin", "sec-fetch-mode": "cors" },
     { origin: "https://db", "accept-language": "en", "accept-encoding": "gzip, deflate, br, zstd" },
   ]) {
@@ -74,7 +74,7 @@ test("programs may ask under any name, and pages too where TLS has shown it or a
   assert.equal(new BrowserHostCheck(null).rejectionFor(requestOf({ host: "db", headers: page })), null);
 });
 
-/** A page's origin, and how the browser says that the page is related to this server; "" for what it does not say. */
+/** Returns the Origin and Sec-Fetch-Site headers of a page's request. "" omits a header. */
 function from(origin: string, site = "", more: Readonly<Record<string, string>> = {}): HeaderFields {
   return { ...(origin === "" ? {} : { origin }), ...(site === "" ? {} : { "sec-fetch-site": site }), ...more };
 }
@@ -112,7 +112,7 @@ for (const [claim, asked, passes] of CASES) {
   });
 }
 
-test("a page that --cors names may read the answer, and no other", () => {
+test("only an origin listed in --cors may read the response", () => {
   const origins = new Origins(["https://App.org:443", "http://[::1]:80"]);
   for (const origin of ["https://app.org", "http://[::1]"]) {
     const cors = origins.admit(requestOf({ headers: from(origin, "cross-site") }), true);
@@ -122,7 +122,7 @@ test("a page that --cors names may read the answer, and no other", () => {
   assert.deepEqual(origins.admit(requestOf({ headers: {} }), true), { vary: "origin" });
 });
 
-test("--cors=* lets every page ask etcd's API, with etcd's headers", () => {
+test("--cors=* allows every origin to call etcd's API, with etcd's headers", () => {
   const asked = requestOf({ method: "POST", headers: from("null", "cross-site") });
   assert.deepEqual(new Origins(["*"]).admit(asked, false), {
     "access-control-allow-methods": "POST, GET, OPTIONS, PUT, DELETE",
@@ -131,7 +131,7 @@ test("--cors=* lets every page ask etcd's API, with etcd's headers", () => {
   });
 });
 
-test("a page may say how old an answer may be, and read its age", () => {
+test("a cross-origin page may send a staleness bound and read the response's age", () => {
   const origins = new Origins(["*"]);
   const asking = { "access-control-request-headers": "Quorate-Max-Age" };
   const before = origins.admit(
@@ -144,7 +144,7 @@ test("a page may say how old an answer may be, and read its age", () => {
     assert.match(origins.admit(bounded, isKeys)!["access-control-expose-headers"]!, /quorate-age/);
 });
 
-test("a browser that asks before it sends is told the headers of keys, and that a private network may be asked", () => {
+test("a CORS preflight allows the /kv/ headers and private network access", () => {
   const more = { "access-control-request-private-network": "true" };
   const cors = new Origins(["*"]).admit(
     requestOf({ method: "OPTIONS", headers: from("http://a", "cross-site", more) }),

@@ -17,7 +17,7 @@ interface Scene {
   readonly limiter: ConnectionLimiter;
   readonly clock: ManualPlatform;
   readonly lines: (readonly [message: string, fields: LogFields])[];
-  /** One that came in; it wants to stay if `seated`. */
+  /** Admits a connection, which also takes a slot if `seated`. */
   enter(seated?: boolean): Connection;
 }
 
@@ -42,7 +42,7 @@ function doorWith(slots: number, overflowSlots: number): Scene {
   return { limiter, clock, lines, enter };
 }
 
-test("a client that wants to stay when all places are taken is turned away, until another leaves", () => {
+test("a long-lived client is rejected while all slots are taken, until another disconnects", () => {
   const { limiter, enter } = doorWith(2, 1);
   const [first] = [enter(true), enter(true)];
   const third = enter();
@@ -53,7 +53,7 @@ test("a client that wants to stay when all places are taken is turned away, unti
   assert.deepEqual([limiter.count, limiter.rejectedCount], [2, 1]);
 });
 
-test("the longest idle connection makes room for a new one; one whose request is under way does not", () => {
+test("a new connection evicts the longest idle one, but not one with a request in progress", () => {
   const { limiter, enter } = doorWith(2, 2);
   const seated = enter(true);
   const asking = enter();
@@ -73,12 +73,12 @@ test("the longest idle connection makes room for a new one; one whose request is
     all.map((each) => each.isOpen),
     [true, true, false, false],
   );
-  // Their "close" comes later and must not count twice.
+  // The "close" event of an evicted connection arrives later, and must not count twice.
   limiter.release(later);
   assert.equal(limiter.count, 4);
 });
 
-test("a connection whose answer has no end keeps its place like one over HTTP/2, if there is one for it", () => {
+test("a connection with a streaming response holds a slot like an HTTP/2 one, if a slot is free", () => {
   const { limiter, clock, enter } = doorWith(1, 1);
   const [watching, visiting] = [enter(), enter()];
   for (const each of [watching, visiting]) {
@@ -94,7 +94,7 @@ test("a connection whose answer has no end keeps its place like one over HTTP/2,
   assert.equal(watching.isOpen, false);
 });
 
-test("a connection whose client may have gone gives its place back, and has its time to be answered", () => {
+test("a half-closed connection gives up its slot, and has a grace period for its response", () => {
   const { limiter, clock, enter } = doorWith(1, 1);
   const watching = enter();
   limiter.requestStarted(watching);
@@ -107,7 +107,7 @@ test("a connection whose client may have gone gives its place back, and has its 
   assert.deepEqual([watching.isOpen, next.isOpen], [false, true]);
 });
 
-test("a connection that has just come in, or just asked, is left its time; then it makes room, whatever it still sends", () => {
+test("a connection has a grace period after connecting or requesting, and can then be evicted even if it is still sending", () => {
   const { limiter, clock, enter } = doorWith(2, 0);
   const asking = enter();
   limiter.requestStarted(asking);
@@ -123,7 +123,7 @@ test("a connection that has just come in, or just asked, is left its time; then 
   assert.equal(limiter.admit(new Connection()), false);
 });
 
-test("a client gets the place of one that has not asked for anything over HTTP/2, or for a minute; never of one that asks", () => {
+test("a client takes the slot of an HTTP/2 connection that never made a call or was idle for a minute, never of an active one", () => {
   const { limiter, clock, enter } = doorWith(3, 1);
   const use = (hasAsked: boolean, streamCount: number): ConnectionUse => ({ hasAsked, streamCount, idleSinceMs: 0 });
   clock.nowMs = 0;
@@ -147,7 +147,7 @@ test("a client gets the place of one that has not asked for anything over HTTP/2
   assert.deepEqual([open(), limiter.takeSlot(enter())], [[true, false, false], false]);
 });
 
-test("a connection that waits for its handshake is not closed for a new one, and then has its time", () => {
+test("a connection that waits for its handshake is not evicted, and then has its grace period", () => {
   const { limiter, clock, enter } = doorWith(1, 0);
   const waiting = enter();
   limiter.waitingForServer(waiting);
@@ -161,7 +161,7 @@ test("a connection that waits for its handshake is not closed for a new one, and
   assert.ok(!waiting.isOpen);
 });
 
-test("other members' requests keep their connections while strangers' fill the port, until they are answered", () => {
+test("peer requests keep their connections until the response, while other clients flood the port", () => {
   const { limiter, clock, enter } = doorWith(3, 0);
   const member = enter();
   limiter.requestStarted(member, true);
@@ -179,7 +179,7 @@ test("other members' requests keep their connections while strangers' fill the p
   assert.ok(!member.isOpen);
 });
 
-test("a connection is idle when all the requests that came on it have their answers", () => {
+test("a connection is idle when all of its requests have responses", () => {
   const { limiter, enter } = doorWith(1, 0);
   const pipelining = enter();
   limiter.requestStarted(pipelining);
@@ -191,7 +191,7 @@ test("a connection is idle when all the requests that came on it have their answ
   assert.ok(!pipelining.isOpen);
 });
 
-test("for want of descriptors the idle are closed first, and of those that stay the newest", () => {
+test("when file descriptors run out, idle connections are closed first, then the newest slot holder", () => {
   const { limiter, enter } = doorWith(3, 4);
   const [first, second, third] = [enter(true), enter(true), enter(true)];
   const [asking, waiting, arriving, idle] = [enter(), enter(), enter(), enter()];
@@ -208,7 +208,7 @@ test("for want of descriptors the idle are closed first, and of those that stay 
   assert.deepEqual([limiter.count, limiter.rejectedCount], [0, 7]);
 });
 
-test("nobody comes in when all others are at work", () => {
+test("a new connection is rejected when all others are busy", () => {
   const { limiter, enter } = doorWith(1, 1);
   enter(true);
   limiter.requestStarted(enter());
@@ -229,7 +229,7 @@ test("a flood of connections leaves one log line every ten seconds, which counts
   ]);
 });
 
-test("the log tells connections closed for new ones from new ones turned away", () => {
+test("the log output distinguishes evicted connections from rejected ones", () => {
   const { limiter, lines, enter } = doorWith(1, 0);
   const answered = enter();
   limiter.requestStarted(answered);
@@ -246,21 +246,21 @@ test("the log tells connections closed for new ones from new ones turned away", 
 });
 
 for (const [limit, most, expected] of [
-  // As many clients as etcd has.
+  // The same number of client connections as in etcd.
   [400, 32_768, { client: 250, overflowSlots: 8, peer: 48, metrics: 12 }],
   [1024, 32_768, { client: 874, overflowSlots: 8, peer: 48, metrics: 12 }],
   [65_536, 32_768, { client: 32_768, overflowSlots: 8, peer: 1024, metrics: 12 }],
   [1_048_576, Number.POSITIVE_INFINITY, { client: 1_046_426, overflowSlots: 8, peer: 1024, metrics: 12 }],
   [Number.POSITIVE_INFINITY, 32_768, { client: 32_768, overflowSlots: 8, peer: 1024, metrics: 12 }],
-  // Not enough for all of it.
+  // Too few file descriptors for all reserved slots.
   [102, 32_768, { client: 9, overflowSlots: 1, peer: 8, metrics: 2 }],
 ] as const) {
-  test(`with ${limit} descriptors and ${most} clients at most there are ${expected.client} places for clients`, () => {
+  test(`with ${limit} file descriptors and at most ${most} clients there are ${expected.client} client slots`, () => {
     assert.deepEqual(slotsWithin(limit, most), expected);
   });
 }
 
-test("however low the limit, connections leave the member the descriptors that it needs itself", () => {
+test("however low the limit, connections leave the member the file descriptors that it needs", () => {
   for (let limit = 102; limit < 3000; limit++) {
     const { client, overflowSlots: overflowSlots, peer, metrics } = slotsWithin(limit, Number.POSITIVE_INFINITY);
     assert.equal(limit - client - overflowSlots - peer - metrics, 82 + extraDatabaseFiles(limit));

@@ -38,7 +38,7 @@ test("/debug/vars is JSON with a line for each variable", () => {
   assert.equal(headers["content-type"], "application/json; charset=utf-8");
 });
 
-test("profiles are not there unless they are turned on", () => {
+test("profiles are not served unless enabled", () => {
   const routes = new DebugRoutes({ ...sources, profiles: null });
   assert.ok(routes.knows("/debug/vars"));
   assert.ok(!routes.knows("/debug/pprof/"));
@@ -56,7 +56,7 @@ test("a profile is a file, over 30 seconds unless the caller says otherwise, and
   assert.equal(secondsAsked.length, 4);
 });
 
-test("what cannot be had is answered with a sentence that pprof shows", () => {
+test("an unavailable profile returns an explanation that pprof displays", () => {
   isBusy = true;
   const busy = ask("/debug/pprof/profile");
   isBusy = false;

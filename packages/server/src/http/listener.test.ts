@@ -27,7 +27,7 @@ const hasIpv6 = Object.values(networkInterfaces()).some((each) => each?.some(({ 
 let count = 0;
 const rpc = new RpcServer({ methods: new Map(), clock: new MachineClock(), timers: new MachineTimers() });
 
-/** How a client uses its connection that has a call under way. */
+/** The activity of a connection with a call in progress. */
 const IN_USE: ConnectionUse = { streamCount: 1, idleSinceMs: 0, hasAsked: true };
 
 /** Answers requests over HTTP/1.1 by `handler`. */
@@ -82,11 +82,11 @@ function client(path: string, says: string | Buffer): Client {
 for (const [what, says, answer, silenceMs = 60] of [
   ["says half of what HTTP/2 begins with", "PRI * HT", /^$/],
   ["begins HTTP/2 with a mistake", "INVALID CONNECTION PREFACE\r\n\r\n", /^$/],
-  // A busy machine has to read it before the time is up.
+  // The timeout must be long enough for a busy host to read the data.
   ["sends half a head", "GET /health HTTP/1.1\r\nHost:", /^HTTP\/1.1 408/, 1000],
   ["sends half a body", "POST /health HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nab", /^HTTP\/1.1 200/, 1000],
 ] as const) {
-  test(`a connection that ${what} and then nothing is cut`, async () => {
+  test(`a connection that ${what} and then stalls is closed`, async () => {
     const { listener, path, open } = await listening(silenceMs);
     open();
     const { closed, received, socket } = client(path, says);
@@ -99,11 +99,11 @@ for (const [what, says, answer, silenceMs = 60] of [
   });
 }
 
-test("a connection that has said nothing yet is served whenever it asks", async () => {
+test("a connection that has sent nothing yet is served whenever it sends a request", async () => {
   const { listener, path, open } = await listening(30);
   open();
   const [early, half] = [client(path, ""), client(path, "PRI")];
-  // The time of both would be over by then.
+  // Once this connection has timed out, the silent one would have too.
   await half.closed;
   early.socket.write(HTTP1);
   await early.closed;
@@ -111,7 +111,7 @@ test("a connection that has said nothing yet is served whenever it asks", async 
   listener.stop();
 });
 
-test("a head may have a token of 60 KB", async () => {
+test("request headers may contain a 60 KB token", async () => {
   const { listener, path, open } = await listening(5000);
   open();
   const token = "j".repeat(60_000);
@@ -122,7 +122,7 @@ test("a head may have a token of 60 KB", async () => {
   listener.stop();
 });
 
-test("connections wait until the member is ready, and then each gets what it speaks", async () => {
+test("connections wait until the member is ready, and then each is served by its protocol", async () => {
   const { listener, path, grpc, open } = await listening(5000);
   const plain = client(path, "GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
   const preface = client(path, "PRI * HTTP/2.0\r\n\r\nSM");
@@ -142,7 +142,7 @@ test("connections wait until the member is ready, and then each gets what it spe
   await preface.closed;
 });
 
-test("when all places are taken HTTP/2 is turned away, and HTTP/1.1 gets its answer", async () => {
+test("when all slots are taken HTTP/2 is rejected, and HTTP/1.1 is still served", async () => {
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
   const limiter = new ConnectionLimiter({
@@ -183,7 +183,7 @@ test("when all places are taken HTTP/2 is turned away, and HTTP/1.1 gets its ans
   await first.closed;
 });
 
-test("a pipelined request that is under way keeps its connection when its place is wanted", async () => {
+test("a pipelined request in progress protects its connection from eviction", async () => {
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
   const clock = new MachineClock();
@@ -219,7 +219,7 @@ test("a pipelined request that is under way keeps its connection when its place 
   listener.stop();
 });
 
-test("a socket file another process serves is left to it, one that nobody serves is replaced", async () => {
+test("a socket file in use by another process is kept, and a stale one is replaced", async () => {
   const { listener, path, open } = await listening(5000);
   open();
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
@@ -274,7 +274,7 @@ test("0.0.0.0 is served where another process has the port for IPv6, and :: is n
   other.close();
 });
 
-test("0.0.0.0 leaves IPv6 to an address that is listened on beside it", async (context) => {
+test("0.0.0.0 binds only IPv4 if another listen URL has an IPv6 address with that port", async (context) => {
   const port = await freePort();
   const otherUrls: ServiceUrl[] = ["0.0.0.0", "::1"].map((host) => ({
     scheme: "http",
@@ -290,7 +290,7 @@ test("0.0.0.0 leaves IPv6 to an address that is listened on beside it", async (c
   for (const listener of listeners) listener.stop();
 });
 
-test("a peer's request may take its time, but not to say what it is", async () => {
+test("a peer's request has no timeout, except for its headers", async () => {
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
   const listener = new Listener([url], null, silentLog, { decideMs: 500 });
@@ -309,7 +309,7 @@ test("a peer's request may take its time, but not to say what it is", async () =
   const http2 = client(path, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
   await mute.closed;
   await http2.closed;
-  // Longer than the others could take to say what they are.
+  // Wait longer than the header timeout.
   await new Promise((resolve) => setTimeout(resolve, 600));
   slow.socket.write(Buffer.alloc(200_000));
   await slow.closed;
@@ -317,7 +317,7 @@ test("a peer's request may take its time, but not to say what it is", async () =
   listener.stop();
 });
 
-/** What a member's client port is given for TLS. */
+/** Returns a TLS acceptor like that of a member's client port. */
 function selfSignedAcceptor(): TlsAcceptor {
   const { certificatePem, keyPem } = makeSelfSigned({
     hosts: [],
@@ -339,7 +339,7 @@ function selfSignedAcceptor(): TlsAcceptor {
   });
 }
 
-/** Says something above TLS; resolves with the answer when the connection is closed. */
+/** Sends data over TLS, and resolves with the response when the connection closes. */
 async function converse(
   path: string,
   protocols: readonly string[] | undefined,
@@ -366,7 +366,7 @@ const HTTP1 = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
 const HTTP2 = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 // covers: H2-23
-test("what a TLS handshake settled on is what has to follow", async () => {
+test("a connection must use the protocol negotiated by ALPN", async () => {
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unixs", host: "", port: 0, path, text: `unixs://${path}` };
   const listener = new Listener([url], selfSignedAcceptor(), silentLog);
@@ -392,7 +392,7 @@ test("what a TLS handshake settled on is what has to follow", async () => {
   listener.stop();
 });
 
-test("when all places are taken gRPC's clients are turned away before their TLS handshake, and /health answers", async () => {
+test("when all slots are taken gRPC clients are rejected before their TLS handshake, and /health still responds", async () => {
   const path = join(directory, `${count++}`);
   const urls = ["unixs", "unix"].map(
     (scheme) => ({ scheme, host: "", port: 0, path, text: `${scheme}://${path}` }) as ServiceUrl,
@@ -428,7 +428,7 @@ test("when all places are taken gRPC's clients are turned away before their TLS 
   await first.closed;
 });
 
-test("a client that stops in the middle of a TLS handshake makes room for a new one", async () => {
+test("a client that stalls in its TLS handshake is evicted for a new one", async () => {
   const path = join(directory, `${count++}`);
   const urls = ["unixs", "unix"].map(
     (scheme) => ({ scheme, host: "", port: 0, path, text: `${scheme}://${path}` }) as ServiceUrl,

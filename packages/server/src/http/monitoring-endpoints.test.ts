@@ -40,7 +40,7 @@ function ask(
   return { status, headers, body };
 }
 
-/** An answer that takes another turn. */
+/** Sends a request whose response arrives in a later event-loop turn. */
 function askLater(
   target: string,
   acceptEncoding: string,
@@ -51,7 +51,7 @@ function askLater(
   return new Promise((resolve) => endpoints.handle(request, false, resolve));
 }
 
-test("/version says etcd's versions and ours", () => {
+test("/version reports etcd's versions and Quorate's", () => {
   assert.equal(
     ask("/version").body,
     '{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0","quorate":"0.1.0"}',
@@ -59,7 +59,7 @@ test("/version says etcd's versions and ours", () => {
   assert.match(ask("/version", { clusterVersion: () => null }).body, /"etcdcluster":"not_decided"/);
 });
 
-test("/health asks alarms, then the leader, then a read", () => {
+test("/health checks alarms, then the leader, then a read", () => {
   assert.deepEqual([ask("/health").status, ask("/health").body], [200, '{"health":"true","reason":""}']);
   const nospace = { alarms: () => ["NOSPACE"] as const };
   assert.equal(ask("/health", nospace).status, 503);
@@ -107,13 +107,13 @@ test("a path with a slash too many is redirected, and never to another host", ()
   assert.equal(ask("//example.org/health").status, 404);
 });
 
-test("the head of everything that can be asked for can be asked for alone", () => {
+test("every endpoint supports HEAD", () => {
   for (const target of ["/version", "/health", "/livez", "/readyz", "/metrics"]) {
     assert.deepEqual(ask(target, {}, { method: "HEAD" }), ask(target), target);
   }
 });
 
-test("a long answer is compressed for clients that accept that, and a short one is not", async () => {
+test("a long response is compressed for clients that accept gzip, and a short one is not", async () => {
   const metrics = "# a comment\n".repeat(1000);
   const condition = { metricsText: () => metrics };
   for (const wanted of ["gzip", "deflate, GZIP;q=0.5", "*"]) {
@@ -129,7 +129,7 @@ test("a long answer is compressed for clients that accept that, and a short one 
   assert.deepEqual([headers["content-encoding"], headers.vary], [undefined, undefined]);
 });
 
-test("while a text is being compressed, requests for it share the result, and others are answered uncompressed", async () => {
+test("during compression, requests for the same body share the result, and others are sent uncompressed", async () => {
   let metrics = "a".repeat(10_000);
   const endpoints = new Endpoints(
     { ...healthy, metricsText: () => metrics },
@@ -152,7 +152,7 @@ test("while a text is being compressed, requests for it share the result, and ot
 });
 
 // covers: SA-02
-test("on plain HTTP a Host that is not on the list is refused; TLS proves the name by itself", () => {
+test("on plaintext HTTP an unlisted Host is rejected, while TLS requests are exempt", () => {
   const access = { cors: ["*"], hostWhitelist: ["good.example"] };
   assert.equal(ask("/version", {}, { host: "evil.example" }, access).status, 421);
   assert.equal(ask("/version", {}, { host: "good.example:2379" }, access).status, 200);

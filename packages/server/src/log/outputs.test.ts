@@ -32,7 +32,7 @@ function directoryFor(context: TestContext): string {
   return directory;
 }
 
-/** Writes lines of 40 bytes, each its number over and over, to a log in a directory that is made. */
+/** Returns a function that writes 40-byte lines, each filled with its number, to a log file in a new directory. */
 async function logIn(directory: string, rotation: Partial<LogRotation> = {}): Promise<(line: number) => void> {
   const path = join(directory, "logs/etcd.log");
   const write = await openOutputs({ outputs: [path], rotation: { ...ROTATION, ...rotation } }, CLOCK);
@@ -48,7 +48,7 @@ function contentsOf(directory: string): Record<string, string> {
   return Object.fromEntries(readdirSync(logs).map((name) => [name, readFileSync(join(logs, name), "utf8")]));
 }
 
-test("a log file makes way before it grows too large, and no line is lost or cut", async (context) => {
+test("a log file is rotated before it grows too large, and no line is lost or truncated", async (context) => {
   const directory = directoryFor(context);
   const write = await logIn(directory);
   for (const line of [1, 2, 3, 4, 5]) write(line);
@@ -60,7 +60,7 @@ test("a log file makes way before it grows too large, and no line is lost or cut
   assert.equal(statSync(join(directory, "logs/etcd.log")).mode & 0o777, 0o600);
 });
 
-test("a start goes on in the log file that is there", async (context) => {
+test("a restart appends to the existing log file", async (context) => {
   const directory = directoryFor(context);
   (await logIn(directory))(1);
   const write = await logIn(directory);
@@ -68,7 +68,7 @@ test("a start goes on in the log file that is there", async (context) => {
   assert.deepEqual(Object.values(contentsOf(directory)), [lineOf(1) + lineOf(2), lineOf(3)]);
 });
 
-test("a log file that others cut short or moved away is gone on with", async (context) => {
+test("logging continues after another program truncates or moves the file", async (context) => {
   const directory = directoryFor(context);
   const path = join(directory, "logs/etcd.log");
   const write = await logIn(directory);
@@ -93,7 +93,7 @@ test("old log files are compressed and deleted as asked, also those of an earlie
   assert.equal(gunzipSync(compressed).toString(), lineOf(1) + lineOf(2));
 });
 
-test("without a journal the start is refused as etcd refuses it", async (context) => {
+test("without a journal, startup fails with etcd's error", async (context) => {
   const path = join(directoryFor(context), "journal");
   await assert.rejects(openOutputs({ outputs: ["systemd/journal"], rotation: null }, CLOCK, path), {
     message: `can't find journal (dial unixgram ${path}: connect: no such file or directory)`,

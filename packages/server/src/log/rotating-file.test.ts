@@ -12,7 +12,7 @@ const KEEP_ALL: LogRotation = {
   isCompressed: false,
 };
 
-test("a file that makes way is named as lumberjack names it", () => {
+test("a rotated file is named as lumberjack names it", () => {
   assert.equal(oldLogPath("/var/log/etcd.log", NOW, false), "/var/log/etcd-2026-12-23T13-57-04.466.log");
   assert.equal(oldLogPath("logs/etcd", NOW, false), "logs/etcd-2026-12-23T13-57-04.466");
 });

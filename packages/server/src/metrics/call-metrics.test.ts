@@ -4,7 +4,7 @@ import { StatusCode } from "@quorate/api";
 import { RequestTimes } from "./call-metrics.ts";
 import { MetricsRegistry } from "./exposition.ts";
 
-test("a compacted revision is a read's failure, and an answer of the log's to a compaction", () => {
+test("a compacted revision counts as a failure for a read, and as a success for an applied compaction", () => {
   const registry = new MetricsRegistry();
   const times = new RequestTimes(registry);
   for (const method of ["Range", "Compact"]) {

@@ -14,7 +14,7 @@ test("families are rendered in name order with HELP and TYPE", () => {
   );
 });
 
-test("a family that is read whole shows the series there are, and nothing without one", () => {
+test("a sampled family renders its current series, and nothing if it has none", () => {
   const registry = new MetricsRegistry();
   let of: readonly string[] = ["a", "b"];
   registry.sampledFamily("gauge", "g", "G.", () => of.map((name, i) => [{ name }, i]));
@@ -45,7 +45,7 @@ test("labels are in the order of their names, and numbers are written as Go does
   assert.match(text, /^n \+Inf$/m);
 });
 
-test("a summary tells the quantiles, the sum and the count", () => {
+test("a summary renders the quantiles, the sum and the count", () => {
   const registry = new MetricsRegistry();
   registry.summary("s", "S.", () => ({ quantiles: [[0.5, 2]], sum: 6, count: 3 }));
   assert.equal(registry.render(), '# HELP s S.\n# TYPE s summary\ns{quantile="0.5"} 2\ns_sum 6\ns_count 3\n');

@@ -1,4 +1,4 @@
-/** What goes between members, counted where it goes: over real sockets, read as a scrape reads it. */
+/** Tests the peer traffic metrics over real sockets, reading them as a scrape does. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -110,7 +110,7 @@ test("what is sent on the streams is received to the byte", async () => {
   await reaches(a, 'etcd_network_peer_sent_bytes_total{To="b"}', (bytes) => bytes === received());
 });
 
-test("a member that goes is counted as disconnected and as a failure, and one that is removed is active no more", async () => {
+test("an unreachable peer counts as a disconnection and a failure, and a removed peer becomes inactive", async () => {
   const [a, b] = await pair();
   b.stop();
   await reaches(a, 'etcd_network_active_peers{Local="a",Remote="b"}', (active) => active === 0);
@@ -127,7 +127,7 @@ test("a member that goes is counted as disconnected and as a failure, and one th
   assert.equal(value(c, 'etcd_network_disconnected_peers_total{Local="a",Remote="b"}'), 0);
 });
 
-test("messages posted alone are counted on both sides, and what cannot be read by the address it comes from", async () => {
+test("individually posted messages are counted on both sides, and undecodable ones by source address", async () => {
   const [a, b] = [await start({ id: 0xan }), await start({ id: 0xbn })];
   a.transport.addRemote(0xbn, [b.url]);
   a.send(heartbeat(0xan, 0xbn));
@@ -150,7 +150,7 @@ test("messages posted alone are counted on both sides, and what cannot be read b
   assert.equal(value(b, 'etcd_network_snapshot_receive_failures{From="UNKNOWN_SNAPSHOT_SENDER"}'), 1);
 });
 
-test("snapshots are counted by how they ended, while they are under way, and how long they took", async () => {
+test("snapshots are counted by outcome, while in flight, and by duration", async () => {
   const [a, b] = await pair();
   const path = join(a.directory, "out.db");
   const sizeBytes = 300_000;
@@ -183,8 +183,8 @@ test("snapshots are counted by how they ended, while they are under way, and how
   for (const part of ["save_total", "fsync"]) assert.equal(value(b, `etcd_snap_db_${part}_duration_seconds_count`), 1);
 });
 
-test("the way to a member and back is measured with every probe", async () => {
-  // A probe comes every four seconds, which are a fifth of one here.
+test("every probe measures the round-trip time to a peer", async () => {
+  // Probes are sent every four seconds, which is 0.2 s at this speed.
   const a = await start({ id: 0xan, speed: 20 });
   a.meet(await start({ id: 0xbn }));
   await reaches(a, 'etcd_network_peer_round_trip_time_seconds_count{To="b"}', (count) => count >= 2);

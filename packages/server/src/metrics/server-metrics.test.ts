@@ -1,4 +1,4 @@
-/** What a scrape shows, held to what etcd's shows: dashboards, alerts and standard checks find their series here. */
+/** Compares a scrape with etcd's, so that etcd's dashboards, alerts and standard checks find their series. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest } from "@quorate/api/messages";
@@ -11,7 +11,7 @@ import { ServerMetrics } from "./server-metrics.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 
-/** Everything has happened once that series appear with. */
+/** Returns a scrape after triggering, once each, the events that create series. */
 async function scrape(isExtensive: boolean): Promise<string> {
   const simulated = await SimulatedMember.serving();
   const { member, platform } = simulated;
@@ -66,7 +66,7 @@ function boundsText(bounds: readonly string[]): string[] {
   return isDoubled ? [`${bounds[0]} doubled to ${bounds.length} buckets`] : [...bounds];
 }
 
-test("every metric of etcd that has a meaning here is there, with its type, labels and buckets", async () => {
+test("every applicable etcd metric exists, with its type, labels and buckets", async () => {
   const surface = surfaceOf(await scrape(true));
   for (const line of ETCD_METRICS.trim().split("\n")) {
     const [name = ""] = line.split(" ");
@@ -91,7 +91,7 @@ test("closed connections are counted by reason, and only those over HTTP/2", asy
   ]);
 });
 
-test("what has no meaning here is not shown", async () => {
+test("etcd metrics that do not apply are omitted", async () => {
   const surface = surfaceOf(await scrape(true));
   for (const name of Object.values(WITHOUT_MEANING).flat()) assert.equal(surface.has(name), false, name);
 });

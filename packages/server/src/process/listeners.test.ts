@@ -12,7 +12,7 @@ function portOf({ port, host }: ServiceUrl): number {
   return port || 40_000 + Number(host.at(-1));
 }
 
-test("the chosen port stands wherever the configuration names this member", () => {
+test("the bound port replaces port 0 in every URL of this member", () => {
   const config = configOf(
     new Map([
       ["name", "a"],
@@ -41,7 +41,7 @@ test("the chosen port stands wherever the configuration names this member", () =
   ]);
 });
 
-test("a member in another program advertises what it listens on, and by default that is a free port", () => {
+test("an embedded member advertises its listen URLs, which default to free ports", () => {
   const alone = withBoundPorts(embeddedConfig(new Map()), portOf);
   assert.deepEqual(alone.advertiseClientUrls, ["http://127.0.0.1:40001"]);
   assert.deepEqual(alone.initialCluster, [{ name: "default", peerUrls: ["http://127.0.0.1:40001"] }]);
@@ -51,7 +51,7 @@ test("a member in another program advertises what it listens on, and by default 
   assert.match(everywhere!, /^http:\/\/(?!0\.0\.0\.0)[\d.]+:2379$/);
 });
 
-test("who asks a starting member for the cluster's members hears at once that it has none, and the rest waits", async () => {
+test("a starting member rejects a member list request immediately, and queues other requests", async () => {
   const early = new EarlyRequests();
   const server = createServer((request, response) => early.handle(request, response));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

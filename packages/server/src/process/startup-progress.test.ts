@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 import { type StartedMember, waitOf } from "./startup-progress.ts";
 
-/** Member 1 of `size`; the others that it reaches by their ids. */
+/** Returns member 1 of a cluster of `size`, connected to the members whose IDs are in `reached`. */
 function member(size: number, reached: readonly bigint[], leader = 0n): StartedMember {
   const voters = Array.from({ length: size }, (_, i) => ({
     id: BigInt(i + 1),
@@ -19,7 +19,7 @@ function member(size: number, reached: readonly bigint[], leader = 0n): StartedM
   };
 }
 
-test("a member says how many others it waits for, and for whom", () => {
+test("a member reports how many peers it is waiting for, and which", () => {
   const needed = (needed: number, size: number): string => `${needed} of ${size} have to run before clients are served`;
   for (const [waiting, text] of [
     [member(2, []), `waiting for one more member, m2 at http://h2:2380: ${needed(2, 2)}`],
@@ -36,7 +36,7 @@ test("a member says how many others it waits for, and for whom", () => {
   }
 });
 
-test("an observer says what is wrong with each of its lines", () => {
+test("an observer reports the problem with each of its connections", () => {
   const connections = [
     { memberId: 1n, urls: ["http://h1:2380"], status: null, problem: "cluster ID mismatch" },
     { memberId: 2n, urls: ["http://h2:2380"], status: null, problem: "" },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Worker } from "node:worker_threads";
 
-test("a broken invariant ends the thread, also from a promise, after it was told and logged", async () => {
+test("a broken invariant, even in a promise, is logged and reported, and then exits the thread", async () => {
   const program = `
     const { parentPort } = require("node:worker_threads");
     (async () => {

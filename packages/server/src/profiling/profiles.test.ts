@@ -5,7 +5,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { Reader, WireType } from "@quorate/protobuf";
 import { cpuProfile, type Frame, heapProfile, type Profile, Profiles, pprofFile } from "./profiles.ts";
 
-test("one profile of time is made at a time, and memory's whenever somebody asks", () => {
+test("only one CPU profile runs at a time, while heap profiles are always available", () => {
   const world = new ManualPlatform();
   const profiles = new Profiles(world, world);
   const files: string[] = [];
@@ -42,7 +42,7 @@ function shown({ samples }: Profile): string[] {
   });
 }
 
-test("a function's time lasts from its sample to the next one, and idle time is nobody's", () => {
+test("a sample's time lasts until the next sample, and idle time is not attributed", () => {
   const profile = cpuProfile(
     {
       nodes: [
@@ -64,7 +64,7 @@ test("a function's time lasts from its sample to the next one, and idle time is 
   assert.deepEqual([file, line], ["/a.js", 7]);
 });
 
-test("memory belongs to the function that took it", () => {
+test("memory is attributed to the function that allocated it", () => {
   const head = {
     callFrame: callFrame("(root)"),
     selfSize: 0,
@@ -97,7 +97,7 @@ function fieldsOf(bytes: Uint8Array): [number, number | Uint8Array][] {
 const inside = (value: number | Uint8Array | undefined): [number, number | Uint8Array][] =>
   fieldsOf(value as Uint8Array);
 
-test("a sample names its stack, the innermost first, and a function stands there once", () => {
+test("a sample lists its stack innermost first, and each function is encoded once", () => {
   const turn: Frame = { name: "turn", file: "a.js", line: 7, caller: null };
   const put: Frame = { name: "put", file: "b.js", line: 9, caller: turn };
   const cpu = { type: "cpu", unit: "nanoseconds" };

@@ -6,7 +6,7 @@ const GIB = 1024 ** 3;
 const UNLIMITED = "Limit                     Soft Limit           Hard Limit           Units\n";
 const LIMITED = `${UNLIMITED}Max address space         8589934592           unlimited            bytes\n`;
 const STATUS = "Name:\tnode\nVmPeak:\t 2097152 kB\nVmSize:\t 1048576 kB\n";
-/** A process with 39 bits. */
+/** The memory map of a process with 39-bit addresses. */
 const SMALL_MAPS = `5555550000-5558000000 r-xp 00000000 b3:02 1234 /usr/bin/node
 7f00000000-7f80000000 rw-p 00000000 00:00 0
 7fc0000000-7fc0021000 rw-p 00000000 00:00 0 [stack]
@@ -19,7 +19,7 @@ test("free address space is the largest gap between mappings, or what a limit le
   assert.equal(freeAddressBytesOf({ maps: "", limits: "", status: "" }), Number.POSITIVE_INFINITY);
 });
 
-test("a thread without room is refused with a hint, since V8 would end the process", () => {
+test("a thread without enough address space fails with a hint, because V8 would abort the process", () => {
   checkThreadSpace(GIB);
   assert.throws(() => checkThreadSpace(GIB / 8), {
     code: "ENOMEM",

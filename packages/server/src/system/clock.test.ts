@@ -47,7 +47,7 @@ test("a timer of 50 days fires when they are over, and not if it was cancelled m
   assert.deepEqual(fired, ["kept"]);
 });
 
-test("a delay that is no number is refused", () => {
+test("a delay of NaN is rejected", () => {
   assert.throws(() => new MachineTimers().after(Number.NaN, () => {}), RangeError);
 });
 

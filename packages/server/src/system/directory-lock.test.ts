@@ -22,7 +22,7 @@ function newDirectory(): string {
 
 interface Starter {
   readonly child: ChildProcess;
-  /** The next line it prints. */
+  /** Resolves with the next line that the process prints. */
   line(): Promise<string>;
 }
 
@@ -97,7 +97,7 @@ test("locking and releasing leaves no open file behind", async () => {
   assert.ok(opened() <= before, `${opened()} instead of ${before}`);
 });
 
-test("an absent directory, and other files under the lock's names, are no lock", async () => {
+test("a missing directory cannot be locked, and stray files with the lock's names do not hold it", async () => {
   await assert.rejects(DirectoryLock.acquire(`${root}/absent`), { kind: "DirectoryLock" });
   const directory = newDirectory();
   fs.writeFileSync(`${directory}/lock.4`, "not a socket");
@@ -107,7 +107,7 @@ test("an absent directory, and other files under the lock's names, are no lock",
   assert.deepEqual(fs.readdirSync(directory), ["lock"]);
 });
 
-test("of several processes that start at once exactly one gets the lock, also over a killed holder's", async () => {
+test("of several processes that start concurrently exactly one gets the lock, even after a holder was killed", async () => {
   const directory = newDirectory();
   for (let round = 0; round < 3; round++) {
     const starters = [1, 2, 3, 4].map(() => start(directory));
@@ -121,7 +121,7 @@ test("of several processes that start at once exactly one gets the lock, also ov
         if (answer !== "held") assert.match(answer, new RegExp(`in use by process ${holder.child.pid}`));
       }
       await assert.rejects(DirectoryLock.acquire(directory), new RegExp(`in use by process ${holder.child.pid}`));
-      // A stopped process holds on.
+      // A suspended process keeps the lock.
       holder.child.kill("SIGSTOP");
       await assert.rejects(DirectoryLock.acquire(directory), /in use by process/);
       holder.child.kill("SIGCONT");
@@ -133,7 +133,7 @@ test("of several processes that start at once exactly one gets the lock, also ov
   lock.release();
 });
 
-test("the directory of a killed process can be locked where the system leaves a process no time for seconds", {
+test("a killed process's directory can be locked even if the event loop stalls for seconds", {
   timeout: 20_000,
 }, async (t) => {
   const directory = newDirectory();
@@ -143,7 +143,7 @@ test("the directory of a killed process can be locked where the system leaves a 
     process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500));
     return connect(socketPath);
   });
-  // Now timers come before the result of connecting.
+  // From here on, timers fire before the connect result is delivered.
   await new Promise((resolve) => setImmediate(resolve));
   (await DirectoryLock.acquire(directory)).release();
 });
@@ -158,7 +158,7 @@ test("the lock's files are plain files for the owner alone, which any tool can c
   lock.release();
 });
 
-test("a lock is held even if its object is garbage", async () => {
+test("a lock stays held after its object has been garbage-collected", async () => {
   const directory = newDirectory();
   const source = `import { DirectoryLock } from ${JSON.stringify(path.join(import.meta.dirname, "directory-lock.ts"))};
     await DirectoryLock.acquire(process.argv[1]);
@@ -173,7 +173,7 @@ test("a lock is held even if its object is garbage", async () => {
   assert.equal(String(answer), "DirectoryLock\n");
 });
 
-test("a directory that was removed and made anew is another one's to lock", async () => {
+test("a directory that was removed and recreated can be locked by another holder", async () => {
   const directory = newDirectory();
   const first = await DirectoryLock.acquire(directory);
   fs.rmSync(directory, { recursive: true });
@@ -208,7 +208,7 @@ test("a user who may write to a directory can lock it after another user", async
   }
 });
 
-test("a file under the lock's name that is not a lock is refused, and not touched", async () => {
+test("a foreign file with the lock's name is rejected and left untouched", async () => {
   const directory = newDirectory();
   fs.writeFileSync(`${directory}/lock`, "theirs");
   await assert.rejects(DirectoryLock.acquire(directory), /lock is no lock of ours: it is not an empty file/);
@@ -225,7 +225,7 @@ test("links that others have left under the lock's names are not followed", asyn
   assert.equal(fs.readFileSync(victim, "utf8"), "precious");
 });
 
-test("a directory that an earlier release holds is refused, and taken over when that has ended", async () => {
+test("a directory held by a pre-0.1.0 build cannot be locked until that process exits", async () => {
   const directory = newDirectory();
   const earlier = start(directory, "earlier");
   await earlier.line();
@@ -240,7 +240,7 @@ test("a directory that an earlier release holds is refused, and taken over when 
   lock.release();
 });
 
-test("an earlier release is refused beside ours, leaves no socket, and starts after ours", async () => {
+test("a pre-0.1.0 build cannot lock a held directory, leaves no socket, and succeeds after the release", async () => {
   const directory = newDirectory();
   const lock = await DirectoryLock.acquire(directory);
   const names = fs.readdirSync(directory);
@@ -251,7 +251,7 @@ test("an earlier release is refused beside ours, leaves no socket, and starts af
   earlier.release();
 });
 
-test("this and an earlier release that start at once never both get the lock", async () => {
+test("this release and a pre-0.1.0 build that start concurrently never both get the lock", async () => {
   const directory = newDirectory();
   for (let round = 0; round < 5; round++) {
     const starters = [start(directory), start(directory, "earlier"), start(directory, "earlier")];

@@ -22,11 +22,11 @@ for (const durableWriteMethod of ["dsync", "fdatasync", "none"] as const) {
   diskSuite(`machine's disk, ${durableWriteMethod}`, () => ({
     disk: new NodeDisk({ durableWriteMethod }),
     directory: newDirectory(),
-    // The ends come by themselves.
+    // Real I/O completes on its own, so there is nothing to drive.
     settle: () => {},
   }));
 
-  test(`a durable write that fails says so, with the system's code: ${durableWriteMethod}`, async (context) => {
+  test(`a failed durable write reports the system's error code: ${durableWriteMethod}`, async (context) => {
     if (!fs.existsSync("/dev/full")) return context.skip("no /dev/full");
     const file = new NodeDisk({ durableWriteMethod }).open("/dev/full", "write");
     const error = await new Promise<Error | null>((resolve) => file.writeDurably(Buffer.alloc(9), 0, 9, 0, resolve));
@@ -35,7 +35,7 @@ for (const durableWriteMethod of ["dsync", "fdatasync", "none"] as const) {
   });
 }
 
-test("nothing is forced to the disk if that is not wanted", (context) => {
+test("nothing is fsynced if fsync is disabled", (context) => {
   const disk = new NodeDisk({ durableWriteMethod: "none" });
   const directory = newDirectory();
   const forced = [context.mock.method(fs, "fsyncSync"), context.mock.method(fs, "fdatasyncSync")];
@@ -49,7 +49,7 @@ test("nothing is forced to the disk if that is not wanted", (context) => {
   );
 });
 
-test("a second durable write before the first has ended is refused, and so is closing", async () => {
+test("during a durable write, a second write and closing the file are rejected", async () => {
   const file = new NodeDisk().open(`${newDirectory()}/file`, "create");
   const bytes = Buffer.alloc(100);
   const ended = new Promise((resolve) => file.writeDurably(bytes, 0, 100, 0, resolve));
@@ -59,7 +59,7 @@ test("a second durable write before the first has ended is refused, and so is cl
   file.close();
 });
 
-test("files and directories are the owner's alone", () => {
+test("files and directories are accessible only to the owner", () => {
   const directory = newDirectory();
   const disk = new NodeDisk();
   disk.open(`${directory}/file`, "create").close();
@@ -68,7 +68,7 @@ test("files and directories are the owner's alone", () => {
   assert.equal(fs.statSync(`${directory}/inner`).mode & 0o077, 0);
 });
 
-test("without a free descriptor a file is opened after closing something, and fails if nothing can be closed", () => {
+test("without a free file descriptor, opening a file frees one first, and fails if none can be freed", () => {
   const script = `
     const { closeSync, constants, openSync } = await import("node:fs");
     const { NodeDisk, openingWith } = await import(${JSON.stringify(join(import.meta.dirname, "disk.ts"))});

@@ -17,7 +17,7 @@ function emptyFile(name: string): string {
   return path;
 }
 
-/** A process that has tried to lock the file, and what it said. */
+/** Starts a process that tries to lock the file, and resolves with the process and its output. */
 async function locker(way: "sqlite" | "description", path: string): Promise<[ChildProcess, string]> {
   const child = spawn(process.execPath, [LOCKER, way, path], { stdio: ["pipe", "pipe", "inherit"] });
   const [answer] = await once(child.stdout, "data");
@@ -38,7 +38,7 @@ test("old and new versions of Node exclude each other from a file, until the hol
     const [holder, held] = await locker(first, path);
     const [other, refused] = await locker(second, path);
     await kill(other);
-    // The refused process has closed the file, which must not have cost the holder its lock.
+    // The rejected process has closed the file, which must not release the holder's lock.
     const [third, refusedAgain] = await locker(second, path);
     await kill(third);
     await kill(holder);

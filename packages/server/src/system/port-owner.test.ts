@@ -7,7 +7,7 @@ import test from "node:test";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { portOwnerOf } from "./port-owner.ts";
 
-test("the process that listens on a port or a socket file is found until it ends", {
+test("the process that listens on a port or Unix socket is found until it exits", {
   skip: process.platform !== "linux",
 }, async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-holder-"));

@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 const MODULE = JSON.stringify(join(import.meta.dirname, "process-hardening.ts"));
 
-/** Runs `script` in a process of its own, with `limitExposure`, `log` and `inspector`; returns what it printed. */
+/** Runs `script` in a child process, with `hardenProcess`, `log` and `inspector` in scope, and returns its output. */
 function run(script: string, nodeOptions: readonly string[] = []): string {
   const source = `
     import inspector from "node:inspector";
@@ -21,8 +21,8 @@ function run(script: string, nodeOptions: readonly string[] = []): string {
 }
 
 test("a debugger that SIGUSR1 opened before we could listen for the signal is closed, and stays closed", () => {
-  // Node asks for the debugger several times per signal. As no turn ends before it is closed, one of them comes after that.
-  // --debug-port, because 9229 may be another test's.
+  // Node opens the debugger several times per signal. It is closed before any event-loop turn ends, so one of those
+  // comes later. --debug-port avoids 9229, which another test may be using.
   const printed = run(
     `process.kill(process.pid, "SIGUSR1");
      while (inspector.url() === undefined);
@@ -37,7 +37,7 @@ test("a debugger that SIGUSR1 opened before we could listen for the signal is cl
   assert.equal(printed, "undefined\nundefined\n");
 });
 
-test("a debugger that was asked for stays open on the loopback and is closed elsewhere", () => {
+test("a debugger opened by --inspect stays open on loopback and is closed on other addresses", () => {
   const script = "limitExposure(log); console.log(inspector.url() === undefined); process.exit()";
   assert.equal(run(script, ["--inspect=127.0.0.1:0"]), "warn Node's debugger is open; 127.0.0.1\nfalse\n");
   assert.equal(run(script, ["--inspect=0.0.0.0:0"]), "error closing Node's debugger, 0.0.0.0\ntrue\n");
@@ -48,7 +48,7 @@ test("core dumps and reports are left without memory and environment", { skip: p
     const { readFileSync } = process.getBuiltinModule("node:fs");
     console.log(readFileSync("/proc/self/coredump_filter", "latin1").trim());
     console.log("environmentVariables" in process.report.getReport());`;
-  // What the test itself was given is inherited.
+  // The child inherits the test process's own filter.
   const inherited = readFileSync("/proc/self/coredump_filter", "latin1").trim();
   assert.equal(run(script), `${inherited === "00000033" ? "00000010" : inherited}\nfalse\n`);
 });

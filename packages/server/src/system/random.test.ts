@@ -17,7 +17,7 @@ test("every number below the bound comes about equally often", () => {
   }
 });
 
-test("bounds up to 2^32 are taken, others refused", () => {
+test("bounds up to 2^32 are accepted, and others rejected", () => {
   const random = new MachineRandom();
   assert.ok(random.below(2 ** 32) < 2 ** 32);
   for (const bound of [0, -1, 1.5, 2 ** 32 + 1, Number.NaN]) assert.throws(() => random.below(bound), RangeError);

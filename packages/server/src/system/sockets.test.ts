@@ -17,7 +17,7 @@ function timerOf({ localPort, remotePort }: Socket): string | undefined {
   return row?.trim().split(/\s+/)[5]?.split(":")[0];
 }
 
-test("a connection is kept alive, whether it is asked for before or after it has come about", async (context) => {
+test("TCP keep-alive works whether it is enabled before or after connecting", async (context) => {
   if (process.platform !== "linux") return context.skip(`no ${TABLE}`);
   const server = createServer((socket) => socket.resume());
   server.listen(0, "127.0.0.1");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 
-/** Has many functions become hot, so that V8's helpers are compiling some of them at the moment of the call. */
+/** A script that makes many functions hot, so that V8's background threads are compiling when the flags change. */
 const BUSY = `
   const { workAlone } = await import(${JSON.stringify(import.meta.resolve("./v8-thread-flags.ts"))});
   const body = "let s = 0;" + "for (let i = 0; i < 20; i++) s += o.a * i + o.b;".repeat(30) + "return s";
@@ -13,7 +13,7 @@ const BUSY = `
   console.log("alive");
 `;
 
-test("V8's flags are changed while its helpers compile, and the process lives", () => {
+test("the process survives changing V8's flags during background compilation", () => {
   for (const rounds of ["10", "20", "40"]) {
     const { stdout, stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", BUSY, rounds], {
       encoding: "utf8",

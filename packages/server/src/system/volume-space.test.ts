@@ -9,14 +9,14 @@ import { fragmentBytesOf, spaceOfCounts, unitOf, volumeSpace, volumeSpaceInBackg
 /** As virtiofs reports: it counts blocks of 4 KiB. */
 const COUNTS = { type: 0x65735546, bsize: 1_048_576, blocks: 1000, bfree: 150, bavail: 100, files: 50, ffree: 20 };
 
-test("blocks are counted in frsize, which is asked for only where Node lacks it and bsize may be a transfer size", () => {
+test("blocks are counted in frsize, which is looked up only if Node lacks it and bsize may be a transfer size", () => {
   const unasked = (): never => assert.fail("nobody is asked");
   assert.equal(unitOf({ ...COUNTS, frsize: 4096 }, unasked), 4096);
   assert.equal(unitOf({ ...COUNTS, bsize: 1024 }, unasked), 1024);
   assert.deepEqual([unitOf(COUNTS, () => 4096), unitOf(COUNTS, () => null)], [4096, 1_048_576]);
 });
 
-test("only root may write what the file system keeps back, and zero blocks or inodes mean no limit", () => {
+test("only root may use reserved blocks, and zero blocks or inodes mean no limit", () => {
   const expected = { device: 0, totalBytes: 10_000, freeBytes: 1000, writableBytes: 1000, freeInodes: 20 };
   assert.deepEqual(spaceOfCounts(COUNTS, 10, false), expected);
   assert.deepEqual(spaceOfCounts(COUNTS, 10, true), { ...expected, writableBytes: 1500 });
@@ -34,7 +34,9 @@ test("both ways of measuring see the same volume, and a directory that is gone i
   await assert.rejects(promisify(volumeSpaceInBackground)("/no/such/directory"), { code: "ENOENT" });
 });
 
-test("the program stat tells the unit of a real volume", { skip: process.platform !== "linux" && "Linux only" }, () => {
+test("the stat program reports the block size of a real volume", {
+  skip: process.platform !== "linux" && "Linux only",
+}, () => {
   const { device, totalBytes } = volumeSpace(tmpdir());
   const unitBytes = fragmentBytesOf(tmpdir(), device)!;
   assert.ok(unitBytes >= 512 && totalBytes % unitBytes === 0, `${unitBytes}`);

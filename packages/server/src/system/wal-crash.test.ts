@@ -14,8 +14,8 @@ const APPENDER = path.join(import.meta.dirname, "testing/wal-appender.ts");
 const KILLS = 15;
 
 /**
- * Runs the appender and kills it `delayMs` after it has acknowledged `saves`, so that a slow machine gets as far as a quick one.
- * Returns the last index it acknowledged, and the one it began with.
+ * Runs the appender and kills it `delayMs` after it has acknowledged `saves` saves, so that a slow host makes as much
+ * progress as a fast one. Returns the last acknowledged index and the index at its start.
  */
 function runAndKill(
   directory: string,
@@ -29,7 +29,7 @@ function runAndKill(
     let isDoomed = false;
     child.stdout.setEncoding("latin1").on("data", (part: string) => {
       output += part;
-      // The first line says where it began.
+      // The first line is the index at which the appender started.
       if (isDoomed || output.split("\n").length < saves + 2) return;
       isDoomed = true;
       setTimeout(() => child.kill("SIGKILL"), delayMs);
@@ -68,7 +68,7 @@ test(`a process killed ${KILLS} times in the middle of its saves loses none that
   });
   assert.ok(replay.lastIndex >= acknowledged);
   for (const entry of replay.entries) assert.ok(dataOf(entry.index).equals(entry.data), `entry ${entry.index}`);
-  // How far behind the last mark is depends on where the last kill fell; that there is one does not.
+  // The position of the last snapshot marker depends on when the last kill happened, but there must be one.
   assert.ok(replay.snapshotMark !== null, "the log was marked and cut on the way");
   wal.close();
 });

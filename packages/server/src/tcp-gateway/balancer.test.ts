@@ -7,7 +7,7 @@ function picks(balancer: Balancer, count: number, tried: readonly GatewayEndpoin
   return Array.from({ length: count }, () => balancer.pick(new Set(tried))?.host ?? "-").join("");
 }
 
-test("endpoints take turns, and inactive ones come only when no other is left", () => {
+test("endpoints are chosen round-robin, and inactive ones only when no other is left", () => {
   const [a, b, c] = [
     { host: "a", port: 1 },
     { host: "b", port: 1 },

@@ -73,7 +73,7 @@ test("with a CA, a discovered endpoint needs its certificate for the domain or f
   );
 });
 
-test("an endpoint that is the gateway itself, or has no address, is refused", async () => {
+test("an endpoint that is the gateway itself, or does not resolve, is rejected", async () => {
   const check = (listenHost: string | undefined, host: string, port = 7): Promise<void> =>
     checkEndpoints([{ host, port }], { host: listenHost, port: 7, ownAddresses: ["10.0.0.1", "::1"] }, namesWith({}));
   const loops = [

@@ -87,7 +87,7 @@ test("a connection attempt that takes too long is given up for the next member",
   assert.deepEqual(logged, ["deactivated endpoint"]);
 });
 
-test("a client that has closed its half gets the whole answer", async (t) => {
+test("a client that has half-closed receives the whole response", async (t) => {
   const echo = await member(t, (socket) => {
     const chunks: Buffer[] = [];
     socket.on("data", (chunk: Buffer) => chunks.push(chunk)).on("end", () => socket.end(Buffer.concat(chunks)));
@@ -112,7 +112,7 @@ test("a half-closed connection stays while data flows, and is closed when it is 
   await once(client, "close");
 });
 
-test("a connection that one side resets ends at the other", async (t) => {
+test("a reset on one side closes the other side", async (t) => {
   const sockets: Socket[] = [];
   const { dial } = await proxyTo(t, [await member(t, (socket) => sockets.push(socket.resume()))]);
   const first = dial();
@@ -125,7 +125,7 @@ test("a connection that one side resets ends at the other", async (t) => {
   await once(second, "end");
 });
 
-test("a client that does not read holds up its member, and loses nothing", async (t) => {
+test("a client that does not read applies backpressure to its member, and loses nothing", async (t) => {
   const chunk = Buffer.alloc(1 << 20);
   const chunksMax = 256;
   let written = 0;

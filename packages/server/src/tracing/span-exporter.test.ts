@@ -48,7 +48,7 @@ class Scene {
   }
 }
 
-/** Trailers with a google.rpc.Status that asks for a pause, after another detail. */
+/** Returns trailers with a google.rpc.Status whose second detail requests a retry delay. */
 function pauseOf(seconds: number): Metadata {
   const field = (tag: number, ...bytes: readonly number[]): number[] => [tag, bytes.length, ...bytes];
   const detail = (type: string, value: readonly number[]): number[] =>
@@ -60,7 +60,7 @@ function pauseOf(seconds: number): Metadata {
 }
 
 for (const code of ["ResourceExhausted", "InvalidArgument", "Unimplemented", "Internal"] as const) {
-  test(`after a batch that is refused with ${code}, later ones are sent`, async (context) => {
+  test(`after a batch is rejected with ${code}, later batches are sent`, async (context) => {
     const scene = await Scene.start(context);
     scene.collector.answer = () => ({ code: StatusCode[code], details: "received message larger than max" });
     scene.add("refused");
@@ -76,7 +76,7 @@ for (const code of ["ResourceExhausted", "InvalidArgument", "Unimplemented", "In
   });
 }
 
-test("a collector that is exhausted and says for how long gets the same spans after that time", async (context) => {
+test("after ResourceExhausted with a retry delay, the same spans are resent after that delay", async (context) => {
   const scene = await Scene.start(context);
   scene.collector.answer = () => ({ code: StatusCode.ResourceExhausted, details: "busy", metadata: pauseOf(40) });
   scene.add("kept");
@@ -85,7 +85,7 @@ test("a collector that is exhausted and says for how long gets the same spans af
   assert.equal(await scene.until(() => scene.stored.length > 0), 40);
 });
 
-test("a batch that is refused for a minute is given up, though it might pass, and later ones are sent", async (context) => {
+test("a batch that fails with retryable errors for a minute is dropped, and later ones are sent", async (context) => {
   const scene = await Scene.start(context);
   scene.collector.answer = () => ({ code: StatusCode.Unavailable, details: "no" });
   for (let i = 0; i < 512; i++) scene.add("refused");
@@ -97,7 +97,7 @@ test("a batch that is refused for a minute is given up, though it might pass, an
   assert.deepEqual(scene.stored, ["later"]);
 });
 
-test("spans that a collector leaves out are told once, and not sent again", async (context) => {
+test("a partial success is logged once, and its rejected spans are not resent", async (context) => {
   const scene = await Scene.start(context);
   const partial = [8, 2, 0x12, 3, ...Buffer.from("old")];
   scene.collector.answer = () => Buffer.from([0x0a, partial.length, ...partial]);
@@ -110,7 +110,7 @@ test("spans that a collector leaves out are told once, and not sent again", asyn
   assert.deepEqual(scene.logged, ["the collector took traces in part: 2: old"]);
 });
 
-test("a member that stops sends what is left, though a batch is refused", async (context) => {
+test("a stopping member sends its remaining spans, even if a batch is rejected", async (context) => {
   const scene = await Scene.start(context);
   scene.collector.answer = () => {
     scene.collector.answer = () => Buffer.alloc(0);

@@ -17,7 +17,7 @@ test("a request belongs to the trace and span that traceparent names", () => {
   assert.equal(traceContextOf(`cc-${TRACE}-${SPAN}-f1-more`, "é")?.flags, 1, "a later version may say more");
 });
 
-test("a traceparent that the standard forbids is none", () => {
+test("an invalid traceparent is ignored", () => {
   const forbidden = [
     undefined,
     "",

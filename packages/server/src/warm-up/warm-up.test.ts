@@ -13,7 +13,7 @@ interface Run {
   isEnded: boolean;
 }
 
-/** Time passes by `readingMs` whenever it is looked at. */
+/** Starts a warm-up with a clock that advances by `readingMs` at each reading. */
 function begin(
   calls: number,
   readingMs: number,
@@ -37,9 +37,9 @@ function begin(
   return run;
 }
 
-/** Turns of the starting member's loop until there are no more; how many there were. */
+/** Runs the starting member's event-loop turns until none are left, and returns their number. */
 async function turns(run: Run, most: number = Number.POSITIVE_INFINITY): Promise<number> {
-  // It opens a log in memory first, which takes promises and no turn.
+  // The warm-up first opens an in-memory WAL, which needs promise ticks but no turn.
   for (let waits = 0; waits < 1000 && !run.isEnded && !run.platform.runTurn(); waits++) await nextTick();
   let count = 1;
   while (count < most && run.platform.runTurn()) count++;
@@ -70,7 +70,7 @@ test("a warm-up leaves no file, no timer, no open handle and no line in the log"
   assert.ok(process.getActiveResourcesInfo().length <= handlesBefore);
 });
 
-test("a start waits no longer than it was told to, and the rest goes on only while nobody is there", async () => {
+test("startup waits at most waitMs, and the rest of the warm-up runs only while there are no clients", async () => {
   let isIdle = true;
   const run = begin(Number.POSITIVE_INFINITY, 1, () => isIdle);
   await turns(run, 100);
@@ -81,7 +81,7 @@ test("a start waits no longer than it was told to, and the rest goes on only whi
   assert.equal(run.platform.runTurn(), false, "a client has come");
 });
 
-test("a member that catches up has its turns to itself, and its start does not wait for the warm-up afterwards", async () => {
+test("the warm-up pauses while the member catches up, and startup does not wait for it afterwards", async () => {
   let isCatchingUp = false;
   const run = begin(
     Number.POSITIVE_INFINITY,
@@ -102,9 +102,9 @@ test("a member that catches up has its turns to itself, and its start does not w
   assert.ok(run.platform.runTurn(), "it goes on");
 });
 
-test("the member hears from others every few milliseconds meanwhile", async () => {
+test("the warm-up yields to the event loop every few milliseconds", async () => {
   const run = begin(400, 1, () => false);
   const count = await turns(run);
-  // Each call of the clock is a millisecond, a slice is five of them, and a round of four calls looks at it once.
+  // Each clock reading advances 1 ms, a time slice is 5 ms, and a round of four calls reads the clock once.
   assert.ok(count >= 400 / 4 / 5, `${count} slices`);
 });

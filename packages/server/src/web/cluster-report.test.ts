@@ -1,4 +1,4 @@
-/** The report on a whole cluster, asked of simulated members. */
+/** Tests the cluster report against simulated members. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeExchange } from "@quorate/gateway/testing";
@@ -13,9 +13,9 @@ import { ClusterReports } from "./cluster-report.ts";
 
 class Console {
   readonly cluster: SimulatedCluster;
-  /** How often another member was asked. */
+  /** The number of report requests sent to peers. */
   askedCount = 0;
-  /** What happens to members that are asked; null: they report. */
+  /** The outcome of report requests to peers, or null for a normal report. */
   outcome: ReportOutcome | null = null;
   readonly #reports: ClusterReports;
 
@@ -63,7 +63,7 @@ test("a report has every member, with what the leader knows of the others", asyn
   assert.deepEqual(known.map(({ id }) => id).sort(), followers.map(({ id }) => idText(id)).sort());
 });
 
-test("many who ask within half a second get one report", async () => {
+test("requests within half a second share one report", async () => {
   const console = new Console(await SimulatedCluster.serving(3));
   await console.report();
   await console.report();
@@ -73,7 +73,7 @@ test("many who ask within half a second get one report", async () => {
   assert.equal(console.askedCount, 4);
 });
 
-test("a member that is silent, or no Quorate, is listed as such", async () => {
+test("an unreachable or non-Quorate member is listed as such", async () => {
   const console = new Console(await SimulatedCluster.serving(3));
   console.outcome = { kind: "unreachable", message: "connect ECONNREFUSED" };
   const silent = (await console.report()).members.filter(({ kind }) => kind === "silent");

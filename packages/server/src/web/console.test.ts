@@ -1,4 +1,4 @@
-/** What browsers and programs are sent of the console's files. */
+/** Tests how the console's static files are served. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -42,7 +42,7 @@ async function ask(
   return exchange;
 }
 
-test("the page comes as the browser can read it best, under a policy that forbids all but its own scripts", async () => {
+test("the page is served in the best accepted encoding, with a policy that allows only its own scripts", async () => {
   const files = new ConsoleFiles(new ManualPlatform(), directory);
   const plain = await ask(files, "/ui/");
   assert.deepEqual([plain.status, plain.text], [200, PAGE]);
@@ -54,7 +54,7 @@ test("the page comes as the browser can read it best, under a policy that forbid
   assert.deepEqual([other.headers["content-encoding"], other.text], [undefined, PAGE]);
 });
 
-test("a browser that has the page is told so, until an upgrade changes it", async () => {
+test("a cached page gets 304 until an upgrade changes it", async () => {
   const platform = new ManualPlatform();
   const files = new ConsoleFiles(platform, directory);
   const { headers: first } = await ask(files, "/ui/");
@@ -67,7 +67,7 @@ test("a browser that has the page is told so, until an upgrade changes it", asyn
   build(PAGE);
 });
 
-test("the member's address leads to the page; other files, methods and a missing build are refused in words", async () => {
+test("the root path redirects to the page; unknown files, other methods and a missing build get explanatory errors", async () => {
   const files = new ConsoleFiles(new ManualPlatform(), directory);
   const redirect = await ask(files, "/");
   assert.deepEqual([redirect.status, redirect.headers.location], [302, "ui/"]);
@@ -80,8 +80,8 @@ test("the member's address leads to the page; other files, methods and a missing
   assert.deepEqual([unbuilt.status, unbuilt.text], [503, "the console has not been built yet: run `npm run build`\n"]);
 });
 
-/** The log-in of the console, asked of simulated members. */
-test("at a learner users log in to the console, and to read keys as it has them; the API refuses them as etcd's does", async () => {
+/** Tests the console's login against simulated members. */
+test("on a learner users can log in to the console and read local keys, while the API rejects them as etcd's does", async () => {
   const cluster = await SimulatedCluster.serving(1);
   const { leader, platform } = cluster;
   leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("m2")], isLearner: true });
@@ -139,7 +139,7 @@ test("at a learner users log in to the console, and to read keys as it has them;
 /** Where a browser finds the console, and what is there when it is turned off. */
 const HTML = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" } as const;
 
-/** Answers by its name. */
+/** Creates a fake front end that responds with its name. */
 const frontEnd =
   (name: string): FrontEnd =>
   (exchange, path) =>
@@ -175,7 +175,7 @@ class Site {
   }
 }
 
-test("a browser that opens the member's address gets the console; a program gets what etcd answers", async () => {
+test("a browser that opens the root path gets the console, and other clients get etcd's response", async () => {
   const site = new Site({ hasConsole: true });
   assert.equal(await site.get("/"), "404 404 page not found\n");
   assert.equal(site.loadCount, 0);
@@ -186,7 +186,7 @@ test("a browser that opens the member's address gets the console; a program gets
   assert.equal(site.loadCount, 1);
 });
 
-test("a console that is turned off is a path like any that does not exist", async () => {
+test("a disabled console responds like an unknown path", async () => {
   const site = new Site({ hasConsole: false });
   for (const path of ["/", "/ui/", "/ui/cluster.json"]) {
     assert.equal(await site.get(path, HTML), "404 404 page not found\n", path);

@@ -6,7 +6,7 @@ import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
 import { type FrontEnds, HttpRouter } from "./http-router.ts";
 
-/** A member's web whose faces answer with their name. They are loaded when a test says so. */
+/** An HTTP router with fake front ends that respond with their names. The test controls when they finish loading. */
 class Scene {
   readonly web: HttpRouter;
   readonly logged: string[] = [];
@@ -60,7 +60,7 @@ class Scene {
   }
 }
 
-test("requests wait while the faces are loaded, once for all", async () => {
+test("requests wait for a single shared load of the front ends", async () => {
   const scene = new Scene();
   const put = scene.ask("PUT", "/kv/a");
   const range = scene.ask("POST", "/v3/kv/range");
@@ -77,7 +77,7 @@ test("requests wait while the faces are loaded, once for all", async () => {
   assert.equal(scene.loads, 1);
 });
 
-test("if the faces cannot be loaded, the request fails, and the next one tries again", async () => {
+test("if the front ends fail to load, the request fails, and the next one retries", async () => {
   const scene = new Scene();
   const [first, second] = [scene.ask("GET", "/ui/"), scene.ask("GET", "/kv/a")];
   await scene.fail();
@@ -88,7 +88,7 @@ test("if the faces cannot be loaded, the request fails, and the next one tries a
   assert.deepEqual([third.text, scene.loads], ["json", 2]);
 });
 
-test("what may not be asked is refused before anything is loaded", () => {
+test("a forbidden request is rejected before anything is loaded", () => {
   const scene = new Scene(["node1"]);
   for (const target of ["/kv/a", "/v3/kv/range", "/ui/"]) assert.equal(scene.ask("GET", target).status, 421, target);
   const open = new Scene();
@@ -100,7 +100,7 @@ test("what may not be asked is refused before anything is loaded", () => {
   assert.equal(scene.loads + open.loads, 0);
 });
 
-test("etcd's API refuses clients whose certificate names a user, once there are users, but not the console", async () => {
+test("with auth enabled, the JSON API rejects client certificates with a common name, except from the console", async () => {
   const scene = new Scene();
   const request = { peerCommonName: "root" };
   assert.equal(scene.ask("POST", "/v3/kv/range", request).status, 0);

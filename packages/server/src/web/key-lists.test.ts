@@ -1,4 +1,4 @@
-/** Lists, histories and changes of keys as plain URLs, asked of a simulated member. */
+/** Tests key lists, histories and watches under /kv/ against a simulated member. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
@@ -24,7 +24,7 @@ const JSON_WANTED = { accept: "application/json" };
 /** A client of one member. */
 class Client {
   readonly simulated: SimulatedMember;
-  /** Bytes that streams have brought to the gateway. */
+  /** The number of bytes that RPC streams have delivered to the gateway. */
   streamedBytes = 0;
   readonly #urls: KeyUrls;
 
@@ -87,7 +87,7 @@ class Client {
     this.simulated.call("/etcdserverpb.KV/Compact", CompactionRequest, { revision }, CompactionResponse);
   }
 
-  /** Sends a request whose answer may take a while. */
+  /** Sends a request without waiting for its response. */
   begin(target: string, headers: Readonly<Record<string, string>> = {}, method = "GET"): FakeExchange {
     const exchange = new FakeExchange(method, target, { headers });
     this.handle(exchange);
@@ -119,7 +119,7 @@ function lines(exchange: FakeExchange): unknown[] {
     .map((line) => JSON.parse(line) as unknown);
 }
 
-/** The events of a feed, each as its id (or "-") and its data. */
+/** Parses a server-sent event stream into pairs of event ID (or "-") and data. */
 function eventsOf({ text }: FakeExchange): [string, Record<string, unknown>][] {
   return text
     .split("\n\n")
@@ -150,7 +150,7 @@ test("a list names the keys below a path, and groups them by a delimiter", async
   }
 });
 
-test("a search finds names that contain a text behind the path, in groups that end behind it", async () => {
+test("a search finds names that contain a string after the path, and groups them at the next delimiter", async () => {
   const client = await Client.ofNewMember();
   for (const key of ["app.json", "env/staging/a", "env/staging/b", "x/app.json", "x/app.json.old", "x/y"])
     client.put(key, "");
@@ -165,7 +165,7 @@ test("a search finds names that contain a text behind the path, in groups that e
   assert.equal(client.get("/kv/?list&contains=a&values").status, 400);
 });
 
-test("a search stops after so many names, and says where to go on", async () => {
+test("a search stops at a limit, and links to the next page", async () => {
   const client = await Client.ofNewMember();
   const long = "n".repeat(500_000);
   for (let i = 10; i < 20; i++) client.put(`${i}${long}`, "");
@@ -180,7 +180,7 @@ test("a search stops after so many names, and says where to go on", async () => 
   assert.deepEqual(pages, ["", "last\n"]);
 });
 
-test("each line of a list can be put behind /kv/ as it is, whatever the key", async () => {
+test("each line of a list is a valid path under /kv/, whatever the key", async () => {
   const client = await Client.ofNewMember();
   const keys = ["a b", "line\nbreak", "a&b=c+d", "$(x)'\"", "a/../b", "ключ", "ends/", "#?%41"].map((key) =>
     Buffer.from(key),
@@ -239,7 +239,7 @@ test("the pages of a list have every key or group exactly once, whatever is writ
   }
 });
 
-test("a group costs a few keys, however many it has", async () => {
+test("listing a group reads only a few keys, however many it contains", async () => {
   const client = await Client.ofNewMember();
   const keys = Array.from({ length: 6000 }, (_, i) => `group-${i % 3}/a-key-with-a-name-${i}`);
   for (let i = 0; i < keys.length; i += 100) client.putAll(keys.slice(i, i + 100));
@@ -323,7 +323,7 @@ test("a history names its users to root, and to others only themselves", async (
   assert.deepEqual(told("alice"), [own, [undefined, false, true]]);
 });
 
-test("a feed tells of changes, and only the last of a revision has an id", async () => {
+test("an event stream reports changes, and only the last event of a revision has an ID", async () => {
   const client = await Client.ofNewMember();
   client.put("app/old");
   const feed = client.begin("/kv/app/?watch&previous");
@@ -356,7 +356,7 @@ test("a revision whose events come in several messages has one id, too", async (
   assert.deepEqual(ids, [...Array(29).fill("-"), "32"]);
 });
 
-test("a feed shows that it is alive, and ends with its client", async () => {
+test("an event stream sends keepalives, and closes when its client disconnects", async () => {
   const client = await Client.ofNewMember();
   const { platform, member } = client.simulated;
   client.simulated.advance(2000);
@@ -370,7 +370,7 @@ test("a feed shows that it is alive, and ends with its client", async () => {
   assert.deepEqual([member.state.hub.watcherCount, platform.timerCount], [0, timerCount]);
 });
 
-test("a client that does not read its feed costs little memory, and misses nothing", async () => {
+test("a client that does not read its event stream costs little memory, and misses nothing", async () => {
   const client = await Client.ofNewMember();
   const feed = client.begin("/kv/a?watch");
   feed.isReading = false;
@@ -385,7 +385,7 @@ test("a client that does not read its feed costs little memory, and misses nothi
   assert.deepEqual(values, [...Array(40).keys()]);
 });
 
-test("a feed whose place was compacted says so and goes on", async () => {
+test("an event stream whose position was compacted reports that and continues", async () => {
   const client = await Client.ofNewMember();
   for (let i = 0; i < 5; i++) client.put("a", `${i}`);
   client.compact(4);
@@ -399,7 +399,7 @@ test("a feed whose place was compacted says so and goes on", async () => {
   );
 });
 
-test("a feed that goes on after a restore from a backup says that the keys are to be read anew", async () => {
+test("an event stream that resumes after a restore from backup tells the client to reread the keys", async () => {
   const client = await Client.ofNewMember();
   client.put("a", "restored");
   const feed = client.begin("/kv/a?watch&revision=1", { "last-event-id": "99" });
@@ -413,13 +413,13 @@ test("a feed that goes on after a restore from a backup says that the keys are t
   );
 });
 
-test("a feed takes an id of sixteen digits, as a restored cluster gives them, and none beyond 2^53", async () => {
+test("an event stream accepts a 16-digit ID, as from a restored cluster, but none above 2^53", async () => {
   const client = await Client.ofNewMember();
   assert.equal(client.begin("/kv/a?watch", { "last-event-id": "1798265941591001" }).status, 200);
   assert.equal(client.get("/kv/a?watch", { "last-event-id": "9007199254740993" }).status, 400);
 });
 
-test("a wait is answered with the first change after a revision", async () => {
+test("a long poll returns the first change after a revision", async () => {
   const client = await Client.ofNewMember();
   client.put("a", "1");
   const waiting = client.begin("/kv/a?wait");
@@ -441,7 +441,7 @@ test("a wait is answered with the first change after a revision", async () => {
   assert.equal(client.get("/kv/a?wait&revision=1").status, 410);
 });
 
-test("a wait in which nothing happens ends without content, and says where to go on", async () => {
+test("a long poll without changes returns no content, and the revision to resume from", async () => {
   const client = await Client.ofNewMember();
   client.simulated.advance(2000);
   const { timerCount } = client.simulated.platform;
@@ -454,7 +454,7 @@ test("a wait in which nothing happens ends without content, and says where to go
   assert.equal(client.simulated.platform.timerCount, timerCount);
 });
 
-test("what cannot be meant is refused, and the answer says what can be", async () => {
+test("an invalid request is rejected with a response that lists the valid options", async () => {
   const client = await Client.ofNewMember();
   client.put("a");
   for (const [target, text] of [

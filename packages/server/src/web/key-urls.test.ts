@@ -1,4 +1,4 @@
-/** Keys as plain URLs, asked of simulated members. */
+/** Tests the /kv/ API against simulated members. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -29,7 +29,7 @@ import type { MachineSettings } from "../../../member/src/testing/simulated-mach
 
 const REQUEST_BYTES_MAX = 1000;
 
-/** What a client asks of one member of a cluster. */
+/** A /kv/ client of one member. */
 class Client {
   readonly cluster: SimulatedCluster;
   readonly machine: ClusterMachine;
@@ -55,7 +55,7 @@ class Client {
     return new Client(await SimulatedCluster.serving(count, settings));
   }
 
-  /** Sends a request whose answer may take a while. */
+  /** Sends a request without waiting for its response. */
   begin(method: string, target: string, headers: FakeRequest["headers"] = {}, body?: string): FakeExchange {
     const length = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };
     const exchange = new FakeExchange(method, target, { headers: { ...length, ...headers } });
@@ -103,7 +103,7 @@ test("a value comes back as it was, with the revision of its last change as ETag
   assert.deepEqual([head.status, head.text, head.headers["content-length"]], [200, "", "1"]);
 });
 
-test("no value is run by a browser, or guessed to be something else", async () => {
+test("a browser neither executes a value nor sniffs its content type", async () => {
   const client = await Client.ofNewCluster();
   client.put("/kv/page", "<!doctype html><script>alert(1)</script>");
   const { headers } = client.get("/kv/page");
@@ -181,10 +181,10 @@ test("a key with a ttl has a lease of its own, which is revoked if the put does 
   assert.deepEqual([client.get("/kv/a").status, client.leaseCount()], [404, 0]);
 });
 
-test("a key with a ttl lives on if its writer was not told in time that it was stored", async () => {
+test("a key with a TTL survives if the put was stored but its response timed out", async () => {
   const { cluster } = await Client.ofNewCluster(3);
   const [follower] = cluster.followers as [ClusterMachine];
-  // The lease is granted. The put reaches the leader as well, but from then on the follower hears nothing.
+  // The lease is granted. The put also reaches the leader, but the follower then receives no more messages.
   let proposals = 0;
   cluster.isLost = ({ type, to }) => {
     if (type === MessageType.Prop) proposals++;
@@ -199,7 +199,7 @@ test("a key with a ttl lives on if its writer was not told in time that it was s
   assert.deepEqual([found.status, found.text], [200, "worker-1"]);
 });
 
-test("a new key is called new by a follower that hears of it together with a later compaction", async () => {
+test("a follower reports a key as created even if it applies the put together with a later compaction", async () => {
   const { cluster, machine: leader } = await Client.ofNewCluster(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const behind = new Client(cluster, follower);
@@ -234,7 +234,7 @@ test("a DELETE removes one key, and says so if there was none", async () => {
   assert.equal(client.ask("DELETE", "/kv/c", { "if-match": "*" }).status, 412);
 });
 
-test("requests that cannot be meant are refused, and the answer says what can be", async () => {
+test("invalid requests are rejected with a response that lists the valid options", async () => {
   const client = await Client.ofNewCluster();
   for (const [method, target, headers, status, text] of [
     ["GET", "/kv/", {}, 400, /names no key/],
@@ -266,7 +266,7 @@ test("requests that cannot be meant are refused, and the answer says what can be
   assert.deepEqual(Object.keys(JSON.parse(asJson.text)), ["error", "hint"]);
 });
 
-test("an empty value is stored only if that is meant", async () => {
+test("an empty value is stored only if that is explicitly requested", async () => {
   const client = await Client.ofNewCluster();
   const bare = client.begin("PUT", "/kv/a").uploaded();
   assert.deepEqual([bare.status, /no body/.test(bare.text)], [411, true]);
@@ -289,7 +289,7 @@ test("a compacted revision is gone", async () => {
   assert.equal(client.get("/kv/a?revision=2").status, 410);
 });
 
-test("a client is who its password says, and its token is renewed when users change", async () => {
+test("a client authenticates by password, and its token is renewed when users change", async () => {
   const client = await Client.ofNewCluster();
   const { machine, cluster } = client;
   assert.equal(
@@ -318,7 +318,7 @@ test("a client is who its password says, and its token is renewed when users cha
   assert.equal(client.put("/kv/w", "3", alice).status, 204, "it is logged in again");
 });
 
-test("a follower writes and reads like the leader, and says so when there is none", async () => {
+test("a follower writes and reads like the leader, and reports a missing leader", async () => {
   const { cluster } = await Client.ofNewCluster(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const client = new Client(cluster, follower);
@@ -334,7 +334,7 @@ test("a follower writes and reads like the leader, and says so when there is non
   assert.match(client.get("/kv/?list&values&serializable").text, /"value":"x"/);
 });
 
-test("a learner names the parameter with which it answers", async () => {
+test("a learner's error names the parameter that allows reads on it", async () => {
   const { cluster } = await Client.ofNewCluster();
   const added = { peerURLs: [peerUrlOf("m2")], isLearner: true };
   cluster.leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, added);
@@ -352,7 +352,7 @@ test("a learner names the parameter with which it answers", async () => {
   assert.match(client.get("/kv/a?history&serializable").text, /"value":"x".*"time":".*"request":"put"/);
 });
 
-test("a full database is no fault of the client's", async () => {
+test("a full database is not reported as a client error", async () => {
   const client = await Client.ofNewCluster();
   const alarm = { action: 1, alarm: 1, memberID: client.machine.id };
   client.cluster.call(client.machine, "/etcdserverpb.Maintenance/Alarm", AlarmRequest, alarm, AlarmResponse);
@@ -382,7 +382,7 @@ property("whatever a client sends, it gets an answer", async (round) => {
   );
 });
 
-test("who forgets the slash behind /kv is told where the keys are", async () => {
+test("a request for /kv without the slash is pointed to the keys", async () => {
   const client = await Client.ofNewCluster();
   for (const target of ["/kv", "/kv?list"]) {
     const { status, text } = client.ask("GET", target);

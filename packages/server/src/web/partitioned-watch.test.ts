@@ -1,4 +1,4 @@
-/** What a watch by URL tells its client while the member is cut off from the others. */
+/** Tests what a /kv/ watch reports while its member is partitioned from the cluster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KeyUrls } from "@quorate/gateway";
@@ -9,7 +9,7 @@ import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.
 const EVENT_SOURCE = { headers: { accept: "text/event-stream" } };
 
 // covers: WT-18
-test("a feed and a wait end when their member has lost the leader, and an EventSource may ask again", async () => {
+test("an event stream and a long poll close when their member loses the leader, and an EventSource may reconnect", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { platform } = cluster;
   const machine = cluster.followers[0]!;

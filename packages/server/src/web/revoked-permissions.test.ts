@@ -1,4 +1,4 @@
-/** Streams below /kv/, and watches over gRPC, while their users lose the rights to see the keys. */
+/** Tests /kv/ streams and gRPC watches whose users lose permission to read the keys. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -59,7 +59,7 @@ class Scene {
     return scene;
   }
 
-  /** Asks as this user, with a password. */
+  /** Sends a GET as this user, authenticated by password. */
   get(machine: ClusterMachine, target: string, user: string | null, isReading = true): FakeExchange {
     const authorization = `Basic ${Buffer.from(`${user}:${user}`).toString("base64")}`;
     const exchange = new FakeExchange("GET", target, user === null ? {} : { headers: { authorization } });
@@ -113,7 +113,7 @@ const LOSSES: readonly Loss[] = [
 ];
 
 for (const [how, lose, status, error] of LOSSES) {
-  test(`streams end on every member, and say why, when their user ${how}; others go on`, async () => {
+  test(`streams close with a reason on every member when their user ${how}; other streams continue`, async () => {
     const scene = await Scene.of(3);
     const { cluster, root } = scene;
     root.enable();
@@ -123,7 +123,7 @@ for (const [how, lose, status, error] of LOSSES) {
       wait: scene.get(machine, "/kv/a/?wait&timeout=1h", "alice"),
       other: scene.get(machine, "/kv/a/?watch", "bob"),
     }));
-    // The follower applies the loss and the put in one turn.
+    // The follower applies the permission change and the put in one event-loop turn.
     cluster.partition(members[1]!);
     lose(root);
     scene.beginPut("a/1", "secret");
@@ -146,7 +146,7 @@ for (const [how, lose, status, error] of LOSSES) {
   });
 }
 
-test("streams without a user end when authentication is turned on, and bother nobody while it is off", async () => {
+test("unauthenticated streams close when auth is enabled, and are unaffected while it is off", async () => {
   const scene = await Scene.of(1);
   const { cluster, root } = scene;
   const feed = scene.get(cluster.leader, "/kv/a/?watch", null);
@@ -161,7 +161,7 @@ test("streams without a user end when authentication is turned on, and bother no
   assert.match(feed.text, /has no credentials/);
 });
 
-test("a user whose rights suffice goes on, though its token has expired and authentication was off for a while", async () => {
+test("a stream with sufficient permissions continues, although its token has expired and auth was off for a while", async () => {
   const scene = await Scene.of(1);
   const { cluster, root } = scene;
   root.enable();
@@ -177,7 +177,7 @@ test("a user whose rights suffice goes on, though its token has expired and auth
   assert.deepEqual([feed.isOpen, /news/.test(feed.text)], [true, true]);
 });
 
-test("a list that is being read goes on for those who may read the rest, and ends with a reason for others", async () => {
+test("a list in progress continues for users who may read the rest, and closes with a reason for others", async () => {
   const scene = await Scene.of(1);
   const { cluster, root } = scene;
   root.enable();
