@@ -38,7 +38,7 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   );
   // If the other clients contend for the lock, add one client that is the only candidate in the election.
   if (isAboutLeases && queue === LOCK) {
-    const options = { name: "s4", queue: ELECTION, everyMs: 2 * everyMs, isFlighty: true } as const;
+    const options = { name: "s4", queue: ELECTION, everyMs: 2 * everyMs, resignsEarly: true } as const;
     lockClients.push(new LockClient(cluster, oracles, queues, options));
   }
   return [

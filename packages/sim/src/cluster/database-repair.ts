@@ -1,4 +1,4 @@
-/** Runs the production database repair (member/src/opening/mending.ts) over the simulated network. */
+/** Runs the production database repair (member/src/startup/database-repair.ts) over the simulated network. */
 import {
   type DatabaseOffer,
   type DatabaseOutcome,

@@ -1,6 +1,6 @@
 /**
  * Executes the actions of the production Supervisor for one simulated process, from start to exit, as
- * server/src/running/supervised-server.ts does for a real process.
+ * server/src/process/supervised-server.ts does for a real process.
  *
  * A SimProcess lasts for one opening of the member, so a host has several if its supervisor reopens the member. Once a
  * fault has terminated the current SimProcess, no action's promise settles, and the supervisor never runs again.

@@ -207,21 +207,11 @@ export function writeIntervalMsOf({ heartbeatMs, raftLimits, network, machine }:
 
 /** Formats the run's configuration as a few lines of text. */
 export function describeRunConfig(config: RunConfig): string {
-  const {
-    profile,
-    memberCount,
-    settings,
-    raftLimits,
-    applyBudget: applyPace,
-    network,
-    machine,
-    clockDrift,
-    fileBytes,
-  } = config;
+  const { profile, memberCount, settings, raftLimits, applyBudget, network, machine, clockDrift, fileBytes } = config;
   const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
   return [
     `fault profile ${profile}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
-    `members   ${list({ ...settings, ...raftLimits, applyPace, fileBytes })}`,
+    `members   ${list({ ...settings, ...raftLimits, applyBudget, fileBytes })}`,
     `network   ${list(network)}`,
     `machines  ${list(machine)}`,
   ].join("\n");

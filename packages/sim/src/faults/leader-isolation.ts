@@ -31,11 +31,11 @@ export const LEADER_ISOLATION: Fault = {
 function isolateLeader(context: FaultContext, leader: SimNode, left: number): void {
   const { cluster, rng, later } = context;
   const { network, electionMs } = cluster.sim.config;
-  const ending = rng.pick(["siege", "next", "return", "return"] as const);
+  const ending = rng.pick(["livenessCheck", "next", "return", "return"] as const);
   // Usually block other faults, which would disrupt the scenario.
-  if (!rng.oneIn(4)) context.blockNewFaults((ending === "siege" ? 8 : 4) * electionMs);
+  if (!rng.oneIn(4)) context.blockNewFaults((ending === "livenessCheck" ? 8 : 4) * electionMs);
   // Before a majority liveness check, the leader must step down on its own, without seeing a later term.
-  const hasRead = ending !== "siege" && rng.oneIn(2);
+  const hasRead = ending !== "livenessCheck" && rng.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
   const links = new Undos(context);
   const machine = new Undos(context);
@@ -50,7 +50,7 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
     for (const { id } of others) links.add(cluster.network.cut(leader.id, id));
     if (rng.oneIn(3)) slowDown(context, leader);
     write(context, leader, rng.pick([0, 1, 3, 30]));
-    if (ending !== "siege" && rng.oneIn(2))
+    if (ending !== "livenessCheck" && rng.oneIn(2))
       later(rng.between(0, electionMs / 2), () => pause(context, leader, machine));
   });
 
@@ -67,12 +67,12 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
     });
   };
   const waiting = new Undos(context);
-  let failedElections = ending === "siege" ? rng.below(3) : 0;
+  let failedElections = ending === "livenessCheck" ? rng.below(3) : 0;
   let lastTerm = 0;
   waiting.add(
     cluster.listen({
       trigger(node, name) {
-        if (node === leader || name !== (ending === "siege" ? "asks for votes" : "elected")) return;
+        if (node === leader || name !== (ending === "livenessCheck" ? "asks for votes" : "elected")) return;
         if (node.raft.term === lastTerm) return;
         lastTerm = node.raft.term;
         if (failedElections-- > 0) loseVotes(context, node, electionMs / 2);
@@ -83,7 +83,7 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
   later(DEADLINE_TIMEOUTS * electionMs, () => waiting.run() && reconnect());
 
   function proceed(successor: SimNode): void {
-    if (ending === "siege") {
+    if (ending === "livenessCheck") {
       loseVotes(context, successor, electionMs);
       later(electionMs, () => MAJORITY_LIVENESS.inject({ ...context, victim: successor }) || reconnect());
     } else if (ending === "next" && left > 0) {

@@ -1,5 +1,5 @@
 /**
- * Simulates the server around one opened member (server/src/running/running-server.ts): it dials the member's peers,
+ * Simulates the server around one opened member (server/src/process/running-server.ts): it dials the member's peers,
  * serves the peer port, and opens to clients. It only transports requests; packages/lifecycle makes the decisions.
  *
  *   opened ─▶ fences its old address, if it has moved ─▶ dials and accepts ─▶ ready ─▶ queries unconnected peers ─▶ open to clients

@@ -57,7 +57,7 @@ const legal: Record<string, Operation[]> = {
   ],
   "a lost delete that took effect": [put(0, 1, "a", 2), lostRemove(2), get(3, 4, null, 3)],
   "a lost swap on what a lost put left": [lostPut(0, "a"), lostSwap(1, 4, "b"), get(2, 3, at("b", 5), 5)],
-  "a swap that succeeds on a revision nobody was told": [
+  "a swap that succeeds on a revision that no client has seen": [
     lostPut(0, "a"),
     swap(1, 2, { target: "mod", modRevision: 4 }, "b", 5),
   ],

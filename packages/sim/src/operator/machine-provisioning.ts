@@ -89,7 +89,7 @@ export class MachineProvisioning implements Actor {
 
   /**
    * True if the removed member must keep running: the operator must not stop one of two voters before the other has
-   * persisted the removal (docs/operating.md).
+   * persisted the removal (docs/guides/troubleshooting.md).
    */
   #isNeeded({ id }: SimNode): boolean {
     const list = this.#history.lists.find(({ removed }) => removed.includes(id))!;

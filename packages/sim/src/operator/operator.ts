@@ -1,7 +1,7 @@
 /**
  * The operator's interface for faults and other actors: it decides which members the cluster can afford to lose (writes
  * them off), and replaces them. Each step of a replacement comes from the planner of `quorate cluster replace`
- * (health/src/plan.ts), using the members' own reports.
+ * (health/src/membership-plan.ts), using the members' own reports.
  *
  *   healthy ── writeOff ──▶ written off ── replace ──▶ machine retired ──▶ learner added, old member removed, learner promoted
  *     ▲                         │

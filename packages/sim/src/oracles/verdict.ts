@@ -1,5 +1,5 @@
 /**
- * The oracles' names, and the verdict in which they record violations. docs/reliability.md describes what each oracle
+ * The oracles' names, and the verdict in which they record violations. docs/concepts/how-it-is-tested.md describes what each oracle
  * guarantees.
  */
 

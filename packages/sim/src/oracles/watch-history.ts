@@ -98,7 +98,7 @@ export class WatchHistory {
     this.next = revision + 1;
   }
 
-  /** The watcher is cancelled because of a compaction, and goes on from there. */
+  /** Checks a cancellation due to compaction. The watcher resumes at the compacted revision. */
   compacted(revision: number): void {
     if (revision <= this.next || revision > this.#ledger.compactRevision) {
       const detail = `is canceled at compact revision ${revision}, but the real one is ${this.#ledger.compactRevision}`;

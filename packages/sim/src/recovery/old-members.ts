@@ -8,7 +8,7 @@
  *
  * The oracle: a returning member accepts no write and exits, unless it does not know the address of the new cluster's
  * first member, or that member was down or too slow when queried. Quorate guarantees no more than that
- * (docs/decisions/0011-recovery-makes-a-new-cluster.md).
+ * (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
