@@ -301,7 +301,7 @@ for (const [origin, stays] of [
   ["unknown", true],
   ["member", false],
 ] as const) {
-  test(`an alarm of origin "${origin}" that a snapshot brings ${stays ? "stays" : "ends"}`, async () => {
+  test(`an alarm of origin "${origin}" from a snapshot ${stays ? "stays" : "is cleared"}`, async () => {
     const cluster = await SimulatedCluster.serving(3, { snapshotCount: 5, snapshotCatchupEntries: 2 });
     const { leader } = cluster;
     const [away, other] = cluster.followers as [ClusterMachine, ClusterMachine];

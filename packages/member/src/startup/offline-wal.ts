@@ -37,7 +37,7 @@ export class OfflineWal {
     return Math.max(1, this.#replay.snapshotMark?.index ?? 0);
   }
 
-  /** Throws UselessSnapshot unless the member can go on with this database, or StorageCorruptError. Reads no keys. */
+  /** Throws UselessSnapshot if the member cannot use this database, or StorageCorruptError. Reads no keys. */
   check(storage: Storage): void {
     this.#stateOver(storage);
   }
