@@ -168,7 +168,7 @@ test("whitespace and quotes are stripped from a number, duration, boolean, URL o
   );
 });
 
-test("a text is used verbatim, and what may not have been meant is said", () => {
+test("a string is used verbatim, with a warning if part of it looks unintended", () => {
   const texts = {
     ETCD_NAME: "member-1  # checked",
     ETCD_DATA_DIR: '"/data"',
@@ -398,7 +398,7 @@ const noticesWith = (...args: string[]) => configOf(parseArguments(args), false)
 test("a flag that has no effect here gives one notice, with the reason", () => {
   const table: [string, string][] = [
     ["--memory-mlock", "--memory-mlock has no effect: Node cannot lock memory; turn swap off instead"],
-    ["--max-wals=7", "--max-wals has no effect: the log reuses its files"],
+    ["--max-wals=7", "--max-wals has no effect: the WAL reuses its files"],
     [
       "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,TLS_RSA_WITH_AES_256_GCM_SHA384",
       "TLS cipher suite TLS_RSA_WITH_AES_256_GCM_SHA384 is left out: HTTP/2 forbids it (RFC 9113, appendix A)",

@@ -65,7 +65,7 @@ test("a join token is recognized even with --join-secret, and can hold a long ho
 
 test("invalid join flags are rejected in one sentence", () => {
   const refusals: [string[], RegExp][] = [
-    [["--join=db"], /takes an invitation, .* or names together with --join-secret/],
+    [["--join=db"], /takes a join token, .* or names together with --join-secret/],
     [["--join=db", "--join-secret=short"], /at least 16 characters/],
     [["--address=10.0.0.1", SECRET], /--join-secret needs --join/],
     [["--follow-stateful-set"], /--follow-stateful-set needs --join/],

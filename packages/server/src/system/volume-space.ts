@@ -61,7 +61,7 @@ export function spaceOfCounts(counts: Counts, unitBytes: number, isRoot: boolean
   };
 }
 
-/** Caches `frsize` by device. It does not change while a file system is mounted. */
+/** Caches `frsize` by device. It does not change while a file system is mounted, so the cache belongs to the process. */
 const fragmentSizes = new Map<number, number | null>();
 
 /** Gets `frsize` by running the `stat` program (GNU or BusyBox). Returns null if that is unavailable. */
