@@ -2,7 +2,7 @@
  * Authenticates each call while auth is on, and checks that the user may call the method. The required permission comes
  * from the method table (`permission` in packages/api/src/methods.ts); a method without a row cannot be served. Only
  * the method knows which keys a request touches, so key-based methods admit every user here, and the method or the
- * applier checks each key (state/key-permissions.ts).
+ * applier checks each key (state-machine/key-permissions.ts).
  *
  *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ allowed? ─▶ the method
  *                                                 └─ no: a copy of the request waits until the token is resolved

@@ -91,8 +91,8 @@ test("a snapshot whose database is not what its message announces is rejected, a
   const mistakes: readonly [(metadata: SnapshotMetadata) => SnapshotMetadata, RegExp][] = [
     [(it) => ({ ...it, index: index(it.index + 1) }), /its database is at/],
     [(it) => ({ ...it, term: term(it.term - 1) }), /its database is at/],
-    [(it) => withVoters(it, [...it.confState.voters, 2n ** 64n - 1n]), /other members/],
-    [(it) => withVoters(it, [follower.id, 1n, 2n]), /other members/],
+    [(it) => withVoters(it, [...it.confState.voters, 2n ** 64n - 1n]), /lists different members/],
+    [(it) => withVoters(it, [follower.id, 1n, 2n]), /lists different members/],
   ];
   const { store } = follower.member.state;
   const heard: string[] = [];

@@ -1,6 +1,6 @@
 /**
  * Implements the etcdserverpb.Auth service. All operations go through the Raft log, even reads, so that a response
- * reflects all earlier requests. An operation is accepted or rejected when it is applied (state/auth-applier.ts).
+ * reflects all earlier requests. An operation is accepted or rejected when it is applied (state-machine/auth-applier.ts).
  *
  *   Authenticate   ReadIndex ─▶ check the password in a worker ─▶ Raft log ─▶ auth revision unchanged since the check?
  *                                        ▲                                      │ yes: token      │ no
