@@ -1,6 +1,6 @@
 /**
- * What does the record of traffic add to a call, and how large does it grow? The hooks alone, by processor time. A whole put or range
- * takes 3 to 5 µs. Run it with --expose-gc for the size.
+ * Benchmarks traffic accounting: the CPU time that its hooks add to a call, and the memory of the usage history. For
+ * comparison, a whole put or range takes 3 to 5 µs. Run with --expose-gc to measure the memory.
  */
 import { PutRequest } from "@quorate/api/messages";
 import type { ObservedCall } from "@quorate/rpc";
@@ -10,7 +10,7 @@ import { Traffic } from "../src/traffic/traffic-accounting.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const SWEEPS = 5;
-/** As many as a busy member has between two sweeps. */
+/** The number of calls that a busy member serves between two sweeps. */
 const CALLS_PER_SWEEP = 100_000;
 
 function callsOf(count: number, addressOf: (i: number) => string, path = PUT): ObservedCall[] {

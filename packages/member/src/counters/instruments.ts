@@ -1,5 +1,6 @@
 /**
- * Counters, gauges and histograms: numbers that the counting code changes, and server/src/metrics/exposition.ts reads at a scrape.
+ * Counters, gauges and histograms. Instrumented code updates them, and the server's metrics endpoint reads them at each
+ * scrape.
  */
 import type { Clock } from "@quorate/platform";
 
@@ -17,14 +18,14 @@ export class Gauge {
   }
 }
 
-/** The distribution of measured values: a count for each bucket, and the sum of all. To observe is an array increment. */
+/** A histogram: a count per bucket, and the sum of all values. An observation costs one array increment. */
 export class Histogram {
   readonly bounds: readonly number[];
-  /** The values in each bucket: one bucket per bound, and a last one for all larger values. Not cumulative. */
+  /** The non-cumulative count of each bucket: one bucket per bound, plus one for all larger values. */
   readonly counts: Float64Array;
   sum = 0;
 
-  /** `bounds` are the buckets' upper limits, in ascending order. A value equal to a bound is in its bucket. */
+  /** `bounds` are the inclusive upper bounds of the buckets, in ascending order. */
   constructor(bounds: readonly number[]) {
     this.bounds = bounds;
     this.counts = new Float64Array(bounds.length + 1);
@@ -34,7 +35,7 @@ export class Histogram {
     this.observeMany(value, 1);
   }
 
-  /** Observes the same value many times, for things that were done and timed together. */
+  /** Observes the same value `count` times, for operations that were timed as a batch. */
   observeMany(value: number, count: number): void {
     let i = 0;
     while (i < this.bounds.length && value > this.bounds[i]!) i++;
@@ -53,40 +54,41 @@ export class Histogram {
   }
 }
 
-/** `count` upper bounds: first, first·factor, first·factor², ... */
+/** Returns `count` bucket bounds: first, first·factor, first·factor², ... */
 export function exponentialBounds(first: number, factor: number, count: number): number[] {
   return Array.from({ length: count }, (_, i) => first * factor ** i);
 }
 
-/** In seconds, from 1 ms, for work that waits for a disk or for other members. */
+/** Bucket bounds in seconds, from 1 ms, for operations that wait for a disk or for other members. */
 export const LATENCY_BOUNDS: readonly number[] = exponentialBounds(0.001, 2, 14);
-/** In seconds, from 0.1 ms, for work in memory. */
+/** Bucket bounds in seconds, from 0.1 ms, for in-memory operations. */
 export const OPERATION_BOUNDS: readonly number[] = exponentialBounds(0.0001, 2, 20);
-/** In seconds, from 10 ms, for a hash over all keys. */
+/** Bucket bounds in seconds, from 10 ms, for hashing all keys. */
 export const HASH_BOUNDS: readonly number[] = exponentialBounds(0.01, 2, 15);
-/** In seconds, from 0.1 s, for the transfer of a snapshot. */
+/** Bucket bounds in seconds, from 0.1 s, for snapshot transfers. */
 export const SNAPSHOT_BOUNDS: readonly number[] = exponentialBounds(0.1, 2, 10);
 
 const TIMED_ONE_IN = 64;
 
 /**
- * Measures how long something takes that is so short and frequent that reading the clock each time would cost too much.
- * One in 64 is timed, and counts for those that follow as well. The number of observations is exact.
+ * A latency histogram for operations so short and frequent that reading the clock each time would cost too much. One
+ * operation in 64 is timed, and its duration is also used for the operations that follow. The number of observations is
+ * exact.
  *
  *     const startedMs = times.begin();
  *     ...
  *     times.end(startedMs);
  *
- * Without the call of `end`, nothing is counted. Work that turns out to take long is given to
- * `observe` instead, with its own time.
+ * An operation is not counted unless `end` is called. Pass an operation that turns out to be slow to `observe` instead,
+ * with its own duration.
  */
 export class SampledTimes {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #seconds: Histogram;
-  /** The last sample, and how many observations with its value are not yet in the histogram. */
+  /** The last sampled duration, and the number of observations with that value not yet added to the histogram. */
   #sampledSeconds = 0;
   #unrecorded = 0;
-  /** How many are not timed before the next sample. */
+  /** The number of operations to skip before the next one is timed. */
   #left = 0;
 
   constructor(clock: Pick<Clock, "monotonicMs">, bounds: readonly number[]) {
@@ -100,14 +102,14 @@ export class SampledTimes {
     return this.#seconds;
   }
 
-  /** The time now if this one is sampled, else -1. Pass it to {@link end}. Both run on hot paths. */
+  /** Returns the current time if this operation is sampled, otherwise -1. Pass the result to {@link end}. Hot path. */
   begin(): number {
     if (this.#left === 0) return this.#clock.monotonicMs();
     this.#left--;
     return -1;
   }
 
-  /** Returns the seconds it took; -1 if it was not timed. */
+  /** Counts the operation. Returns its duration in seconds, or -1 if it was not sampled. */
   end(startedMs: number): number {
     if (startedMs < 0) {
       this.#unrecorded++;
@@ -118,7 +120,7 @@ export class SampledTimes {
     return seconds;
   }
 
-  /** Counts one that took so long, and uses it as the sample for those that follow. */
+  /** Counts one operation with this duration, and uses the duration as the sample for the following operations. */
   sample(seconds: number): void {
     this.#record();
     this.#sampledSeconds = seconds;
@@ -126,7 +128,7 @@ export class SampledTimes {
     this.#left = TIMED_ONE_IN - 1;
   }
 
-  /** Counts one with its own time, which is no sample for others. */
+  /** Counts one operation with its own duration, without using it as a sample. */
   observe(seconds: number): void {
     this.#seconds.observe(seconds);
   }

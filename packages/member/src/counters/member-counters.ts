@@ -1,4 +1,6 @@
-/** The counters of a member. Each part of it counts here what it does, and metrics/ reads the values at a scrape. */
+/**
+ * The metric counters and histograms of a member. Its components update them, and the server reads them at each scrape.
+ */
 
 import { RaftOp } from "@quorate/api";
 import type { Store } from "@quorate/mvcc";
@@ -16,25 +18,25 @@ import { RecentWriteLatencies } from "./recent-write-latencies.ts";
 export class MemberCounters {
   leaderChanges = 0;
   proposalsFailed = 0;
-  /** Heartbeats of a leader that came over two intervals after the last ones; one for each other member. */
+  /** Leader heartbeats sent more than two intervals after the previous ones, counted once per other member. */
   heartbeatsLate = 0;
-  /** Read rounds that failed because the leader changed. */
+  /** ReadIndex rounds that failed because the leader changed. */
   readRoundsFailed = 0;
-  /** Read rounds that were given up because they took too long, and answers that came after their round had ended. */
+  /** ReadIndex rounds that timed out, and responses that arrived after their round had ended. */
   readRoundsSlow = 0;
-  /** Reads and watches that had to wait for their bound on age or revision, and those refused because the member is behind. */
+  /** Reads and watches that waited for their staleness bound, and those rejected because the member is lagging. */
   boundWaits = 0;
   boundRefusals = 0;
-  /** Watch streams that were ended because the member had become older than they allow. */
+  /** Watch streams that failed because the member's data exceeded their staleness bound. */
   boundWatchesEnded = 0;
   /** Learners promoted while this member was the leader. */
   learnersPromoted = 0;
-  /** Promotions refused while this member was the leader, by the text of the refusal. */
+  /** Promotions rejected while this member was the leader, by error message. */
   readonly promotionsRefused: Map<string, number> = new Map();
 
   slowApplies = 0;
   readonly applied: AppliedTimes = new AppliedTimes();
-  /** A snapshot from the leader is being installed. */
+  /** True while a snapshot from the leader is being installed. */
   isInstalling = false;
 
   leasesExpired = 0;
@@ -43,23 +45,23 @@ export class MemberCounters {
   leasesRenewed = 0;
   readonly leaseTtlSeconds: Histogram = new Histogram(exponentialBounds(1, 2, 24));
 
-  /** Reads of one key. */
+  /** The latency of single-key reads. */
   readonly getSeconds: SampledTimes;
-  /** Reads of ranges. */
+  /** The latency of range reads. */
   readonly rangeSeconds: SampledTimes;
-  /** Reads refused because their revision was compacted or is in the future. */
+  /** Reads rejected because their revision was compacted or is in the future. */
   rangesRefused = 0;
   watchEvents = 0;
   readonly deliveries: DeliveryTimes;
-  /** Answering requests to create or cancel a watch. */
+  /** The time to respond to requests that create or cancel a watcher. */
   readonly watchResponseSeconds: SampledTimes;
-  /** Going through a stream's watchers to notify them of progress. */
+  /** The time to iterate over a stream's watchers and send progress notifications. */
   readonly watchProgressSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
 
-  /** Each durable write. */
+  /** The latency of each durable WAL write. */
   readonly logWriteSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
   readonly logWrites: RecentWriteLatencies;
-  /** Marks of snapshots in the log: the time to encode them, and the whole time until they are durable. */
+  /** The time to encode a snapshot marker for the WAL, and the total time until the marker is durable. */
   readonly snapshotMarkerEncodeSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
   readonly snapshotMarkerSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
 
@@ -67,7 +69,7 @@ export class MemberCounters {
   readonly flushes: RecentWriteLatencies;
   readonly defragmentSeconds: Histogram = new Histogram(exponentialBounds(0.1, 2, 13));
   defragmentationCount = 0;
-  /** Snapshots for clients, from the request until they were sent, and for members, while they were being sent. */
+  /** The duration of snapshots: from request to last byte for clients, and the transfer time for members. */
   readonly snapshotSeconds: Histogram = new Histogram(exponentialBounds(0.01, 2, 17));
   readonly hashSeconds: Histogram = new Histogram(HASH_BOUNDS);
   readonly hashKvSeconds: Histogram = new Histogram(HASH_BOUNDS);
@@ -91,27 +93,27 @@ interface AppliedOperation {
 }
 
 const NAMES = Object.keys(RaftOp) as (keyof typeof RaftOp)[];
-/** The index in `NAMES` of each operation, by its number. */
+/** Maps each RaftOp number to its index in `NAMES`. */
 const NAME_INDEXES = new Uint8Array(1 + Math.max(...Object.values(RaftOp)));
 for (const [index, name] of NAMES.entries()) NAME_INDEXES[RaftOp[name]] = index;
 
 /**
- * Measures how long log entries take to apply, by operation and success. Entries are applied in passes and only a pass
- * is timed as a whole, so each of its entries counts with an equal share of the time.
+ * Measures how long log entries take to apply, by operation and success. Entries are applied in batches and only the
+ * whole batch is timed, so each entry is counted with an equal share of the time.
  */
 class AppliedTimes {
-  /** The entries of the present pass: for each operation the number that failed, then the number that succeeded. */
+  /** The entry counts of the current batch: for each operation, the failures and then the successes. */
   readonly #counts = new Uint32Array(2 * NAMES.length);
   readonly #histograms: (Histogram | undefined)[] = new Array<undefined>(2 * NAMES.length).fill(undefined);
   #isEmpty = true;
 
-  /** An operation was applied. Runs once per entry. */
+  /** Counts an applied operation. Runs once per entry. */
   count(op: RaftOp, isSuccess: boolean): void {
     this.#counts[2 * NAME_INDEXES[op]! + (isSuccess ? 1 : 0)]!++;
     this.#isEmpty = false;
   }
 
-  /** The pass has ended. `eachMs`: its time divided by its entries. */
+  /** Records the end of a batch. `eachMs` is the batch's duration divided by its number of entries. */
   passed(eachMs: number): void {
     if (this.#isEmpty) return;
     this.#isEmpty = true;
@@ -124,7 +126,7 @@ class AppliedTimes {
     }
   }
 
-  /** The operations applied since the start, with their times. */
+  /** The operations applied since startup, with their latency histograms. */
   get operations(): AppliedOperation[] {
     return this.#histograms.flatMap((seconds, i) =>
       seconds === undefined ? [] : [{ name: NAMES[i >> 1]!, isSuccess: i % 2 === 1, seconds }],
@@ -139,23 +141,26 @@ type CompactedStore = Pick<Store, "compactionStep" | "counts" | "pendingCompacti
  * loop. In milliseconds, as in etcd.
  */
 export class CompactionTimes {
-  /** Slices that compacted records. */
+  /** The durations of time slices that compacted records. */
   readonly recordPauseMs: Histogram = new Histogram(exponentialBounds(1, 2, 13));
-  /** Slices that compacted the index. The slice that ends the records may count in both. */
+  /**
+   * The durations of time slices that compacted the key index. The slice that finishes the records may count in both
+   * histograms.
+   */
   readonly indexPauseMs: Histogram = new Histogram(exponentialBounds(0.5, 2, 14));
-  /** From a compaction's first slice to its last. */
+  /** The total duration of each compaction, from its first slice to its last. */
   readonly totalMs: Histogram = new Histogram(exponentialBounds(100, 2, 14));
-  /** When the last compaction ended, in seconds since 1970; 0 if none has ended since the start. */
+  /** The Unix time in seconds at which the last compaction finished; 0 if none has finished since startup. */
   lastSeconds = 0;
   readonly #clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  /** When the present compaction began, on the monotonic clock; null before its first slice. */
+  /** The monotonic time at which the current compaction started; null before its first slice. */
   #startedMs: number | null = null;
 
   constructor(clock: Pick<Clock, "monotonicMs" | "wallMs">) {
     this.#clock = clock;
   }
 
-  /** Does and times a slice of compaction. Returns what {@link Store.compactionStep} returns. */
+  /** Runs and times one slice of compaction. Returns the result of {@link Store.compactionStep}. */
   step(store: CompactedStore, budget: number): boolean {
     const { recordSlices, indexSlices } = store.counts;
     const pending = store.pendingCompactions;
@@ -173,15 +178,15 @@ export class CompactionTimes {
     return hasMore;
   }
 
-  /** A snapshot has replaced the store, and the compaction under way is gone with it. */
+  /** Discards the timing of the current compaction, because a snapshot has replaced the store. */
   abandon(): void {
     this.#startedMs = null;
   }
 }
 
 /**
- * Measures how long it takes to deliver events to a watch stream: in total and per event.
- * Samples, as {@link SampledTimes}.
+ * Measures how long it takes to deliver events to a watch stream, in total and per event. It samples like
+ * {@link SampledTimes}.
  */
 class DeliveryTimes {
   readonly whole: SampledTimes;
@@ -197,7 +202,7 @@ class DeliveryTimes {
     return this.whole.begin();
   }
 
-  /** `startedMs`: what {@link begin} has returned. */
+  /** Records a delivery. `startedMs` is the value that {@link begin} returned. */
   end(startedMs: number, eventCount: number): void {
     const seconds = this.whole.end(startedMs);
     if (seconds < 0) this.perEvent.end(-1);

@@ -1,4 +1,7 @@
-/** The times of the last writes to a disk. A histogram has all since the start, and cannot say whether the disk is slow now. */
+/**
+ * Tracks the latencies of the most recent disk writes. A histogram covers the time since startup, so it cannot show
+ * whether the disk is slow right now.
+ */
 import type { WriteTimes } from "@quorate/health";
 import type { Clock } from "@quorate/platform";
 
@@ -9,7 +12,7 @@ const STALLS_KEPT_MS = 300_000;
 
 export class RecentWriteLatencies {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  /** A ring. */
+  /** A ring buffer of the last write latencies. */
   readonly #lastMs = new Float64Array(LAST_COUNT);
   #count = 0;
   #endedMs = 0;
@@ -19,7 +22,7 @@ export class RecentWriteLatencies {
     this.#clock = clock;
   }
 
-  /** A write has ended. Runs once for each write of the log. */
+  /** Records a completed write. Runs once per WAL write. */
   observe(tookMs: number): void {
     this.#lastMs[this.#count++ % LAST_COUNT] = tookMs;
     this.#endedMs = this.#clock.monotonicMs();
@@ -27,7 +30,10 @@ export class RecentWriteLatencies {
     if (this.#stalls.push({ endedMs: this.#endedMs, tookMs }) > STALLS_MAX) this.#stalls.shift();
   }
 
-  /** `pendingSinceMs`: the monotonic time at which the write under way began; null if there is none. */
+  /**
+   * Returns the recent latencies. `pendingSinceMs` is the monotonic start time of the write in progress, or null if
+   * there is none.
+   */
   times(pendingSinceMs: number | null): WriteTimes {
     const nowMs = this.#clock.monotonicMs();
     const length = Math.min(this.#count, LAST_COUNT);

@@ -1,12 +1,14 @@
 /**
- * Gets an observer a member's whole database when no member has the entries that it needs next. Raft sees it as the leader's snapshot, and
- * it is installed as a follower's is (snapshots/snapshot-installation.ts). One is fetched at a time.
+ * Fetches a member's whole database for an observer when no member still has the entries that the observer needs next.
+ * Raft sees the database as a snapshot from the leader, and it is installed as on a follower. Only one fetch runs at a
+ * time.
  *
- *   begin ─▶ the file arrives ─▶ it is read, and raft takes it up ─▶ ended
- *                 └─ failed ─────────────┴─▶ ended: the next attempt waits, and asks another member
+ *   begin ─▶ the file arrives ─▶ it is loaded, and Raft accepts it ─▶ ended
+ *                 └─ failed ─────────────┴─▶ ended: the next attempt backs off, and tries another donor
  *
- * A repair (startup/database-repair.ts) uses the same transfer, with other retries: its member is closed, so it polls for offers, drops a donor that
- * has failed, and gives up in favour of a rejoin. An observer runs, knows the members' positions from its streams, and never gives up.
+ * A database repair (startup/database-repair.ts) uses the same transfer with a different retry policy: its member is
+ * closed, so it polls for donors, drops a donor that has failed, and finally falls back to a rejoin. An observer keeps
+ * running, knows the members' positions from its replication streams, and retries forever.
  */
 import { idText } from "@quorate/membership";
 import { Backoff, NO_BYTES } from "@quorate/platform";
@@ -25,26 +27,32 @@ export interface DatabaseFetchDeps {
 }
 
 export interface DatabaseFetchListener {
-  /** The file has come from this member, and is being read. */
+  /** Called when the database file has arrived from this donor and is being loaded. */
   arrived(donor: MemberConnection): void;
-  /** Raft may have forgotten its leader over the snapshot, and has to be told again within this call. */
+  /**
+   * Called when the fetch has succeeded or failed. Raft may have forgotten its leader during the snapshot, so the
+   * listener must report the leader again synchronously.
+   */
   ended(): void;
 }
 
-/** After a failure the next attempt waits: 1, 3, 7 … ticks, up to so many election timeouts. */
+/** The maximum backoff after a failed fetch, in election timeouts. The delay grows as 1, 3, 7 … ticks. */
 const BACKOFF_ELECTIONS_MAX = 30;
 
 export class DatabaseFetch {
-  /** How many databases were fetched and installed. */
+  /** The number of databases fetched and installed. */
   count = 0;
   readonly #deps: DatabaseFetchDeps;
   readonly #options: Pick<MemberOptions, "electionTicks" | "log">;
   readonly #listener: DatabaseFetchListener;
-  /** Not null from the request for a database until raft has heard of it. `index` is the database's once it has come, and 0 before. */
+  /**
+   * The fetch in progress, from the request until Raft has processed the snapshot. `index` is the database's applied
+   * index once the file has arrived, and 0 before.
+   */
   #underWay: { readonly donor: MemberConnection; readonly cancel: () => void; index: number } | null = null;
-  /** How often each member's database could not be fetched since the last success. */
+  /** The number of failed fetches per donor since the last success. */
   #failures = new WeakMap<MemberConnection, number>();
-  /** In ticks. */
+  /** Computes the retry delay, in ticks. */
   readonly #backoff: Backoff;
   #failureCount = 0;
   #waitTicks = 0;
@@ -65,14 +73,15 @@ export class DatabaseFetch {
     return this.#underWay !== null;
   }
 
-  /** The index of this member's database that is being read; 0 if there is none. */
+  /** Returns the applied index of the database that is being loaded from this member; 0 if there is none. */
   indexFrom(connection: MemberConnection): number {
     return connection === this.#underWay?.donor ? this.#underWay.index : 0;
   }
 
   /**
-   * Returns the members among `connections` that may be asked for their database now. Only those that have failed least often count, because
-   * a member's standing does not show that its database is damaged, or that its disk has no room for a copy.
+   * Returns the members that may be asked for their database now. Only the members with the fewest failed fetches
+   * qualify, because a member's status does not show that its database is corrupt or that its disk has no space for a
+   * copy.
    */
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     if (this.#waitTicks > 0) return [];
@@ -95,12 +104,15 @@ export class DatabaseFetch {
     this.#underWay = { donor, cancel, index: 0 };
   }
 
-  /** Gives a transfer up whose giver's line has ended. A giver that is merely silent may be busy with the file. */
+  /**
+   * Cancels the transfer if the donor's replication stream has closed. A donor that is merely silent may be busy
+   * writing the file.
+   */
   checkDonor(): void {
     if (this.#underWay?.donor.status === null) this.#underWay.cancel();
   }
 
-  /** Call once a heartbeat. */
+  /** Counts down the backoff. Call once per heartbeat interval. */
   tick(): void {
     if (this.#waitTicks > 0) this.#waitTicks--;
   }
@@ -120,7 +132,8 @@ export class DatabaseFetch {
     const underWay = this.#underWay!;
     underWay.index = metadata.index;
     this.#listener.arrived(underWay.donor);
-    // Raft takes the sender for its leader, and who leads may change while the file is read.
+    // The message has no sender: Raft would take the sender for its leader, and the leader may change while the file is
+    // loaded.
     const message = new Message(MessageType.Snap, observerId, NO_NODE);
     message.term = term(Math.max(consensus.term, metadata.term));
     message.snapshot = { data: NO_BYTES, metadata };

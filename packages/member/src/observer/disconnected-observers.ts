@@ -1,14 +1,15 @@
 /**
- * What a member remembers of observers whose lines have ended. No list says which observers there should be, so this is the only way
- * to tell that one is missing. Goodbyes are remembered too: a member that the observer did not reach at its end takes it for lost.
+ * Remembers observers whose replication streams have closed. Observers are in no member list, so this is the only way
+ * to detect that one is missing. Clean shutdowns are remembered too, to override other members that missed the shutdown
+ * notice and report the observer as lost.
  */
 import type { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 
-/** What an observer has said on one line. */
+/** The last hello and progress report that an observer sent on one replication stream. */
 export interface LastObserverStatus {
   readonly hello: ObserverHello;
   readonly progress: ObserverProgress;
-  /** The time since it last said anything, in steps of a heartbeat. */
+  /** The time since the observer's last message, with the resolution of a heartbeat interval. */
   readonly silentMs: number;
 }
 
@@ -16,15 +17,17 @@ const REMEMBERED_MS = 3_600_000;
 
 export class DisconnectedObservers {
   readonly #countMax: number;
-  /** By id, in the order in which their lines have ended. */
+  /** The disconnected observers by ID, in order of disconnection. */
   readonly #disconnected = new Map<bigint, Omit<LastObserverStatus, "silentMs"> & { readonly heardMs: number }>();
 
-  /** Beyond `countMax` observers the earliest are forgotten. */
+  /** Beyond `countMax` observers, the oldest records are dropped. */
   constructor(countMax: number) {
     this.#countMax = countMax;
   }
 
-  /** Those that were heard within the last hour. `nowMs` is of the same clock in all calls. */
+  /**
+   * Returns the observers that were last seen within the past hour. `nowMs` must come from the same clock in all calls.
+   */
   list(nowMs: number): LastObserverStatus[] {
     return [...this.#disconnected.values()]
       .map(({ hello, progress, heardMs }) => ({ hello, progress, silentMs: nowMs - heardMs }))
@@ -33,14 +36,17 @@ export class DisconnectedObservers {
 
   add({ hello, progress, silentMs }: LastObserverStatus, nowMs: number): void {
     const heardMs = nowMs - silentMs;
-    // A line that has broken unnoticed may end after its successor.
+    // Keep the newer record: a half-open stream may be closed later than the stream that replaced it.
     if (heardMs < (this.#disconnected.get(hello.id)?.heardMs ?? heardMs)) return;
     this.#disconnected.delete(hello.id);
     this.#disconnected.set(hello.id, { hello, progress, heardMs });
     if (this.#disconnected.size > this.#countMax) this.#disconnected.delete(this.#disconnected.keys().next().value!);
   }
 
-  /** Forgets an observer that has come back. Without its data it has another id, but the same name and addresses. */
+  /**
+   * Forgets an observer that has reconnected. If it lost its data it has a new ID, so it is also matched by name and
+   * client URLs.
+   */
   reconnected({ id, name, clientUrls }: ObserverHello): void {
     for (const { hello } of this.#disconnected.values()) {
       const isSame = hello.id === id || (hello.name === name && hello.clientUrls.join() === clientUrls.join());

@@ -1,7 +1,8 @@
 /**
- * Tells whether an observer's log is a beginning of a member's. Within one cluster it always is. But a cluster that was forced anew,
- * or wiped and begun again, has the id of the one before, and may have other entries under the same index and term. An observer that
- * went on from there would serve a mixture of two histories. History IDs show that at once, but not every member or observer knows its own.
+ * Checks whether an observer's Raft log is a prefix of a member's. Within one cluster it always is. But a cluster that
+ * was restarted with --force-new-cluster, or wiped and bootstrapped again, has the same cluster ID and may have
+ * different entries at the same index and term. An observer that kept replicating would serve a mix of two histories.
+ * History IDs reveal this immediately, but not every member or observer knows its history ID.
  */
 import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";
@@ -14,10 +15,13 @@ export interface History {
   readonly state: Pick<StateMachine, "backend"> & { readonly store: Pick<Store, "revision"> };
 }
 
-/** That is enough to tell the changes that a forced start appends from any other entry. */
+/**
+ * The number of bytes of the last entry to compare: enough to distinguish the configuration changes of
+ * --force-new-cluster from any other entry.
+ */
 const HEAD_BYTES = 32;
 
-/** `last` is the end of the observer's log, stored or not. */
+/** Returns the observer's log position. `last` is the last entry of its Raft log, whether or not it is durable. */
 export function positionOf(history: History, last: { readonly index: number; readonly term: number }): LogPosition {
   const { revision } = history.state.store;
   const head = headOf(history, index(last.index), last.term);
@@ -32,7 +36,10 @@ export function positionOf(history: History, last: { readonly index: number; rea
   };
 }
 
-/** False if the member's history shows that it does not lead through this position. The member has applied `position.index`. */
+/**
+ * Returns false if the member's history provably does not contain this position. The member must have applied
+ * `position.index`.
+ */
 export function containsPosition(history: History, position: LogPosition): boolean {
   const at = index(position.index);
   if (at === 0) return true;
@@ -41,7 +48,8 @@ export function containsPosition(history: History, position: LogPosition): boole
   if (head.length > 0 && position.head.length > 0 && Buffer.compare(head, position.head) !== 0) return false;
   const { store, backend } = history.state;
   if (position.revision > store.revision) return false;
-  // An entry makes one revision at most, and one may be half applied. A restore that has raised the revision leaves no other trace.
+  // Each entry creates at most one revision, and one entry may be partly applied. A larger gap is the only trace of a
+  // restore that bumped the revision.
   const entryCount = backend.appliedIndex + 1 - position.appliedIndex;
   if (position.appliedIndex > 0 && store.revision - position.revision > entryCount) return false;
   const timeMs = timeOf(history, position.revision);

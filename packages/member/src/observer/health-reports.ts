@@ -1,11 +1,14 @@
-/** What members tell the diagnosis (packages/health) of their observers, and an observer of its lines. */
+/**
+ * Builds the observer-related parts of a health report (packages/health): a member's view of its observers, or an
+ * observer's view of its connections.
+ */
 import type { SeenObserver, SelfReport, UpstreamReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { MemberView } from "../member-view.ts";
 import type { ConnectedObserver } from "./replication-sender.ts";
 
-/** A cluster has fewer members, and an observer's own list is taken as it comes. */
+/** Limits the list of unreachable members, which the observer sends unchecked. A real cluster has fewer members. */
 const UNREACHED_MAX = 16;
 
 export function observerReportOf(

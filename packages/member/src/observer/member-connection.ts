@@ -1,4 +1,7 @@
-/** An observer's line to one member: it dials again when the line has ended, and remembers what the member said last. */
+/**
+ * An observer's connection to one member. It redials when the replication stream closes, and keeps the member's last
+ * status.
+ */
 
 import type { MemberStanding } from "@quorate/api/messages";
 import { Backoff } from "@quorate/platform";
@@ -12,35 +15,41 @@ import {
 } from "./replication-stream.ts";
 
 export interface MemberConnectionListener {
-  /** Makes the first frame of each line. */
+  /** Returns the Hello frame with which each stream starts. */
   hello(): Uint8Array;
-  /** May throw what {@link isMalformed} knows, which ends the line. */
+  /** Handles a frame. May throw an error that {@link isMalformed} recognizes, which closes the stream. */
   received(line: MemberConnection, frame: Uint8Array): void;
   ended(line: MemberConnection): void;
 }
 
 type MemberConnectionOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
 
-/** The pause between two dials doubles up to so many election timeouts: the member may be an etcd, which has no such lines. */
+/**
+ * The maximum redial backoff, in election timeouts. Backoff matters because the member may be an etcd, which does not
+ * support observers.
+ */
 const BACKOFF_ELECTIONS_MAX = 2;
 
 export class MemberConnection {
   readonly urls: readonly string[];
-  /** The last that has come on the line that is open; null if there is none. */
+  /** The last status that the member sent on the open stream; null if there is none. */
   status: MemberStanding | null = null;
-  /** Something has come, or is coming, behind that standing. The next one waits for it, which on a slow link takes long. */
+  /**
+   * True if other frames have arrived or are arriving since the last status. They delay the next status, which takes
+   * long on a slow link.
+   */
   isBusy = false;
-  /** The member was asked for a read index in this term, and has answered. */
+  /** The last term in which the member answered a ReadIndex request. */
   confirmedTerm = 0;
-  /** The monotonic time at which the member first spoke on this line. */
+  /** The monotonic time of the member's first frame on this stream. */
   sinceMs = 0;
-  /** Why the last line has ended; "" while the member is connected, and before the first one. */
+  /** Why the last stream closed; "" while connected, and before any stream has closed. */
   problem = "";
   readonly #link: Pick<UpstreamLink, "dial">;
   readonly #options: MemberConnectionOptions;
   readonly #listener: MemberConnectionListener;
   #stream: ReplicationStream | null = null;
-  /** Silence is counted in ticks, so that an observer that has stood still does not take all members for dead. */
+  /** Idle time is counted in ticks, so that an observer whose process was paused does not consider all members dead. */
   #silentTicks = 0;
   #ticksSinceStatus = 0;
   #backoffTicks = 1;
@@ -58,17 +67,17 @@ export class MemberConnection {
     this.#listener = listener;
   }
 
-  /** The member has said how it stands, and has not been silent for an election timeout. */
+  /** True if the member has sent its status, and some data within the last election timeout. */
   get isResponsive(): boolean {
     return this.status !== null && this.#silentTicks < this.#electionTicks;
   }
 
-  /** Entries have held up the member's standing for so long that they are late themselves. */
+  /** True if queued entries have delayed the member's status for so long that the entries themselves must be late. */
   get isBackedUp(): boolean {
     return this.isBusy && this.#ticksSinceStatus > 2 * this.#electionTicks;
   }
 
-  /** Opens a line if there is none. */
+  /** Opens a replication stream unless one is open. */
   dial(): void {
     if (this.#stream !== null) return;
     this.#silentTicks = 0;
@@ -84,7 +93,7 @@ export class MemberConnection {
     this.flush();
   }
 
-  /** Without a line the frame is lost. */
+  /** Sends a frame. The frame is dropped if no stream is open. */
   send(frame: Uint8Array): void {
     this.#stream?.send(frame);
   }
@@ -97,7 +106,7 @@ export class MemberConnection {
     return this.#stream?.waitingBytes ?? 0;
   }
 
-  /** Call once a heartbeat. */
+  /** Redials after the backoff, and closes an idle stream. Call once per heartbeat interval. */
   tick(): void {
     this.#silentTicks++;
     this.#ticksSinceStatus++;
@@ -108,7 +117,7 @@ export class MemberConnection {
     }
   }
 
-  /** The owner is not told. */
+  /** Closes the stream without notifying the listener. */
   close(): void {
     this.#stream?.close();
     this.#stream = null;
@@ -117,7 +126,9 @@ export class MemberConnection {
     this.#silentTicks = 0;
   }
 
-  /** The longer of the observer's own election timeout and the member's, by which that one speaks. */
+  /**
+   * The longer of the observer's election timeout and the member's, which determines the member's keepalive interval.
+   */
   get #electionTicks(): number {
     const { electionTicks, heartbeatMs } = this.#options;
     return Math.max(electionTicks, (this.status?.electionTimeoutMs ?? 0) / heartbeatMs);

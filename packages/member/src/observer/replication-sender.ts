@@ -1,14 +1,17 @@
 /**
- * A member's side of the lines to observers (replication-stream.ts): it tells them how it stands, sends its entries to those that follow it, and
- * passes their proposals and reads on to consensus. Raft knows nothing of observers, and nothing here waits for one.
+ * A member's end of the replication streams to observers (replication-stream.ts). It sends each observer the member's
+ * status, sends log entries to the observers that replicate from this member, and relays their proposals and ReadIndex
+ * requests to consensus. Raft does not know about observers, and nothing here waits for one.
  *
- *   end of a turn ─▶ for each observer that follows: the entries applied since, as far as its window allows ─▶ one write
+ *   end of a turn ─▶ for each replicating observer: the newly applied entries, up to its flow-control window ─▶ one write
  *
  * Invariants:
- *  - only applied entries are sent: they are committed, and the log in memory has them in their final form;
- *  - entries and read indexes go only to an observer of this member's history, whose log is a beginning of this member's (divergence-check.ts);
- *  - a read index is given after a round of consensus that began after the question came;
- *  - what an observer costs is bounded: a window of entries, a few reads, and no more of the log than followers may hold.
+ * - only applied entries are sent: they are committed, and the in-memory Raft log has their final form;
+ * - entries and read indexes are sent only to an observer whose Raft log is a prefix of this member's
+ *   (divergence-check.ts);
+ * - a read index is returned only after a ReadIndex round that started after the request arrived;
+ * - the cost of an observer is bounded: one window of entries, a few reads, and no more retained log than a follower
+ *   may hold back.
  */
 import {
   LogPosition,
@@ -65,15 +68,23 @@ export type ReplicationSenderOptions = Pick<
   "electionTicks" | "heartbeatMs" | "identity" | "streamLimits" | "log" | "maxLearners" | "timers"
 >;
 
-/** An observer that has a line to this member. All but the last field are what it has said of itself. */
+/**
+ * An observer with a replication stream to this member. All fields except `silentMs` are self-reported by the observer.
+ */
 export interface ConnectedObserver extends Omit<ObserverHello, "historyId" | "position" | "process">, ObserverProgress {
-  /** The time since it last said anything, in steps of a heartbeat. */
+  /** The time since the observer's last message, with the resolution of a heartbeat interval. */
   readonly silentMs: number;
 }
 
-/** Every observer has a line to every member, so this is the most observers of a cluster. */
+/**
+ * The maximum number of observers per member. Every observer connects to every member, so this is also the limit for
+ * the cluster.
+ */
 export const OBSERVERS_MAX = 512;
-/** An observer has one round of reads under way, for which it asks again twice a second. */
+/**
+ * The maximum number of pending ReadIndex requests per observer. An observer has one round in flight, and retries it
+ * twice a second.
+ */
 const READS_MAX = 64;
 const HELLO_BYTES_MAX = 4096;
 
@@ -83,7 +94,7 @@ export class ReplicationSender {
   readonly #disconnected = new DisconnectedObservers(OBSERVERS_MAX);
   readonly #limits: ReplicationStreamLimits;
   #sessions: readonly ObserverSession[] = [];
-  /** The frame that was made last in this turn. Observers that keep up all get the same one. */
+  /** The last frame of entries encoded in this event-loop turn. All observers that are caught up share it. */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
   #ticks = 0;
   #isStopped = false;
@@ -94,12 +105,14 @@ export class ReplicationSender {
     this.#limits = options.streamLimits ?? STREAM_LIMITS;
   }
 
-  /** False if {@link accept} may not be called: the member stops, or has as many observers as it can have. */
+  /**
+   * False if {@link accept} must not be called, because the member is stopping or has the maximum number of observers.
+   */
   get canAccept(): boolean {
     return !this.#isStopped && this.#sessions.length < OBSERVERS_MAX;
   }
 
-  /** Each once, by its line that has spoken last. */
+  /** The connected observers. An observer with several streams is listed once, from its most recently active stream. */
   get observers(): ConnectedObserver[] {
     const byId = new Map<bigint, ConnectedObserver>();
     for (const session of this.#sessions.toSorted((a, b) => b.silentTicks - a.silentTicks)) {
@@ -108,7 +121,7 @@ export class ReplicationSender {
     return [...byId.values()];
   }
 
-  /** The observers that had a line within the last hour and have none now, as they were last heard. */
+  /** The observers that disconnected within the past hour and have not reconnected, with their last reported state. */
   get disconnected(): ConnectedObserver[] {
     const connected = new Set(this.#sessions.map(({ hello }) => hello?.id));
     return this.#disconnected
@@ -116,7 +129,10 @@ export class ReplicationSender {
       .flatMap((each) => (connected.has(each.hello.id) ? [] : observerOf(each)));
   }
 
-  /** Observers that follow this member, or read its database, still need the entries after this index; Infinity if there is none. */
+  /**
+   * The index after which the Raft log must be retained for observers that replicate from this member or are loading
+   * its database; Infinity if there are none.
+   */
   get neededIndex(): number {
     let least = Number.POSITIVE_INFINITY;
     for (const { sentIndex, progress } of this.#sessions)
@@ -124,7 +140,7 @@ export class ReplicationSender {
     return least;
   }
 
-  /** Takes over a line that an observer has opened. */
+  /** Accepts a replication stream that an observer has opened, and returns its listener. */
   accept(stream: ReplicationStream): ReplicationStreamListener {
     const session = new ObserverSession(stream, this.#limits.windowBytes);
     this.#sessions = [...this.#sessions, session];
@@ -146,14 +162,16 @@ export class ReplicationSender {
     };
   }
 
-  /** Call at the end of each turn, when clients have their answers. Hot. */
+  /**
+   * Sends newly applied entries. Call at the end of each event-loop turn, after clients have their responses. Hot path.
+   */
   sendEntries(): void {
     const feeds = this.#sessions;
     for (let i = 0; i < feeds.length; i++) if (this.#replicate(feeds[i]!)) feeds[i]!.stream.flush();
     this.#shared = null;
   }
 
-  /** Call once a heartbeat. */
+  /** Closes idle streams and sends periodic statuses. Call once per heartbeat interval. */
   tick(): void {
     const { electionTicks } = this.#options;
     for (const session of this.#sessions) {
@@ -164,10 +182,10 @@ export class ReplicationSender {
     if (++this.#ticks % keepaliveTicksOf(electionTicks) === 0) this.broadcastStatus();
   }
 
-  /** Call when the leader has changed. */
+  /** Sends this member's status to all observers. Call when the leader changes. */
   broadcastStatus(): void {
     for (const session of this.#sessions) {
-      // An observer that reads nothing gets nothing more.
+      // Skip an observer that is not reading, so that its send queue stays bounded.
       if (session.hello === null || session.stream.waitingBytes > this.#limits.windowBytes) continue;
       this.#sendStatus(session);
       session.stream.flush();
@@ -225,7 +243,7 @@ export class ReplicationSender {
     }
   }
 
-  /** Sends what the observer lacks and has room for. Returns whether anything was sent. */
+  /** Sends the entries that the observer lacks, as far as its window allows. Returns true if anything was sent. */
   #replicate(session: ObserverSession): boolean {
     const { consensus, logStorage } = this.#deps;
     if (session.unchecked !== null && !this.#check(session)) {
@@ -236,7 +254,7 @@ export class ReplicationSender {
     while (session.sentIndex !== null && session.sentIndex < consensus.appliedIndex && !session.window.isFull()) {
       const from = nextIndex(session.sentIndex);
       if (from < logStorage.firstIndex()) {
-        // The observer sees from this that it needs another member's entries, or a database.
+        // The entries are compacted. The status shows the observer that it needs another source or a database transfer.
         session.sentIndex = null;
         this.#sendStatus(session);
         break;
@@ -255,7 +273,10 @@ export class ReplicationSender {
     return session.sentIndex !== before;
   }
 
-  /** Compares the observer's position with this member's history, once that has come so far. False if they turn out to differ. */
+  /**
+   * Checks the observer's log position against this member's history, once this member has applied that index. Returns
+   * false if they have diverged.
+   */
   #check(session: ObserverSession): boolean {
     const position = session.unchecked;
     if (position !== null && position.index <= this.#deps.consensus.appliedIndex) {
@@ -265,7 +286,10 @@ export class ReplicationSender {
     return !session.hasDiverged;
   }
 
-  /** A line outlives a process whose machine has lost power, so an observer is a copy only if the earlier line goes on speaking. */
+  /**
+   * Detects a foreign history ID and cloned observers. A stream stays open after a power loss, so an observer counts as
+   * a clone only if the earlier stream with its ID is still active.
+   */
   #checkIdentity(session: ObserverSession, { id, historyId, process }: ObserverHello): void {
     const { electionTicks, identity, log } = this.#options;
     const own = identity?.historyId ?? 0n;
@@ -297,21 +321,22 @@ export class ReplicationSender {
       readReady: () => {
         session.readCount--;
         if (!this.#sessions.includes(session)) return;
-        // A majority has just confirmed that nothing is committed beyond this index, and that no later term has a leader.
+        // A quorum has just confirmed that nothing is committed beyond this index and no later term has a leader, so an
+        // observer that is ahead has diverged.
         if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);
         const answer = { context, index: consensus.appliedIndex };
         if (this.#check(session)) session.stream.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
         else this.#sendStatus(session);
         session.stream.flush();
       },
-      // The observer asks again, or hears that the leader has changed.
+      // No response is needed: the observer retries, or learns from a status that the leader has changed.
       readFailed: () => {
         session.readCount--;
       },
     });
   }
 
-  /** `message.from` names the observer's source. */
+  /** Relays an observer's proposals to consensus. `message.from` is the member that the observer replicates from. */
   #relay(message: Message): void {
     const { consensus, space } = this.#deps;
     if (message.type !== MessageType.Prop || message.entries.length === 0) throw new MalformedMessage("no proposals");
@@ -319,11 +344,15 @@ export class ReplicationSender {
     this.#hurry(message.from);
     const relay = (): void => consensus.relay(message.entries, message.term);
     if (space.admitsRelayed(message.entries)) relay();
-    // The alarm enters the log first, so that the writes are refused when they are applied.
+    // Relay in the next turn: the NOSPACE alarm must enter the Raft log first, so that the writes are rejected when
+    // applied.
     else this.#options.timers.nextTurn(relay);
   }
 
-  /** An observer's client waits for entries that reach it through this source. */
+  /**
+   * Speeds up replication to `source`, because an observer's client is waiting for entries that arrive through that
+   * member.
+   */
   #hurry(source: NodeId): void {
     const { consensus, state } = this.#deps;
     if (state.membership.member(source) !== undefined) consensus.expediteCommit(source);
@@ -333,7 +362,7 @@ export class ReplicationSender {
     const { memberId, consensus, logStorage, state, network } = this.#deps;
     const { electionTicks, heartbeatMs, maxLearners } = this.#options;
     const { leaderInRaft: leader, term, appliedIndex } = consensus;
-    // A learner remembers a leader that is gone.
+    // A learner never times out its leader, so report no leader if the connection to it is down.
     const isLost = state.membership.member(memberId)?.isLearner !== false && network.activeSinceMs(leader) === null;
     const status: MemberStanding = {
       id: memberId,
@@ -362,16 +391,16 @@ export class ReplicationSender {
   }
 }
 
-/** What a member knows of one line. */
+/** A member's state for one replication stream to an observer. */
 class ObserverSession {
   readonly stream: ReplicationStream;
-  /** Frames of entries that the observer has not said to have stored. */
+  /** The flow-control window: frames of entries that the observer has not acknowledged as stored. */
   readonly window: Inflights;
   hello: ObserverHello | null = null;
   progress: ObserverProgress = ObserverProgress.zero();
-  /** The observer has been sent the entries up to here; null while it does not follow this member. */
+  /** The index of the last entry sent to the observer; null while it does not replicate from this member. */
   sentIndex: Index | null = null;
-  /** A position of the observer that lies beyond what this member has applied. */
+  /** A log position of the observer that cannot be checked yet, because this member has not applied that index. */
   unchecked: LogPosition | null = null;
   hasDiverged = false;
   isDuplicate = false;

@@ -1,22 +1,23 @@
 /**
- * The line between an observer and a member. An observer dials one to every member, and nobody dials an observer.
+ * The replication stream between an observer and a member. An observer dials every member; no member dials an observer.
  *
  *   observer (upstream.ts)                              member (replication-sender.ts)
- *     Hello      who it is, where its log ends   ──▶
- *                                                ◀──  Standing    leader, term, which entries it can send
- *     Follow     from here on                    ──▶                                        (one member: the source)
+ *     Hello      its identity and log position   ──▶
+ *                                                ◀──  Standing    status: leader, term, available entries
+ *     Follow     replicate from this position    ──▶                                        (one member: the source)
  *                                                ◀──  Entries     applied there, and so committed
- *     Progress   stored and applied so far       ──▶
- *     Read       for all reads that wait         ──▶                                        (the leader, if it has a line)
+ *     Progress   stored and applied indexes      ──▶
+ *     Read       one for all waiting reads       ──▶                                        (the leader, if connected)
  *                                                ◀──  ReadIndex
- *     Proposals  to enter the log in this term   ──▶                                        (the same)
+ *     Proposals  valid in this term only         ──▶                                        (the leader, if connected)
  *
- * A frame is one byte for its kind, and a message of api/src/messages/observing.ts or of raft. Frames of unknown kinds are skipped.
- * server/src/peers/observer-streams.ts carries frames over the peer port; tests and the simulator have lines of their own.
+ * A frame is one byte for its kind, followed by an observer message of packages/api or a Raft message. Frames of
+ * unknown kinds are skipped. The server carries frames over the peer port; tests and the simulator have their own
+ * implementations.
  *
  * Invariants:
- *  - frames arrive whole, once and in order, until the line ends;
- *  - a line never calls its owner from within a call by the owner, nor after `close`.
+ * - frames arrive complete, exactly once and in order, until the stream closes;
+ * - a stream never calls its listener from within a call by the listener, or after `close`.
  */
 import type { Init, MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage as MalformedWire } from "@quorate/protobuf";
@@ -24,32 +25,32 @@ import { MalformedMessage, type Message, messageSizeBytes, type SnapshotMetadata
 import type { ReplicationStreamLimits } from "../member-options.ts";
 
 export interface ReplicationStream {
-  /** Sends the frame with the next {@link flush} at the latest. The frame must not change any more. */
+  /** Queues a frame, to be sent by the next {@link flush} at the latest. The frame must not be modified afterwards. */
   send(frame: Uint8Array): void;
   flush(): void;
-  /** Bytes that were given to {@link send} and have not left this process. */
+  /** The number of bytes passed to {@link send} that have not yet left this process. */
   readonly waitingBytes: number;
   close(): void;
 }
 
 export interface ReplicationStreamListener {
-  /** The frame is transferred. */
+  /** Called with each complete frame. The listener takes ownership of the buffer. */
   received(frame: Uint8Array): void;
-  /** A part of a frame has come: the other end is alive, however long the frame takes. */
+  /** Called when part of a frame has arrived, which shows that the peer is alive however long the frame takes. */
   arriving(): void;
-  /** The line has ended, or has not come about. `why` is for people. */
+  /** Called when the stream has closed or could not be opened. `why` is a human-readable reason. */
   closed(why: string): void;
 }
 
-/** How an observer reaches members. */
+/** The transport through which an observer connects to members. */
 export interface UpstreamLink {
-  /** Peer URLs, one for each member, to try while no member of the observer's own list answers. */
+  /** Seed peer URLs, one per member, to try while no member in the observer's own member list responds. */
   readonly seeds: readonly string[];
-  /** Opens a line to the member at one of these peer URLs. Frames may be sent at once. */
+  /** Opens a replication stream to the member at one of these peer URLs. Frames may be sent immediately. */
   dial(urls: readonly string[], listener: ReplicationStreamListener): ReplicationStream;
   /**
-   * Fetches that member's whole database, which has applied `leastIndex`, into a file that belongs to the caller. Calls back once, and
-   * never synchronously. The result ends the transfer, which then fails.
+   * Downloads that member's database, applied at least up to `leastIndex`, into a file that the caller then owns. Calls
+   * `done` once, never synchronously. Returns a function that cancels the transfer, which then fails.
    */
   fetchDatabase(
     urls: readonly string[],
@@ -61,7 +62,7 @@ export interface UpstreamLink {
 export interface FetchedDatabase {
   readonly path: string;
   readonly metadata: SnapshotMetadata;
-  /** The member's checkpoint of the key index, which need not fit the database. Default: none. */
+  /** The donor's checkpoint of the key index, if any. It may not match the database. */
   readonly checkpoint?: Uint8Array | undefined;
 }
 
@@ -77,9 +78,9 @@ export const FrameKind = {
 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
-/** A line on which nothing has come for so many election timeouts is closed. */
+/** A stream is closed after this many election timeouts without incoming data. */
 export const SILENT_ELECTIONS_MAX = 10;
-/** The window is enough for 80 MB/s at a round trip of 50 ms. */
+/** The default flow-control limits. The window allows 80 MB/s at a round-trip time of 50 ms. */
 export const STREAM_LIMITS: ReplicationStreamLimits = {
   windowBytes: 4 * 1024 * 1024,
   confirmedBytes: 128 * 1024,
@@ -87,12 +88,15 @@ export const STREAM_LIMITS: ReplicationStreamLimits = {
 };
 const FRAME_BYTES_LEAST = 256;
 
-/** Each end says something after so many heartbeats, which is four times in an election timeout. */
+/** Returns the keepalive interval in ticks: each end sends a message four times per election timeout. */
 export function keepaliveTicksOf(electionTicks: number): number {
   return Math.max(1, Math.floor(electionTicks / 4));
 }
 
-/** How much of the window a frame of entries takes. Both ends count alike; the least size limits the number of frames. */
+/**
+ * Returns how many bytes of the flow-control window a frame of entries uses. Both ends count the same way; the minimum
+ * limits the number of frames.
+ */
 export function windowBytesOf(frame: Uint8Array): number {
   return Math.max(FRAME_BYTES_LEAST, frame.length);
 }
@@ -108,7 +112,7 @@ export function raftFrameOf(kind: FrameKind, message: Message): Uint8Array {
   return frame;
 }
 
-/** Whether reading a frame has failed for what the frame holds. */
+/** True if the error was caused by a frame with malformed content. */
 export function isMalformed(error: unknown): error is Error {
   return error instanceof MalformedMessage || error instanceof MalformedWire || error instanceof InexactInteger;
 }

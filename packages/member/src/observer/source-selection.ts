@@ -1,14 +1,19 @@
-/** What an observer concludes from how the members stand: who leads, and whose entries it follows. */
+/**
+ * Decides, from the statuses that members send an observer, who the leader is and which member the observer replicates
+ * from.
+ */
 import type { MemberStanding } from "@quorate/api/messages";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 
 export interface Leader {
-  /** {@link NO_NODE}: none is known. */
+  /** The leader's ID, or {@link NO_NODE} if no leader is known. */
   readonly id: NodeId;
   readonly term: number;
 }
 
-/** The leader that members name in the highest term, unless the observer has heard of a later term than that. */
+/**
+ * Returns the leader that members report for the highest term; no leader if the observer already knows of a later term.
+ */
 export function leaderAmong(statuses: readonly MemberStanding[], knownTerm: number): Leader {
   let found: Leader = { id: NO_NODE, term: knownTerm };
   for (const { leader, term } of statuses) {
@@ -20,24 +25,28 @@ export function leaderAmong(statuses: readonly MemberStanding[], knownTerm: numb
 export interface SourceCriteria {
   readonly observerId: bigint;
   readonly leader: Leader;
-  /** The end of the observer's log. */
+  /** The last index of the observer's Raft log. */
   readonly lastIndex: number;
-  /** Some member had applied so much an election timeout ago, or two. */
+  /** An index that some member had applied one to two election timeouts ago. Members below it are lagging. */
   readonly dueIndex: number;
-  /** The member that it follows; null: none. */
+  /** The member that the observer currently replicates from; null if there is none. */
   readonly source: MemberStanding | null;
-  /** The source's next standing waits behind its entries, so the last one does not show that it lags. */
+  /**
+   * True if the source's next status is queued after entries, so that its last status is stale and no evidence of lag.
+   */
   readonly isSourceBusy: boolean;
 }
 
 /**
- * The member to follow; null if there is none. The present source stays unless another is better, and these count, in this order:
+ * Returns the member to replicate from; null if there is none. The current source is kept unless another member ranks
+ * higher by these criteria, in this order:
  *
- *  1. it keeps up with the others, and follows the leader or leads;
- *  2. it still has the entries that the observer needs next, so that no database has to be sent;
- *  3. it does not lead: each observer costs its source a write in each turn, for which no client of the leader should wait.
+ * 1. it is not lagging, and it is the leader or follows the leader;
+ * 2. it still has the entries that the observer needs next, so that no database transfer is necessary;
+ * 3. it is not the leader: each observer costs its source one socket write per event-loop turn, which should not delay
+ *    the leader's clients.
  *
- * Among equals the ids decide, which spreads observers evenly.
+ * Ties are broken by the observer's ID, which spreads observers evenly.
  */
 export function sourceAmong(statuses: readonly MemberStanding[], criteria: SourceCriteria): MemberStanding | null {
   const { observerId, source } = criteria;
@@ -45,7 +54,7 @@ export function sourceAmong(statuses: readonly MemberStanding[], criteria: Sourc
   const highest = Math.max(...ranks);
   const best = statuses.filter((_each, i) => ranks[i] === highest);
   if (source !== null && best.includes(source)) return source;
-  // The lowest bit is set in ids that are made by chance.
+  // Skip the lowest bit, which is always set in randomly generated IDs.
   return best.length === 0 ? null : best[Number((observerId >> 1n) % BigInt(best.length))]!;
 }
 

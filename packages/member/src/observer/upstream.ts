@@ -1,17 +1,19 @@
 /**
- * The network of an observer. To its own raft an observer is a follower that is in no configuration, so it never votes or stands for
- * election, and its log, state and services are those of any member. This class speaks for the leader: it turns what members send
- * over their lines (replication-stream.ts) into the leader's messages, and takes what raft has for the leader to a member.
+ * The peer network of an observer. To its own Raft instance, an observer is a follower outside the configuration, so it
+ * never votes or campaigns, and its log, state machine and services are those of any member. This class stands in for
+ * the leader: it converts the frames of the replication streams (replication-stream.ts) into leader messages, and sends
+ * Raft's messages for the leader to a member.
  *
- *   Standing of all members ─▶ who leads, whom to follow (source-selection.ts)
- *   Entries of the source ───▶ MsgApp that commits them ──▶ raft ── MsgAppResp: stored ───────▶ Progress to the source
+ *   status of all members ───▶ who is the leader, which source to use (source-selection.ts)
+ *   Entries of the source ───▶ MsgApp that commits them ──▶ Raft ── MsgAppResp: stored ───────▶ Progress to the source
  *   its database ────────────▶ MsgSnap (database-fetch.ts) ▶      ── MsgProp, MsgReadIndex ────▶ the leader, or through
- *   ReadIndex ───────────────▶ MsgReadIndexResp ──────────▶                                     any member that knows it
+ *   ReadIndex ───────────────▶ MsgReadIndexResp ──────────▶                                     any of its followers
  *
  * Invariants:
- *  - the log holds committed entries only, so it is never cut back, and any member can continue it;
- *  - raft's term rises only with a leader or an entry of that term: proposals name it, and no other term takes them;
- *  - nothing is taken from a member that has found the observer's log to be of another history.
+ * - the Raft log holds only committed entries, so it is never truncated, and any member can continue it;
+ * - Raft's term increases only with a leader or an entry of that term: proposals carry the term, and are valid in no
+ *   other;
+ * - nothing is accepted from a member that has found the observer's log to have diverged.
  */
 import {
   LogPosition,
@@ -72,28 +74,28 @@ export type UpstreamOptions = Pick<
   | "timers"
 >;
 
-/** The cluster has another history than the observer's log. The observer can only begin again without its data. */
+/** The observer's Raft log has diverged from the cluster's history. The observer must discard its data and resync. */
 export class ObserverDiverged extends Error {
   readonly kind = "ObserverDiverged";
 }
 
-/** Another process runs with this observer's id, as after a copy of its machine. The copy can only begin again with an id of its own. */
+/** Another process runs with this observer's ID, as after cloning its machine. The clone must resync with a new ID. */
 export class ObserverCloned extends Error {
   readonly kind = "ObserverCloned";
 }
 
-/** How an observer stands with one member. */
+/** The state of an observer's connection to one member. */
 export interface UpstreamConnection {
-  /** As in the observer's list of members; {@link NO_NODE} for a seed. */
+  /** The member's ID in the observer's member list; {@link NO_NODE} for a seed URL. */
   readonly memberId: NodeId;
   readonly urls: readonly string[];
-  /** Null unless the member is connected and has spoken lately. */
+  /** The member's last status; null unless it is connected and has sent data recently. */
   readonly status: MemberStanding | null;
-  /** Why there is no line; "" if there is one, or nothing is known yet. */
+  /** Why the member is not connected; "" if it is connected, or no attempt has failed yet. */
   readonly problem: string;
 }
 
-/** Proposals are dropped, and their callers time out, while a line has so much to send. */
+/** Proposals are dropped, and their callers time out, while more bytes than this are queued on the stream. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Upstream implements PeerNetwork {
@@ -104,29 +106,35 @@ export class Upstream implements PeerNetwork {
   readonly #fetch: DatabaseFetch;
   readonly #keepaliveTicks: number;
   readonly #confirmedBytes: number;
-  /** By the id in the observer's list of members. Another member may have that address by now, and says so in its standing. */
+  /**
+   * The connections by member ID in the observer's member list. Another member may have taken over the address; its
+   * status then shows its real ID.
+   */
   readonly #members = new Map<NodeId, MemberConnection>();
-  /** There are lines to the link's seeds only while no other is of use. */
+  /** Connections to the seed URLs. They exist only while no known member responds. */
   #seeds: readonly MemberConnection[] = [];
   #connections: readonly MemberConnection[] = [];
   #leader: Leader = { id: NO_NODE, term: 0 };
   #source: MemberConnection | null = null;
-  /** The line for proposals and reads. */
+  /** The connection on which proposals and ReadIndex requests are sent. */
   #route: MemberConnection | null = null;
   #storedIndex: number;
-  /** The part of the source's window that the entries take of which it has not heard yet that they are stored. */
+  /** The bytes of the source's flow-control window taken by entries that have not been acknowledged as stored. */
   #unconfirmedBytes = 0;
-  /** The highest applied index among the members, as it was at the last election timeout and at the one before. */
+  /** The highest applied index among the members, sampled at the last election timeout and at the one before. */
   #highestIndex = 0;
   #dueIndex = 0;
   #ticks = 0;
-  /** The last tick at which the observer had a source, and had applied all that was due. */
+  /** The last tick at which the observer had a source and no replication lag. */
   #keptUpTick = 0;
   #isLeaving = false;
   #isRejected = false;
   #isStopped = false;
 
-  /** `failed` gets {@link ObserverDiverged}, {@link ObserverCloned}, or an error that names a setting which differs from the cluster's. */
+  /**
+   * `failed` is called with {@link ObserverDiverged}, {@link ObserverCloned}, or an error naming a setting that differs
+   * from the cluster's.
+   */
   constructor(deps: UpstreamDeps, options: UpstreamOptions, failed: (error: Error) => void) {
     this.#deps = deps;
     this.#options = options;
@@ -151,7 +159,8 @@ export class Upstream implements PeerNetwork {
       ended: () => this.#reevaluate(),
     };
     this.#fetch = new DatabaseFetch(deps, options, {
-      // The giver sees only that the transfer has ended, and reading may take longer than it keeps the next entries by itself.
+      // Make the donor retain its Raft log: it does so only briefly after a transfer, and loading the database can take
+      // longer.
       arrived: (donor) => {
         this.#sendProgress(donor);
         donor.flush();
@@ -163,29 +172,32 @@ export class Upstream implements PeerNetwork {
     });
   }
 
-  /** The member whose entries the observer follows; {@link NO_NODE}: none. */
+  /** The member that the observer replicates from; {@link NO_NODE} if there is none. */
   get sourceId(): NodeId {
     return this.#source?.status?.id ?? NO_NODE;
   }
 
-  /** A member's whole database is being fetched or read. */
+  /** True while a member's database is being downloaded or loaded. */
   get isFetching(): boolean {
     return this.#fetch.isUnderWay;
   }
 
-  /** How many databases it has fetched and installed since its start. */
+  /** The number of databases fetched and installed since the observer started. */
   get fetchedCount(): number {
     return this.#fetch.count;
   }
 
-  /** Entries that it lacks although a member had applied them an election timeout ago. Later ones are only on their way. */
+  /**
+   * The replication lag in entries: those not applied here although a member had applied them an election timeout ago.
+   * Newer entries count as in flight.
+   */
   get entriesBehind(): number {
-    // On a slow link the word of how far the source has come waits behind the entries.
+    // On a slow link the source's status is queued after the entries, so the lag is unknown but at least 1.
     const leastCount = this.#source?.isBackedUp === true ? 1 : 0;
     return Math.max(leastCount, this.#dueIndex - this.#deps.consensus.appliedIndex);
   }
 
-  /** For how long it has been behind or without a source; 0 while it keeps up. */
+  /** How long the observer has been lagging or without a source; 0 while it is caught up. */
   get behindMs(): number {
     return (this.#ticks - this.#keptUpTick) * this.#options.heartbeatMs;
   }
@@ -200,7 +212,7 @@ export class Upstream implements PeerNetwork {
     }));
   }
 
-  /** Tells the members that this observer is about to stop in order, so that none reports it as lost. */
+  /** Notifies the members of a clean shutdown, so that none of them reports this observer as lost. */
   announceShutdown(): void {
     this.#isLeaving = true;
     for (const connection of this.#connections) this.#sendProgress(connection);
@@ -230,13 +242,13 @@ export class Upstream implements PeerNetwork {
     const connection = new MemberConnection(urls, this.#deps.link, this.#options, this.#connectionListener);
     this.#members.set(id, connection);
     this.#listConnections();
-    // Not now: an entry may be half applied, and the hello tells what is applied.
+    // Dial in the next turn: an entry may be partly applied right now, and the Hello frame reports the applied state.
     this.#options.timers.nextTurn(() => {
       if (this.#connections.includes(connection)) connection.dial();
     });
   }
 
-  /** Nobody dials an observer, so there is no stranger to answer. */
+  /** No-op: no member dials an observer, so it never has to respond to an unknown peer. */
   addRemote(): void {}
 
   removePeer(id: NodeId): void {
@@ -250,7 +262,7 @@ export class Upstream implements PeerNetwork {
     return this.#connections.find((each) => each.isResponsive && each.status!.id === id)?.sinceMs ?? null;
   }
 
-  /** Call once a heartbeat. */
+  /** Call once per heartbeat interval. */
   tick(): void {
     const { electionTicks } = this.#options;
     for (const connection of this.#connections) if (!this.#isStopped) connection.tick();
@@ -290,7 +302,10 @@ export class Upstream implements PeerNetwork {
     return this.#connections.filter(({ isResponsive }) => isResponsive);
   }
 
-  /** A member has the history of its leader, even if it has not come far enough to see that the observer's is another. */
+  /**
+   * Returns the responsive members that the observer may use. If a leader reports divergence, its followers are
+   * excluded too, even those that lag too much to detect it.
+   */
   #usable(): MemberConnection[] {
     const responsive = this.#responsive();
     const foreign = responsive.flatMap(({ status }) => (status!.hasDiverged ? [status!.id] : []));
@@ -300,13 +315,16 @@ export class Upstream implements PeerNetwork {
     });
   }
 
-  /** All members that the observer knows may have been replaced while it was away. */
+  /**
+   * Connects to the seed URLs while no known member responds: all members may have been replaced while the observer was
+   * offline.
+   */
   #updateSeeds(): void {
     const isLost = ![...this.#members.values()].some(({ isResponsive }) => isResponsive);
     const { link } = this.#deps;
     const known = [...this.#members.values()].flatMap(({ urls }) => urls);
     const wanted = isLost ? link.seeds.filter((url) => !known.includes(url)) : [];
-    // The seeds may change, as DNS does. One that answers stays in any case, until a member does.
+    // The seeds can change, for example with DNS. A responsive seed is kept anyway until a known member responds.
     const kept = this.#seeds.filter(({ urls, isResponsive }) => wanted.includes(urls[0]!) || (isLost && isResponsive));
     for (const seed of this.#seeds) if (!kept.includes(seed)) seed.close();
     const added = wanted.filter((url) => !kept.some(({ urls }) => urls[0] === url));
@@ -318,8 +336,9 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Asks each leader once for a read index that nobody waits for. If the observer is ahead of that cluster, only this shows it: a member
-   * that merely lags looks the same, but no majority confirms it. A leader without a line is asked through its followers.
+   * Sends each leader one ReadIndex request purely as a divergence check. It is the only way to detect that the
+   * observer is ahead of the cluster: a lagging member looks the same, but a quorum does not confirm its index. A
+   * leader that is not connected is reached through its followers.
    */
   #verifyLeader(connection: MemberConnection): void {
     const { status } = connection;
@@ -338,7 +357,8 @@ export class Upstream implements PeerNetwork {
   #received(connection: MemberConnection, frame: Uint8Array): void {
     if (frame[0] === FrameKind.Standing) {
       const status = MemberStanding.decode(frame, 1);
-      // The source has stopped, or has not got the request yet. Entries that come twice do no harm.
+      // The source has stopped sending, or has not received Follow yet. Choose a source again; duplicate entries are
+      // harmless.
       if (connection === this.#source && !status.isFeeding) this.#source = null;
       connection.status = status;
       return this.#reevaluate();
@@ -354,12 +374,14 @@ export class Upstream implements PeerNetwork {
     }
   }
 
-  /** Gives raft those of these committed entries that it lacks. Without any, it only hears who leads. */
+  /**
+   * Passes Raft those of these committed entries that it lacks. With no entries, the message only announces the leader.
+   */
   #append(entries: readonly Entry[]): void {
     const { consensus, observerId } = this.#deps;
     const last = consensus.lastEntry;
     const knownCount = entries.length === 0 ? 0 : last.index + 1 - entries[0]!.index;
-    // They answer an earlier request, and those for the present one follow.
+    // There is a gap: these entries belong to an earlier Follow request, and those for the current request come later.
     if (knownCount < 0) return;
     const message = new Message(MessageType.App, observerId, this.#leader.id);
     message.index = index(last.index);
@@ -406,7 +428,7 @@ export class Upstream implements PeerNetwork {
     connection.send(frameOf(FrameKind.Progress, ObserverProgress, progress));
   }
 
-  /** Decides anew who leads, where requests go and whom the observer follows. */
+  /** Re-evaluates who the leader is, where requests are sent, and which member is the source. */
   #reevaluate(): void {
     if (this.#isStopped) return;
     const usable = this.#usable();
@@ -420,7 +442,8 @@ export class Upstream implements PeerNetwork {
     if (leader.id !== before.id || leader.term !== before.term) this.#reportLeaderToRaft();
     if (this.#fetch.isUnderWay) this.#fetch.checkDonor();
     else this.#chooseSource(usable);
-    // A follower that forwards a request hears at once when it is committed, so the source is the best of them.
+    // Without a direct connection to the leader, prefer the source: a follower that forwards a request learns of its
+    // commit immediately.
     const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
     this.flush();
@@ -431,7 +454,10 @@ export class Upstream implements PeerNetwork {
     else this.#append(NO_ENTRIES);
   }
 
-  /** Ends the observer if it is a copy, or if, twice in a row, the only members with a leader are those that it cannot follow. */
+  /**
+   * Shuts the observer down if it is a clone, or if in two consecutive checks all members that have a leader are
+   * incompatible with it.
+   */
   #checkRejection(): void {
     const { maxLearners } = this.#options;
     if (this.#responsive().some(({ status }) => status!.isDuplicate)) {
@@ -459,7 +485,8 @@ export class Upstream implements PeerNetwork {
 
   #chooseSource(usable: readonly MemberConnection[]): void {
     const { consensus } = this.#deps;
-    // At the start the members get a moment to answer, or the quickest would be everybody's source.
+    // At startup, give all members a moment to respond; otherwise the fastest member would become every observer's
+    // source.
     const isEarly = this.#ticks < this.#keepaliveTicks;
     if (isEarly && this.#connections.some(({ status, problem }) => status === null && problem === "")) return;
     const lastIndex = consensus.lastEntry.index;

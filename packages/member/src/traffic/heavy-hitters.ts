@@ -1,17 +1,17 @@
 /**
- * Says which clients ask too much of a member. It goes by amounts and never by time: when a disk is slow or one client is greedy, the
- * calls of all the others take long as well.
+ * Detects heavy hitters: clients that overload a member. It uses volumes and never latencies, because a slow disk or
+ * one heavy client also makes all other clients' calls slow.
  */
 import { OTHERS, type Usage, type UsageTables, usageIdOf } from "@quorate/api/messages";
 import type { HeavyHitter } from "@quorate/health";
 
-/** Clients are judged by their average over this time. */
+/** A client's rates are averaged over this window. */
 export const HEAVY_HITTER_WINDOW_MS = 15_000;
-/** Fewer calls are a list or two, however large. */
+/** A client with fewer calls is not reported: that is just one or two listings, however large. */
 const CALLS_MIN = 10;
 const REPORTED_MAX = 5;
 
-/** From these amounts a second on, one client takes a good part of a member's thread, or of a slow network. */
+/** The per-second rates at which one client uses a large share of a member's CPU time, or of a slow network. */
 const LIMITS = [
   { excess: "reads", figure: "bytesOut", perSecond: 10e6 },
   { excess: "writes", figure: "bytesIn", perSecond: 10e6 },
@@ -19,12 +19,12 @@ const LIMITS = [
   { excess: "calls", figure: "calls", perSecond: 50_000 },
 ] as const;
 
-/** `tables` have the sums of `spanMs`. The heaviest client comes first. */
+/** Returns the heavy hitters, heaviest first. `tables` hold the totals for a period of `spanMs`. */
 export function heavyHittersIn({ clients, details }: UsageTables, spanMs: number): HeavyHitter[] {
   const seconds = Math.max(spanMs, HEAVY_HITTER_WINDOW_MS) / 1000;
   const findingsOf = (client: Usage): HeavyHitter[] => {
     const own = details.filter((row) => usageIdOf(row, "clients") === usageIdOf(client, "clients"));
-    // A backup has to read everything.
+    // Snapshot calls do not count, because a backup has to read everything.
     const backup = own.find(({ method }) => method === "Snapshot");
     for (const { excess, figure, perSecond: limit } of LIMITS) {
       const perSecond = Math.round((client[figure] - (backup?.[figure] ?? 0)) / seconds);

@@ -1,6 +1,7 @@
 /**
- * Says under which prefix a key or a range is counted: its first two folders, which are a kind of object to Kubernetes and a part of
- * an application to most others. A second folder that looks like an id is left out, for there would be no end of them.
+ * Maps a key or range to the prefix under which its traffic is counted: its first two path segments, which identify a
+ * resource type in Kubernetes and a component in most other applications. A second segment that looks like an ID is
+ * dropped, to keep the cardinality bounded.
  *
  *     /registry/pods/default/web-0   /registry/pods/      users/1042/name   users/
  *     app/config/colour              app/config/          job17             job
@@ -13,11 +14,11 @@ import { Sampler } from "./sampler.ts";
 const SLASH = 0x2f;
 
 export class Prefix {
-  /** Tells it from the others that are in use. A prefix that was forgotten comes back with another number. */
+  /** A unique number among the prefixes in use. An evicted prefix gets a new number when it is seen again. */
   readonly number: number;
   readonly bytes: Uint8Array;
   readonly label: string;
-  /** How many folders it names: 0, 1 or 2. */
+  /** The number of path segments in the prefix: 0, 1 or 2. */
   readonly segments: number;
 
   constructor(number: number, bytes: Uint8Array, label: string) {
@@ -28,26 +29,32 @@ export class Prefix {
   }
 }
 
-/** For calls that name no key. */
+/** The prefix for calls that have no key. */
 export const NO_PREFIX: Prefix = new Prefix(0, NO_BYTES, "");
 const OTHER_PREFIXES = new Prefix(1, NO_BYTES, OTHERS);
 
 const PREFIX_BYTES_MAX = 64;
 const SLOTS = 1024;
-/** Numbers begin anew here, so that they stay small integers. Far fewer prefixes are in use at a time. */
+/**
+ * Prefix numbers wrap around here, so that they stay small integers for V8. Far fewer prefixes are in use at a time.
+ */
 const NUMBERS_END = 1 << 22;
-/** So many new prefixes are taken between two calls of `reset`, and beyond them one in {@link SAMPLED_ONE_IN}. */
+/**
+ * The number of new prefixes admitted between two calls of `reset`. Beyond that, one in {@link SAMPLED_ONE_IN} is
+ * admitted.
+ */
 const NEW_PREFIXES_MAX = 256;
 const SAMPLED_ONE_IN = 128;
 
 /**
- * Finds the prefixes of keys, without allocating for those that it has seen. A new one costs as much as a whole call, so in a flood of
- * them only a sample is taken ("sample and hold"), and the rest count as others. One that is used much is soon in the sample.
+ * Finds the prefixes of keys, without allocating for known prefixes. Adding a prefix costs as much as a whole call, so
+ * in a flood of new prefixes only a sample is added ("sample and hold"), and the rest are counted as "others". A
+ * frequently used prefix is sampled soon.
  */
 export class Prefixes {
-  /** By their hash. A new prefix takes the place of the one that was there. */
+  /** A direct-mapped cache by hash: a new prefix evicts the one in its slot. */
   readonly #slots: (Prefix | null)[] = new Array(SLOTS).fill(null);
-  /** Keys come in runs under one prefix, and a comparison is quicker than the search. */
+  /** The last prefix found. Consecutive keys often share a prefix, and comparing is faster than the hash lookup. */
   #last: Prefix = NO_PREFIX;
   #nextNumber = 2;
   readonly #sampler = new Sampler(NEW_PREFIXES_MAX, SAMPLED_ONE_IN);
@@ -56,7 +63,10 @@ export class Prefixes {
     this.#sampler.reset();
   }
 
-  /** The prefix of the key `buffer[start, end)`, which is borrowed. `isCostly`: the call is never left out of a sample. Hot. */
+  /**
+   * Returns the prefix of the key `buffer[start, end)`, without retaining the buffer. `isCostly` bypasses sampling. Hot
+   * path.
+   */
   ofKey(buffer: Uint8Array, start: number, end: number, isCostly: boolean): Prefix {
     const cut = Math.min(end, start + PREFIX_BYTES_MAX);
     const { bytes, segments } = this.#last;
@@ -81,13 +91,16 @@ export class Prefixes {
       : OTHER_PREFIXES;
   }
 
-  /** The prefix of what all keys of a range begin with, so that all pages of a list count alike. `rangeEnd` as in requests. */
+  /**
+   * Returns the prefix that all keys of a range share, so that all pages of a listing are counted together. `rangeEnd`
+   * is as in a RangeRequest.
+   */
   ofRange(key: Uint8Array, rangeEnd: Uint8Array): Prefix {
     if (rangeEnd.length === 0) return this.ofKey(key, 0, key.length, false);
     if (rangeEnd.length === 1 && rangeEnd[0] === 0) return this.ofKey(key, 0, 0, true);
     let shared = 0;
     while (shared < Math.min(key.length, PREFIX_BYTES_MAX) && key[shared] === rangeEnd[shared]) shared++;
-    // "app/" ends at "app0".
+    // A prefix range ends at the prefix with its last byte incremented: "app/" ends at "app0".
     if (rangeEnd.length === shared + 1 && rangeEnd[shared] === key[shared]! + 1) shared++;
     return this.ofKey(key, 0, shared, true);
   }
@@ -104,7 +117,10 @@ export class Prefixes {
   }
 }
 
-/** Where the prefix of the key `buffer[start, end)` ends. A key without a folder counts up to its first digit. */
+/**
+ * Returns the end offset of the prefix of the key `buffer[start, end)`. For a key without a slash, the prefix ends at
+ * the first digit.
+ */
 function prefixEndOf(buffer: Uint8Array, start: number, end: number): number {
   let at = start < end && buffer[start] === SLASH ? start + 1 : start;
   let firstDigit = end;
@@ -113,10 +129,12 @@ function prefixEndOf(buffer: Uint8Array, start: number, end: number): number {
   return nameEndOf(buffer, at + 1, end);
 }
 
-/** Where the folder that begins at `start` ends; `start` if there is none, or if it is an id. */
+/**
+ * Returns the end offset of the path segment at `start`; `start` itself if there is no segment or it looks like an ID.
+ */
 function nameEndOf(buffer: Uint8Array, start: number, end: number): number {
   let at = start;
-  // "v1" and "events.k8s.io" are names. What begins with a digit, or has two, is an id.
+  // "v1" and "events.k8s.io" are names. A segment that starts with a digit, or contains two digits, is an ID.
   let digits = at < end && isDigit(buffer[at]!) ? 1 : 0;
   for (; at < end && digits < 2; at++) {
     if (buffer[at] === SLASH) return at + 1;
@@ -125,7 +143,7 @@ function nameEndOf(buffer: Uint8Array, start: number, end: number): number {
   return start;
 }
 
-/** Compares from the end, where prefixes differ. */
+/** True if `bytes` occurs in `buffer` at `start`. Compares backwards, because prefixes usually differ at the end. */
 function isAt(bytes: Uint8Array, buffer: Uint8Array, start: number): boolean {
   let i = bytes.length - 1;
   while (i >= 0 && bytes[i] === buffer[start + i]) i--;
@@ -136,7 +154,7 @@ function isDigit(byte: number): boolean {
   return byte >= 0x30 && byte <= 0x39;
 }
 
-/** What a client has chosen as text that terminals, logs and pages can show. */
+/** Escapes client-supplied bytes so that they are safe to show in terminals, log output and web pages. */
 export function printable(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString("latin1");
   return /^[ !#-[\]-~]*$/.test(text) ? text : quoted(bytes).slice(1, -1);

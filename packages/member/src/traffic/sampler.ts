@@ -1,12 +1,15 @@
-/** Takes everything while little comes, and a sample of a flood. */
+/** Counts every event while the rate is low, and only a sample of events in a flood. */
 export class Sampler {
   readonly #exactMax: number;
   readonly #oneIn: number;
   #exactLeft: number;
-  /** A congruential sequence picks the sample. A plain count could fall in step with a client's loop. */
+  /**
+   * The state of a linear congruential generator that picks the sample. A plain counter could synchronize with a
+   * client's loop.
+   */
   #random = 0;
 
-  /** Between two calls of {@link reset} it takes `exactMax` things, and beyond them one in `oneIn`. */
+  /** Between two calls of {@link reset}, the first `exactMax` events are all counted, and after that one in `oneIn`. */
   constructor(exactMax: number, oneIn: number) {
     this.#exactMax = exactMax;
     this.#oneIn = oneIn;
@@ -17,7 +20,7 @@ export class Sampler {
     this.#exactLeft = this.#exactMax;
   }
 
-  /** For how many the next thing stands: 1, `oneIn`, or 0 if it is left out. Hot. */
+  /** Returns the weight of the next event: 1, `oneIn`, or 0 if it is not sampled. Hot path. */
   weigh(): number {
     if (this.#exactLeft > 0) {
       this.#exactLeft--;

@@ -1,17 +1,20 @@
 /**
- * Counts what each client asks of this member, by method and prefix, for `quorate top` and the finding about greedy clients. The server
- * tells it of the messages and the end of every call, whichever face it came by. Services add what only they know.
+ * Per-client traffic accounting by method and key prefix, for `quorate top` and the heavy-hitter finding. The server
+ * reports the messages and the end of every call, whether it came over gRPC or HTTP. Services add the figures that only
+ * they know.
  *
  *     request ── its key ─▶ Prefix, kept in `call.usage` ─┐
- *     connection ── address, program; the call's user ────┼─▶ Account ── every 5 s, or when there are too many ─▶ UsageRecord
+ *     connection ── address, program; the call's user ────┼─▶ Account ── every 5 s, or when there are too many ─▶ UsageHistory
  *     method ─────────────────────────────────────────────┘
  *
- * A call is booked when it ends, for its user is not known before the gate has seen it. A stream is booked with each message that it
- * sends. Calls that the server does not tell of, such as those that a lock makes, have no `usage` and are not booked.
+ * A unary call is counted when it ends, because its user is unknown until it is authenticated. A stream is counted with
+ * each message that it sends. Calls that the server does not report, such as the inner calls of a lock, have no `usage`
+ * and are not counted.
  *
- * A read of one key is so cheap that booking it would add a fiftieth. So in a flood of them only a sample is booked, each for several.
+ * A single-key read is so cheap that counting it would add 2%. So in a flood of such reads only a weighted sample is
+ * counted.
  *
- * Hot: bench/traffic.ts. A unary call of a known client and prefix reads no clock and allocates nothing.
+ * Hot path: bench/traffic.ts. A unary call of a known client and prefix reads no clock and allocates nothing.
  */
 import { METHODS_BY_PATH, type MethodRow } from "@quorate/api";
 import type { TopResponse, Usage } from "@quorate/api/messages";
@@ -24,38 +27,44 @@ import { NO_PREFIX, Prefix, Prefixes, printable } from "./key-prefixes.ts";
 import { Sampler } from "./sampler.ts";
 import { UsageHistory } from "./usage-history.ts";
 
-/** Accounts between two transfers to the record. A transfer of so many holds the loop for a few milliseconds. */
+/**
+ * The maximum number of accounts between two transfers to the usage history. Transferring this many blocks the event
+ * loop for a few milliseconds.
+ */
 const ACCOUNTS_MAX = 2048;
-/** Longer names of users and programs are cut. */
+/** Longer user and program names are truncated. */
 const NAME_BYTES_MAX = 80;
-/** A request of this size costs more than a new prefix does. */
+/** A request of this size costs more than adding a new prefix, so it bypasses prefix sampling. */
 const COSTLY_BYTES = 16 * 1024;
-/** So many reads of one key are booked between two sweeps, and beyond them one in {@link READS_PER_SAMPLE}. */
+/**
+ * The number of single-key reads counted exactly between two sweeps. Beyond that, one in {@link READS_PER_SAMPLE} is
+ * counted.
+ */
 const EXACT_READS_MAX = 2500;
 const READS_PER_SAMPLE = 16;
-/** Tags of the fields 1 and 2, which are the key and the end of the range. */
+/** The protobuf tags of the request fields 1 (`key`) and 2 (`range_end`). */
 const [KEY_TAG, RANGE_END_TAG] = [0x0a, 0x12];
 
-/** What services and the server's hooks both see of a call. */
+/** The properties of a call that both the services and the server's hooks can see. */
 type CountedCall = Pick<ServerCall, "connection" | "metadata" | "path" | "state" | "usage">;
 
-/** The keys of a watcher, in the watch hub's form. */
+/** The key range of a watcher, in the watch hub's representation. */
 interface WatchedKeys {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array | "open" | null;
 }
 
 export class Traffic {
-  /** Those who asked too much when the last bucket was closed. */
+  /** The clients that were overloading this member when the last bucket was closed. */
   heavyHitters: readonly HeavyHitter[] = [];
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #history: UsageHistory;
   readonly #prefixes = new Prefixes();
   readonly #methods = new Map([...METHODS_BY_PATH.values()].map((row, i) => [row.path, new CountedMethod(row, i)]));
-  /** The clients and accounts since the last transfer. */
+  /** The clients and accounts seen since the last transfer to the usage history. */
   readonly #clients = new Map<string, Client>();
   #accounts: Account[] = [];
-  /** Calls come in runs of one method, and events in runs for the watchers of one range. */
+  /** One-entry caches: consecutive calls often have the same method, and consecutive events the same watched range. */
   #lastPath = "";
   #lastMethod: CountedMethod | undefined = undefined;
   #lastWatched: WatchedKeys | null = null;
@@ -67,7 +76,9 @@ export class Traffic {
     this.#history = new UsageHistory(clock.monotonicMs());
   }
 
-  /** A message of the client has arrived: `buffer[start, start + bytes)`, borrowed and not checked yet. */
+  /**
+   * Records a request message, `buffer[start, start + bytes)`. The message is not validated yet, and is not retained.
+   */
   received(call: CountedCall, buffer: Uint8Array, start: number, bytes: number): void {
     const method = this.#methodOf(call.path);
     if (method === undefined) return;
@@ -84,12 +95,12 @@ export class Traffic {
     stream.requestBytes += bytes;
   }
 
-  /** A message is sent to the client. */
+  /** Records a response message sent to the client. */
   sent(call: CountedCall, bytes: number): void {
     if (call.usage instanceof OpenStream) this.#countStream(call, call.usage).bytesOut += bytes;
   }
 
-  /** The call has ended, `tookMs` after it began. */
+  /** Records the end of a call that took `tookMs`. */
   ended(call: ObservedCall, code: number, tookMs: number): void {
     const { usage } = call;
     if (usage === undefined) return;
@@ -107,12 +118,12 @@ export class Traffic {
     if (!method.waitsForOthers) account.timeMicros += weight * tookMs * 1000;
   }
 
-  /** A unary call is about these keys, which are not at the beginning of its request. */
+  /** Sets the keys under which a unary call is counted, for requests that do not start with their key. */
   setKeys(call: CountedCall, key: Uint8Array, rangeEnd: Uint8Array): void {
     if (call.usage !== undefined) call.usage = this.#prefixes.ofRange(key, rangeEnd);
   }
 
-  /** What a watch stream sends next is about these keys. */
+  /** Sets the keys under which the next messages of a watch stream are counted. */
   setWatchedKeys(call: CountedCall, keys: WatchedKeys): void {
     if (!(call.usage instanceof OpenStream)) return;
     if (keys !== this.#lastWatched) {
@@ -124,14 +135,14 @@ export class Traffic {
     call.usage.prefix = this.#lastWatchedPrefix;
   }
 
-  /** Adds to a figure of a call, which may have ended. */
+  /** Adds `amount` to one of a call's usage figures. The call may already have ended. */
   charge(call: CountedCall, figure: "changes" | "scannedKeys" | "timeMicros", amount: number): void {
     const { usage } = call;
     if (usage === undefined || amount === 0) return;
     this.#accountOf(call, this.#methodOf(call.path)!, prefixOf(usage))[figure] += weightOf(usage) * amount;
   }
 
-  /** Call about twice a second. */
+  /** Resets the samplers, and closes the current bucket when it is due. Call about twice a second. */
   sweep(nowMs: number): void {
     this.#prefixes.reset();
     this.#readSampler.reset();
@@ -142,7 +153,7 @@ export class Traffic {
     this.heavyHitters = heavyHittersIn(tables, nowMs - fromMs);
   }
 
-  /** What was used in the last `lastMs`, up to this moment. */
+  /** Returns the usage of the last `lastMs` milliseconds, up to now. */
   top(lastMs: number): Omit<TopResponse, "header"> {
     const nowMs = this.#clock.monotonicMs();
     this.#transfer();
@@ -153,12 +164,15 @@ export class Traffic {
 
   #methodOf(path: string): CountedMethod | undefined {
     if (path !== this.#lastPath) this.#lastMethod = this.#methods.get(path);
-    // The very same string is compared much faster than an equal one.
+    // Always store the latest string: comparing identical strings is much faster than comparing equal ones.
     this.#lastPath = path;
     return this.#lastMethod;
   }
 
-  /** Every encoder in use writes fields in the order of their numbers. A request in another order counts as one without a key. */
+  /**
+   * Extracts the key prefix from an encoded request. All known encoders write fields in numeric order; a request in
+   * another order is counted as having no key.
+   */
   #prefixIn(method: CountedMethod, buffer: Uint8Array, start: number, end: number): Prefix {
     const keyEnd = fieldEndOf(buffer, start, end, KEY_TAG);
     if (keyEnd < 0) return NO_PREFIX;
@@ -181,7 +195,8 @@ export class Traffic {
   #accountOf(call: CountedCall, method: CountedMethod, prefix: Prefix): Account {
     if (this.#accounts.length >= ACCOUNTS_MAX) this.#transfer();
     let client = call.connection.state as Client | undefined;
-    // The gate does not look at the callers of locks and elections. They have granted a lease before, as a rule on this connection.
+    // Lock and election calls are not authenticated themselves. Use the connection's last user, who has usually just
+    // granted the lease.
     const user = userOf(call) ?? (method.isByParts ? (client?.loggedInAs ?? "") : "");
     if (client === undefined || client.isTransferred || client.loggedInAs !== user) client = this.#clientOf(call, user);
     const number = prefix.number * METHODS_MAX + method.number;
@@ -192,7 +207,7 @@ export class Traffic {
     return client.last!;
   }
 
-  /** Finds the client of a call, and keeps it with the connection. */
+  /** Finds or creates the client of a call, and caches it on the connection. */
   #clientOf(call: CountedCall, user: string): Client {
     const before = call.connection.state as Client | undefined;
     const address = before?.address ?? addressOf(call).text;
@@ -218,7 +233,7 @@ export class Traffic {
     for (const account of this.#accounts) account.timeMicros = Math.round(account.timeMicros);
     this.#history.add(this.#accounts);
     this.#accounts = [];
-    // Idle connections keep their clients, and must not keep the accounts.
+    // Idle connections still reference their Client, which must not keep its accounts in memory.
     for (const client of this.#clients.values()) {
       client.isTransferred = true;
       client.accounts.clear();
@@ -227,23 +242,23 @@ export class Traffic {
   }
 }
 
-/** More than the table of methods has rows. */
+/** An upper bound on the number of rows in the method table. */
 const METHODS_MAX = 128;
 const RANGES = /KV\/(Range|RangeStream|DeleteRange)$/;
 const SINGLE_KEYS = /(KV\/Put|Lock\/\w+|Election\/(Campaign|Leader|Observe))$/;
 const WAITING = /\/(Watch|LeaseKeepAlive|Lock|Campaign|Observe)$/;
 
-/** How the calls of a method are counted. */
+/** Describes how the calls of one gRPC method are counted. */
 class CountedMethod {
   readonly number: number;
   readonly name: string;
-  /** What its request begins with. */
+  /** Whether the request starts with a key, with a key range, or with neither. */
   readonly keys: "none" | "key" | "range";
   readonly isStream: boolean;
   readonly isPut: boolean;
   readonly isRange: boolean;
   readonly isByParts: boolean;
-  /** How long its calls last says nothing of what they cost. */
+  /** True for blocking methods such as Watch and Lock, whose duration says nothing about their cost. */
   readonly waitsForOthers: boolean;
 
   constructor({ path, kind, permission }: MethodRow, number: number) {
@@ -258,14 +273,14 @@ class CountedMethod {
   }
 }
 
-/** A user at an address with a program, on any number of connections. */
+/** A client, identified by user, address and program, across any number of connections. */
 class Client {
-  /** The user's name as the gate has it. */
+  /** The user's name as authenticated, without truncation or escaping. */
   readonly loggedInAs: string;
   readonly user: string;
   readonly address: string;
   readonly program: string;
-  /** By the numbers of prefix and method. */
+  /** The client's accounts, keyed by a combination of prefix number and method number. */
   readonly accounts = new Map<number, Account>();
   lastNumber = -1;
   last: Account | null = null;
@@ -301,7 +316,7 @@ class Account implements Usage {
   }
 }
 
-/** The `usage` of a stream: its prefix, and the requests that have not been booked yet. */
+/** The `usage` of a stream: its prefix, and the requests that have not been counted yet. */
 class OpenStream {
   prefix: Prefix;
   requests = 0;
@@ -312,7 +327,7 @@ class OpenStream {
   }
 }
 
-/** The `usage` of a read that stands for several. */
+/** The `usage` of a sampled read, which is counted with the weight of several reads. */
 class SampledRead {
   readonly prefix: Prefix;
 
@@ -329,10 +344,13 @@ function weightOf(usage: unknown): number {
   return usage instanceof SampledRead ? READS_PER_SAMPLE : 1;
 }
 
-/** Calls over HTTP have the header under the name that etcd's gateway gives it. */
+/**
+ * Returns the client's program name from its user agent. For HTTP calls the header has the name that etcd's gateway
+ * gives it.
+ */
 function programOf(call: CountedCall): string {
   const agent = call.metadata("user-agent") ?? call.metadata("grpcgateway-user-agent") ?? "";
-  // A browser tells its own name last, behind those of its ancestors.
+  // A browser's user agent starts with "Mozilla/" and has the real name at the end, where it would be truncated.
   const name = agent.startsWith("Mozilla/") ? "a browser" : agent.slice(0, NAME_BYTES_MAX);
   return printable(Buffer.from(name, "latin1"));
 }
@@ -342,7 +360,10 @@ function namesOneKey(buffer: Uint8Array, start: number, end: number): boolean {
   return keyEnd === end || (keyEnd >= 0 && buffer[keyEnd] !== RANGE_END_TAG);
 }
 
-/** Where the field of bytes at `at` ends; -1 if it has another tag, reaches beyond `end`, or is longer than any sensible key. */
+/**
+ * Returns the end offset of the bytes field at `at`; -1 if it has another tag, extends beyond `end`, or is longer than
+ * any sensible key.
+ */
 function fieldEndOf(buffer: Uint8Array, at: number, end: number, tag: number): number {
   if (at + 2 >= end || buffer[at] !== tag) return -1;
   const first = buffer[at + 1]!;

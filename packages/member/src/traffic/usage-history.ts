@@ -1,22 +1,26 @@
 /**
- * Keeps what clients have used in buckets of time, which are joined as they grow old. Each has only the heaviest rows of every table,
- * and the sum of the others, so the record has a bound: some 110 buckets of 116 rows.
+ * Keeps the clients' usage in time buckets, which are merged into coarser buckets as they age. Each bucket keeps only
+ * the heaviest rows of each table plus a total of the rest, so the size is bounded: about 110 buckets of 116 rows.
  *
  *     50 h ago          3 h           20 min        2 min          now
  *        │ 1 h │ 1 h │ … │ 10 min │ … │ 1 min │ …   │ 5 s │ 5 s │ open
  *
- * It is in memory alone. Nothing depends on it, and a member whose disk is slow or full should not write more. Times are monotonic.
+ * The history is kept only in memory: nothing depends on it, and a member with a slow or full disk should not write
+ * more. All times are monotonic.
  */
 import { summedUsage, type Usage, type UsageTable, type UsageTables } from "@quorate/api/messages";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 export const BUCKET_MS = 5000;
-/** The beginning of yesterday is up to 49 hours ago, if clocks were set back in between. */
+/**
+ * The retention period. It covers all of yesterday, which began up to 49 hours ago if daylight saving time ended in
+ * between.
+ */
 export const KEPT_MS: number = 50 * HOUR_MS;
 const ROWS_MAX: Readonly<Record<UsageTable, number>> = { details: 40, clients: 24, methods: 16, prefixes: 32 };
 
-/** What was used from some time until now. */
+/** The usage from `fromMs` until now. */
 export interface UsageSince {
   readonly fromMs: number;
   readonly tables: UsageTables;
@@ -30,7 +34,7 @@ const NOTHING: UsageTables = { details: [], clients: [], methods: [], prefixes: 
 
 export class UsageHistory {
   readonly #beganMs: number;
-  /** Oldest first. Times without a call have none. */
+  /** The closed buckets, oldest first. Periods without any call have no bucket. */
   #closed: readonly Bucket[] = [];
   #open: UsageSince;
 
@@ -43,12 +47,12 @@ export class UsageHistory {
     return this.#closed.length + 1;
   }
 
-  /** From when on it knows. */
+  /** Returns the earliest time that the history covers. */
   knownFromMs(nowMs: number): number {
     return Math.max(this.#beganMs, Math.min(nowMs - KEPT_MS, this.#closed[0]?.fromMs ?? nowMs));
   }
 
-  /** Adds rows that have all their names to the open bucket. */
+  /** Adds detail rows (with client, method and prefix all set) to the open bucket. */
   add(rows: readonly Usage[]): void {
     if (rows.length === 0) return;
     const added = { details: rows, clients: rows, methods: rows, prefixes: rows };
@@ -59,7 +63,7 @@ export class UsageHistory {
     return nowMs - this.#open.fromMs >= BUCKET_MS;
   }
 
-  /** Opens the next bucket, and joins or forgets old ones. */
+  /** Closes the open bucket and starts the next, and merges or drops old buckets. */
   closeBucket(nowMs: number): void {
     const kept: Bucket[] = [];
     for (const bucket of [...this.#closed, { ...this.#open, untilMs: nowMs }]) {
@@ -75,7 +79,7 @@ export class UsageHistory {
     this.#open = { fromMs: nowMs, tables: NOTHING };
   }
 
-  /** The sums of all buckets that reach into the last `lastMs`. */
+  /** Returns the totals of all buckets that overlap the last `lastMs` milliseconds. */
   last(lastMs: number, nowMs: number): UsageSince {
     const askedMs = Math.max(nowMs - lastMs, this.knownFromMs(nowMs));
     const buckets = [...this.#closed.filter(({ untilMs }) => untilMs > nowMs - lastMs), this.#open];
