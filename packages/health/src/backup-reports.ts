@@ -1,13 +1,19 @@
-/** What a member with --backup-to says of backups. Ages are by its own monotonic clock, at the moment of the report. */
+/**
+ * The backup section of the health report of a member that runs with --backup-to. Ages are measured on the member's
+ * monotonic clock, at the time of the report.
+ */
 
-/** The values of --backup-to, --backup-every and --backup-keep. Earlier releases have recorded only the first. */
+/** The values of --backup-to, --backup-every and --backup-keep. Earlier releases recorded only --backup-to. */
 export interface BackupSettings {
   readonly to: string;
   readonly every?: string;
   readonly keep?: string;
 }
 
-/** Reads settings from JSON that a file held. Undefined unless each is one line of at most 4,096 characters. */
+/**
+ * Parses backup settings from stored JSON. Returns undefined unless each value is a single line of at most 4,096
+ * characters.
+ */
 export function backupSettingsIn(json: string): BackupSettings | undefined {
   try {
     const { to, every, keep } = JSON.parse(json);
@@ -18,7 +24,7 @@ export function backupSettingsIn(json: string): BackupSettings | undefined {
   }
 }
 
-/** The flags for a command in a shell, each behind a space; "" without settings. */
+/** Formats the settings as shell-quoted flags, each preceded by a space; "" without settings. */
 export function backupFlags(settings: BackupSettings | undefined): string {
   return (["to", "every", "keep"] as const)
     .map((name) => (settings?.[name] === undefined ? "" : ` --backup-${name} ${shellWord(settings[name])}`))
@@ -30,43 +36,49 @@ function shellWord(text: string): string {
 }
 
 export interface BackupsReport {
-  /** Earlier releases report none. */
+  /** The member's backup flags. Absent in reports from earlier releases. */
   readonly settings?: BackupSettings;
-  /** An absolute path on the member's machine, or s3://BUCKET/PREFIX. */
+  /** The backup destination: an absolute path on the member's machine, or s3://BUCKET/PREFIX. */
   readonly place: string;
   readonly everyMs: number;
-  /** The time since the member's start. */
+  /** The time since the member started. */
   readonly watchedMs: number;
-  /** It would begin a backup if it were its turn. */
+  /** True if the member could start a backup if it were scheduled to. */
   readonly isReady: boolean;
-  /** Why it makes none, as a clause: "it knows no leader". */
+  /** Why the member cannot make backups, as a clause such as "it knows no leader". */
   readonly obstacle?: string;
-  /** For how long its attempt under way has lasted. */
+  /** How long the member's current backup attempt has been running. */
   readonly workingMs?: number;
-  /** The latest good backup that it knows of, whoever has made it. */
+  /** The latest successful backup that the member knows of, made by any member. */
   readonly last?: LastBackup;
-  /** Its own latest attempt, if that has failed. */
+  /** The member's own latest attempt, if it failed. */
   readonly failure?: { readonly cause: string; readonly ageMs: number };
-  /** Why it could not remove expired backups after its latest one. */
+  /** Why the member could not delete expired backups after its latest backup. */
   readonly removalProblem?: string;
-  /** It was killed during a backup while memory was tight. For so much longer it makes none, and neither do others with little memory. */
+  /**
+   * The remaining backup pause after the member was killed during a backup while memory was low. Other members with
+   * little memory also pause.
+   */
   readonly killPauseMs?: number;
-  /** The series of backups that its cluster wrote. Earlier releases report none. */
+  /** The backup series that the member's cluster has written. Absent in reports from earlier releases. */
   readonly series?: readonly BackupSeries[];
-  /** What its latest listing of the place has shown. */
+  /** The backups exempt from retention, according to the member's latest listing of the destination. */
   readonly kept?: KeptBackups;
 }
 
-/** How far a cluster has written the backups that have one random id in their owner markers. */
+/** The progress of a backup series: the backups whose owner markers have the same random ID. */
 export interface BackupSeries {
   /** 8 hexadecimal digits. */
   readonly id: string;
-  /** The highest Unix time and revision in the names of those backups. */
+  /** The highest Unix time and revision in the file names of the series. */
   readonly lastTimeMs: number;
   readonly lastRevision: number;
-  /** The record has come through a reboot, which looks the same as being cloned: another cluster may have it too. */
+  /**
+   * True if this record survived a reboot, which is indistinguishable from a cloned machine, so another cluster may
+   * have the same record.
+   */
   readonly isInherited: boolean;
-  /** --backup-every and --backup-keep at the latest backup. */
+  /** The values of --backup-every and --backup-keep at the latest backup. */
   readonly everyMs: number;
   readonly keep: {
     readonly allMs: number;
@@ -74,19 +86,19 @@ export interface BackupSeries {
   };
 }
 
-/** Backups with the cluster's id that retention leaves alone, because they may be another cluster's. */
+/** Backups with this cluster's ID that retention does not delete, because they may belong to another cluster. */
 export interface KeptBackups {
   readonly count: number;
   readonly sizeBytes: number;
-  /** Another cluster has written one of them since the member's start. */
+  /** True if another cluster has written one of these backups since the member started. */
   readonly isShared: boolean;
-  /** The age of the listing. */
+  /** The time since the destination was listed. */
   readonly ageMs: number;
 }
 
 export interface LastBackup {
   readonly name: string;
-  /** The Unix time in its name. */
+  /** The Unix time in the backup's file name. */
   readonly timeMs: number;
   readonly revision: number;
   readonly ageMs: number;

@@ -1,6 +1,7 @@
 /**
- * Makes findings of a report: what is wrong with a cluster, or soon will be, and what to do about it. `quorate cluster status`, the
- * page at /ui/ and the members' logs show these same findings. Asks nobody; the result depends on the arguments alone.
+ * Turns a cluster report into findings: what is wrong with the cluster or soon will be, and what to do about it.
+ * `quorate cluster status`, the console at /ui/ and the members' log output all show these findings. It does no I/O:
+ * the result depends only on the arguments.
  */
 
 import { backupFindings } from "./findings/backups.ts";
@@ -33,29 +34,33 @@ import { withDisplaced, withSplits } from "./findings/split-brain.ts";
 import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
-/** "unknown": so many members answer but refuse to tell anything that nobody can say whether writes work. */
+/**
+ * The overall health. "unknown" means that too many members deny access to their status to determine whether writes
+ * work.
+ */
 export type Health = "healthy" | "degraded" | "unknown" | "down";
 
 export interface Diagnosis {
   readonly health: Health;
-  /** The most severe ones first. */
+  /** The findings, most severe first. */
   readonly findings: readonly Finding[];
   readonly quorum: Quorum;
-  /** Who leads, and how much the cluster survives, in a sentence. "" if no leader answers. */
+  /** A sentence that names the leader and how many failures the cluster tolerates; "" if no leader is reachable. */
   readonly leadership: string;
 }
 
 export interface DiagnosisOptions {
-  /** A report from a second or two before. Without it nobody can tell who is slow. */
+  /** A report from one or two seconds earlier. Without it, lagging and slow members cannot be detected. */
   readonly earlier?: ClusterReport;
-  /** What only who asks can know, such as that an address was wrong. */
+  /** Additional findings that only the caller can know, such as a wrong endpoint address. */
   readonly others?: readonly Finding[];
 }
 
 const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 
 export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
-  // An observer's network is no trouble of the cluster's. Such members count as those that answer and tell nothing.
+  // A member that only the reporting observer cannot reach is no cluster problem. Treat it as reachable but without a
+  // report.
   const reachedByPeers = reachedOnlyByPeers(given);
   const members = withDisplaced(
     given.members.map((each): ReportedMember => (reachedByPeers.includes(each) ? { ...each, kind: "foreign" } : each)),

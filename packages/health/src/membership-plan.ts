@@ -1,41 +1,42 @@
 /**
- * From the members that a cluster has to those that it should have, one safe step after another. The commands, the console and the
- * leader itself all ask here, anew before each step, so a change that was interrupted goes on from wherever it has come.
+ * Plans a membership change as a sequence of safe steps. The CLI, the console and the leader all recompute the plan
+ * before each step, so an interrupted change resumes from its current state.
  *
- *   one comes    add as a learner ─▶ wait until it has caught up ─▶ (remove voters that go and are down) ─▶ promote
- *   one goes     (hand leadership over) ─▶ remove
+ *   add       add as a learner ─▶ wait until it has caught up ─▶ (remove leaving voters that are down) ─▶ promote
+ *   remove    (transfer leadership) ─▶ remove
  *
  * Invariants:
- *  - after each step a majority of the voters answers; a step that would end otherwise is refused;
- *  - a learner that says it is an observer gets no vote;
- *  - a voter that answers goes only after its successor votes, unless the successor needs its address;
- *  - a voter that is down goes before another gets a vote, because it would raise the majority without ever being part of one.
+ * - after each step a quorum of the voters is reachable; any other step is rejected;
+ * - a learner that reports being an observer is never promoted;
+ * - a reachable voter is removed only after its replacement is a voter, unless the replacement needs its address;
+ * - a voter that is down is removed before another member is promoted, because it would raise the quorum size without
+ *   contributing to it.
  */
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
 
-/** A member, as far as a plan cares. */
+/** The state of a member that matters for planning. */
 export interface MemberState {
-  /** Hexadecimal. */
+  /** The member ID in hexadecimal. */
   readonly id: string;
-  /** "" until it has started. */
+  /** The member's name; "" until it has started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
   readonly isLeader: boolean;
   readonly isReachable: boolean;
-  /** It has started, and has nearly all of the leader's log. */
+  /** True if the member has started and has nearly all of the leader's Raft log. */
   readonly isCaughtUp: boolean;
-  /** It is a learner that was started as an observer. Default false. */
+  /** True for a learner that was started as an observer. Default false. */
   readonly isObserver?: boolean;
 }
 
 export interface Change {
-  /** The peer URL of each member that should vote in the end and may not yet. */
+  /** The peer URL of each member that should end up as a voter. */
   readonly toAdd: readonly string[];
-  /** The ids of those that should be no members in the end. */
+  /** The IDs of the members that should end up removed. */
   readonly toRemove: readonly string[];
-  /** The cluster takes no learner while a voter is down, as with etcd: one that goes is removed first. Default false. */
+  /** If true, a leaving voter that is down is removed before a learner is added, as etcd requires. Default false. */
   readonly removesFirst?: boolean;
 }
 
@@ -47,13 +48,16 @@ export type Step =
 export type NextStep = Step | { readonly kind: "done" } | { readonly kind: "refused"; readonly why: string };
 
 export interface Plan {
-  /** `text`: the step and its arithmetic, for people. */
+  /** The steps. `text` describes a step and its effect on the quorum, for display. */
   readonly steps: readonly { readonly step: Step; readonly text: string }[];
-  /** Why the steps end before the change is made; null if they don't. */
+  /** Why the plan stops before the change is complete; null if it completes. */
   readonly refusal: string | null;
 }
 
-/** `earlier`: a report of a moment before, whose commit index a member has to have reached. Default: the same. */
+/**
+ * Converts a report to member states. A member is caught up if it is near the commit index of `earlier`, a slightly
+ * older report that defaults to the same one.
+ */
 export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = report): MemberState[] {
   const leader = leaderOf(report);
   return report.members.map((member) => {
@@ -93,7 +97,7 @@ export function nextStep(members: readonly MemberState[], change: Change): NextS
   return { kind: "refused", why: `${stepText(step)}: after this step ${quorumText(after)}: refused` };
 }
 
-/** All steps, if each goes well and no member fails meanwhile. */
+/** Returns all steps of the change, assuming that each succeeds and no member fails meanwhile. */
 export function planOf(members: readonly MemberState[], change: Change): Plan {
   const steps: Plan["steps"][number][] = [];
   for (let now = members; ; ) {
@@ -109,7 +113,7 @@ export function planOf(members: readonly MemberState[], change: Change): Plan {
   }
 }
 
-/** Whether `step` removes the last running voter whose address clients knew when the members were `before`. */
+/** True if `step` removes the last running voter whose address clients knew when the membership was `before`. */
 export function removesLastKnownVoter(
   step: Step,
   members: readonly MemberState[],
@@ -140,7 +144,7 @@ export function stepText(step: Step): string {
   }
 }
 
-/** "2 of 3 voters answer, and 2 are needed". */
+/** Returns a quorum summary like "2 of 3 voters answer, and 2 are needed". */
 export function quorumText(members: readonly Pick<MemberState, "isLearner" | "isReachable">[]): string {
   const { voters, answering, needed } = countOf(members);
   if (voters === 0) return "no voter is left";
@@ -161,10 +165,10 @@ function countOf(
   return { voters: voters.length, answering, needed: Math.floor(voters.length / 2) + 1 };
 }
 
-/** Null if the change is made. */
+/** Returns the next step, without checking that it is safe; null if the change is complete. */
 function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesFirst = false }: Change): Step | null {
   const staying = members.filter(({ id }) => !toRemove.includes(id));
-  // Leadership changes at most once if the leader is the last.
+  // Remove the leader last, so that leadership changes at most once.
   const leaving = members
     .filter(({ id }) => toRemove.includes(id))
     .sort((a, b) => Number(a.isReachable) - Number(b.isReachable) || Number(a.isLeader) - Number(b.isLeader));
@@ -172,7 +176,7 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
     const to = staying.find(({ isLearner, isCaughtUp }) => !isLearner && isCaughtUp);
     return member.isLeader && to !== undefined ? { kind: "hand-over", member, to } : { kind: "remove", member };
   };
-  // A cluster has room for few learners.
+  // Remove leaving learners first, because the number of learners is limited.
   const spare = leaving.find(({ isLearner }) => isLearner);
   if (spare !== undefined) return leave(spare);
 
@@ -190,7 +194,7 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
   const holder = leaving.find(({ peerUrls }) => peerUrls.includes(peerUrl));
   if (holder !== undefined) return leave(holder);
   if (down !== undefined && removesFirst) return leave(down);
-  // While several are exchanged, the cluster has at most one voter more than in the end.
+  // When several members are replaced, keep the cluster at most one voter above its final size.
   return first?.isReachable === true && leaving.length > missing.length ? leave(first) : { kind: "add", peerUrl };
 }
 
@@ -211,7 +215,7 @@ function memberName(member: MemberState): string {
   return member.name === "" && peerUrl !== undefined ? placeOf(peerUrl) : nameOf(member);
 }
 
-/** A peer URL as people name a machine: without the scheme, and without the usual port. */
+/** Formats a peer URL as a short machine address: without the scheme, and without the default port. */
 export function placeOf(peerUrl: string): string {
   return peerUrl.replace(/^[a-z]+:\/\//, "").replace(/:2380$/, "");
 }

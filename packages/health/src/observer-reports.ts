@@ -1,40 +1,43 @@
-/** The parts of reports that are about observers. Names, URLs and versions are whatever an observer has sent. */
+/** The observer-related types of health reports. Names, URLs and versions are untrusted values sent by the observer. */
 
-/** How an observer keeps up, in its own judgement. */
+/** An observer's replication state, as reported by the observer itself. */
 export interface ObserverState {
   readonly name: string;
   readonly clientUrls: readonly string[];
-  /** The member whose entries it follows; null: none. */
+  /** The ID of the member that the observer replicates from; null if there is none. */
   readonly source: string | null;
-  /** Entries that it lacks although a member had applied them an election timeout ago. */
+  /**
+   * The replication lag in entries: those that the observer lacks although a member had applied them an election
+   * timeout ago.
+   */
   readonly entriesBehind: number;
-  /** For how long it has been behind or without a source; 0 while it keeps up. */
+  /** How long the observer has been lagging or without a source; 0 while it is caught up. */
   readonly behindMs: number;
-  /** It fetches a whole database, because no member's log reaches back far enough. */
+  /** True while the observer fetches a whole database, because no member's Raft log reaches back far enough. */
   readonly isFetching: boolean;
 }
 
-/** What an observer says of itself when it is asked. */
+/** An observer's own report about its replication, when it is queried directly. */
 export interface UpstreamReport extends ObserverState {
-  /** One for each member. `problem` is null while the member is heard. */
+  /** The observer's replication stream to each member. `problem` is null while the member is responsive. */
   readonly lines: readonly { readonly id: string; readonly name: string; readonly problem: string | null }[];
 }
 
-/** What an observer has last told a member. */
+/** The state that an observer last reported to a member. */
 export interface SeenObserver extends ObserverState {
   readonly id: string;
   readonly version: string;
-  /** "closed": the line has ended after a goodbye. "broken": it has ended without one. */
+  /** The state of the replication stream: "closed" after a clean shutdown, "broken" after any other disconnection. */
   readonly line: "open" | "closed" | "broken";
-  /** The time since its last word. */
+  /** The time since the observer's last message. */
   readonly silentMs: number;
   readonly appliedIndex: number;
-  /** The members that it does not hear. */
+  /** The IDs of the members that the observer cannot reach. */
   readonly unreached: readonly string[];
 }
 
 export interface ObserversReport {
   readonly connectedCount: number;
-  /** On the peer port only as many as fit: see `forPeerPort` in observer-status.ts. */
+  /** The observers. On the peer port the list is truncated to fit: see `forPeerPort` in observer-status.ts. */
   readonly listed: readonly SeenObserver[];
 }

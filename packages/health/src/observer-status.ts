@@ -1,6 +1,7 @@
 /**
- * The observers of a cluster. They are in no list of members and nobody dials them, so each member reports those that have a line to it
- * or lately had one, and {@link observersOf} makes one list of these views and of what observers that were asked say themselves.
+ * Determines the status of a cluster's observers. They are in no member list and are never dialed, so each member
+ * reports the observers that are or recently were connected to it. {@link observersOf} merges these views with the
+ * reports of observers that were queried directly.
  */
 import type { ObserversReport, SeenObserver } from "./observer-reports.ts";
 import { type ClusterReport, leaderOf, type SelfReport } from "./report.ts";
@@ -11,19 +12,28 @@ export interface Observer extends Omit<SeenObserver, "line"> {
   readonly condition: ObserverCondition;
 }
 
-/** Those in trouble come first. */
+/** The conditions in sort order, the most severe first. */
 const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless", "behind", "fetching", "well"];
-/** An observer speaks four times in an election timeout. It is silent after three of those, but not before this time. */
+/**
+ * An observer sends four keepalives per election timeout. It counts as silent after three election timeouts, but no
+ * sooner than this.
+ */
 const SILENT_LEAST_MS = 3000;
 const SILENT_ELECTIONS = 3;
-/** A start, a change of the source or a burst of writes takes less. */
+/** Shorter replication lag is ignored, because a restart, a change of source or a burst of writes can cause it. */
 const LAGGING_MS = 3000;
-/** Members count time in heartbeats and are asked at different moments, so their accounts of one moment differ by up to this. */
+/**
+ * Members count time in heartbeats and are queried at different moments, so their times for the same event differ by up
+ * to this.
+ */
 const SAME_MOMENT_MS = 1000;
-/** Members of every release refuse a report beyond 64 KiB, and all else in it takes a few. */
+/**
+ * The size limit for the observer list. Members of every release reject a report over 64 KiB, and the other fields take
+ * a few KiB.
+ */
 const PEER_LIST_BYTES = 40 * 1024;
 
-/** All observers but those that were stopped in order: those in trouble first, then by name. */
+/** Returns all observers except those that shut down cleanly: unhealthy observers first, then by name. */
 export function observersOf(report: ClusterReport): Observer[] {
   const reports = report.members.flatMap((member) => member.report ?? []);
   const views = [
@@ -32,7 +42,8 @@ export function observersOf(report: ClusterReport): Observer[] {
   ];
   const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
   const committedIndex = leaderOf(report)?.report?.committedIndex ?? 0;
-  // An observer cannot have a line to an etcd or an earlier release, and one to a member that is down is not the observer's trouble.
+  // Count only members that support observers and have reported: an etcd, an earlier release or a member that is down
+  // is not the observer's problem.
   const feeding = new Set(reports.flatMap(({ id, observers }) => (observers === undefined ? [] : id)));
   const byId = new Map<string, SeenObserver[]>();
   for (const view of views) byId.set(view.id, [...(byId.get(view.id) ?? []), view]);
@@ -54,7 +65,7 @@ export function observersOf(report: ClusterReport): Observer[] {
     );
 }
 
-/** How many more observers are connected than members had room to list. */
+/** Returns the number of connected observers that were omitted from the members' truncated lists. */
 export function unlistedCount({ members }: ClusterReport, observers: readonly Observer[]): number {
   const connected = Math.max(0, ...members.map(({ report }) => report?.observers?.connectedCount ?? 0));
   const isCut = ({ connectedCount, listed }: ObserversReport): boolean =>
@@ -63,7 +74,7 @@ export function unlistedCount({ members }: ClusterReport, observers: readonly Ob
   return Math.max(0, connected - observers.filter(({ condition }) => condition !== "gone").length);
 }
 
-/** An observer as it sees itself; none if the report is a member's. */
+/** Returns an observer's view of itself; empty if the report is from a member. */
 export function selfViewOf({ id, version, appliedIndex, upstream }: SelfReport): SeenObserver[] {
   if (upstream === undefined) return [];
   const { lines, ...state } = upstream;
@@ -79,11 +90,15 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
   return seen.source === null ? "sourceless" : "behind";
 }
 
-/** The report with as many observers as other members take in: those in trouble first, and those that were stopped last. */
+/**
+ * Truncates the report's observer list to the size that peers accept. Unhealthy observers are kept first, and those
+ * that shut down cleanly last.
+ */
 export function forPeerPort(report: SelfReport): SelfReport {
   const { observers } = report;
   if (observers === undefined || observers.listed.length === 0) return report;
-  // A broken line proves nothing while another member may have left the open one out, so it comes after all of those.
+  // Rank broken streams after all open streams: a broken stream proves nothing if another member may have omitted its
+  // open one.
   const rank = (seen: SeenObserver): number =>
     seen.line === "open"
       ? rankOf({ ...seen, condition: conditionOf(seen, silenceLimitOf(report)) })
@@ -99,7 +114,7 @@ export function forPeerPort(report: SelfReport): SelfReport {
   return { ...report, observers: { ...observers, listed } };
 }
 
-/** The view that counts; null if the observer's last word was a goodbye. */
+/** Picks the authoritative view of one observer; null if its last message announced a clean shutdown. */
 function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver | null {
   const byAge = [...views].sort((a, b) => a.silentMs - b.silentMs);
   const open = byAge.find(({ line }) => line === "open");

@@ -1,6 +1,7 @@
 /**
- * How a cluster is, as far as whoever asked could find out. Two make such a report: a member, which asks the others at their peer ports
- * for its log and the page at /ui/, and `quorate cluster status`, which asks each at its client port. Ids are hexadecimal, sizes in bytes.
+ * The state of a cluster, as far as the collector could determine it. There are two collectors: a member, which queries
+ * the other members' peer ports for its log output and the console at /ui/, and `quorate cluster status`, which queries
+ * each client port. IDs are hexadecimal, and sizes are in bytes.
  */
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
@@ -8,196 +9,228 @@ import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
 import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 
 export interface ClusterReport {
-  /** The member that was asked for the list of members. */
+  /** The ID of the member that supplied the member list. */
   readonly askedId: string;
-  /** The revision of the keys there. */
+  /** The store revision of that member. */
   readonly revision: number;
   readonly members: readonly ReportedMember[];
   readonly alarms: readonly Alarm[];
-  /** The reports of the observers that were asked themselves. Members tell of all others. */
+  /** The reports of the observers that were queried directly. All other observers appear in the members' reports. */
   readonly askedObservers?: readonly SelfReport[];
-  /** All that is known of the members has come through an observer, which may be the one that is cut off. */
+  /** True if all information about the members came through an observer, which may itself be partitioned. */
   readonly isSeenByObserver?: boolean;
 }
 
 export interface ReportedMember {
   readonly id: string;
-  /** "" until it has started for the first time. */
+  /** The member's name; "" until it has started for the first time. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly peerUrls: readonly string[];
-  /** None until it has started for the first time. */
+  /** The member's client URLs; empty until it has started for the first time. */
   readonly clientUrls: readonly string[];
   /**
-   * "foreign": it answers, but is no Quorate and says nothing of itself. "refusing": it answers, but not us, for lack of a
-   * certificate or a password.
+   * How the member responded. "foreign": it is reachable, but is not Quorate and has no report. "silent": it is
+   * unreachable. "refusing": it is reachable, but denies access for lack of a certificate or password.
    */
   readonly kind: "reported" | "foreign" | "silent" | "refusing";
   readonly report: SelfReport | null;
-  /** The version that a foreign member tells. */
+  /** The etcd version that a foreign member reports. */
   readonly etcdVersion: string | null;
-  /** How long its answer took. null if that was not measured. */
+  /** The response time of the query; null if it was not measured. */
   readonly roundTripMs: number | null;
-  /** Why there is no report of a silent or a refusing member. */
+  /** The error that explains why a silent or refusing member has no report. */
   readonly problem: string | null;
 }
 
 /**
- * What a member says of itself. Members send it to each other, also to those of earlier and later versions, so each field that is
- * added is optional. Keys, and clients' users and addresses, belong below a property named `forRoot`: see {@link reportText}.
+ * A member's own health report. Members exchange it as JSON, also across releases, so every new field must be optional.
+ * Keys, and clients' users and addresses, must be nested under a property named `forRoot`: see {@link reportText}.
  */
 export interface SelfReport {
   readonly id: string;
   readonly version: string;
-  /** null: it knows none. */
+  /** The leader's ID; null if the member knows no leader. */
   readonly leader: string | null;
   readonly term: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;
-  /** The revision of its keys after the last applied entry. Earlier versions do not tell it. */
+  /** The store revision after the last applied entry. Absent in earlier releases. */
   readonly revision?: number;
-  /** The end of its log, committed or not. Earlier versions do not tell it. */
+  /** The last entry of the member's Raft log, committed or not. Absent in earlier releases. */
   readonly lastEntry?: LogEnd;
   readonly databaseBytes: number;
-  /** What is left after a defragmentation. */
+  /** The size that the database would have after a defragmentation. */
   readonly databaseBytesInUse: number;
-  /** 0: unknown. */
+  /** The database quota; 0 if unknown. */
   readonly quotaBytes: number;
-  /** Absent at members that have one limit for the whole database. */
+  /** The usage of live keys and history. Absent for members that have a single limit for the whole database. */
   readonly space?: SpaceReport;
-  /** The file systems of its data directory and its WAL, if they have a size. Earlier versions do not tell them. */
+  /** The file systems of the data directory and the WAL, if their size is known. Absent in earlier releases. */
   readonly volumes?: readonly VolumeReport[];
   readonly isDefragmenting: boolean;
-  /** Present if it runs with --backup-to. */
+  /** Present if the member runs with --backup-to. */
   readonly backups?: BackupsReport;
-  /** Present if it runs without --backup-to, and a restore or rescue has made its cluster of one that made backups. */
+  /**
+   * The backup settings of the cluster from which this one was restored or rescued. Present only if the member runs
+   * without --backup-to.
+   */
   readonly predecessorBackups?: BackupSettings | undefined;
-  /** Present if it knows of damage in its database. "at revisions 2 to 9", or "" if it cannot say where. */
+  /**
+   * Present if the member's database is known to be corrupt: a location like "at revisions 2 to 9", or "" if the
+   * location is unknown.
+   */
   readonly damage?: string;
-  /** The ids of other members that hold committed entries which this member lacks. Absent if it knows of none. */
+  /** The IDs of other members that hold committed entries which this member lacks. Absent if none are known. */
   readonly divergedPeers?: readonly string[];
   readonly certificates: readonly Certificate[];
-  /** Only the leader knows the others' progress. */
+  /** The followers' replication progress. Empty unless this member is the leader. */
   readonly followers: readonly FollowerProgress[];
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
   readonly greedyClients?: readonly HeavyHitter[];
-  /** The peer URLs that it advertises. Absent if it was given none, and in earlier versions. */
+  /** The peer URLs that the member advertises. Absent if none were configured, and in earlier releases. */
   readonly peerUrls?: readonly string[];
-  /** The other members that it has probed. */
+  /** The results of this member's probes of the other members. */
   readonly links?: readonly Link[];
-  /** Open files and sockets. Absent if there is no limit, or the system does not tell. */
+  /** The open file descriptors. Absent if there is no limit, or the operating system does not report it. */
   readonly descriptors?: ResourceUse;
-  /** Clients' connections. */
+  /** The open client connections and their limit. */
   readonly connections?: ResourceUse;
-  /** Resident bytes, and those of the machine or the container. */
+  /** The resident memory and the memory limit of the machine or container, in bytes. */
   readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
-  /** It runs with --unsafe-no-fsync. */
+  /** True if the member runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
-  /** It only serves. If it is in the list of members, it is a learner that must not get a vote. */
+  /** True if it runs as an observer. If it is in the member list, it is a learner that must not be promoted. */
   readonly isObserver?: boolean;
-  /** Present at an observer that is no member. */
+  /** The replication state. Present only for an observer that is not in the member list. */
   readonly upstream?: UpstreamReport;
-  /** Present at every member that observers can follow. */
+  /** The observers connected to this member. Present for every member that observers can replicate from. */
   readonly observers?: ObserversReport;
-  /** Present if old members have called it after a rescue, and hold writes that this cluster lacks. */
+  /**
+   * Present if members of the old cluster have contacted this member after a rescue, and hold writes that this cluster
+   * lacks.
+   */
   readonly unmerged?: readonly UnmergedWrites[];
-  /** Present if an operator has merged or dismissed such writes. It ends the finding at members that were down then. */
+  /**
+   * Present if an operator has merged or dismissed such writes. It clears the finding on members that were down at the
+   * time.
+   */
   readonly dismissedWrites?: readonly UnmergedWrites[];
   /** Present if other clusters claim the address of a member of this one. */
   readonly foreignClusters?: readonly ForeignCluster[];
-  /** Present if it runs with a join secret. */
+  /** Present if the member runs with a join secret. */
   readonly hasJoinSecret?: true;
-  /** Present if a rescue has made this cluster. */
+  /** Present if this cluster was created by a rescue. */
   readonly rescuedFrom?: RescuePoint | undefined;
 }
 
-/** Another cluster, as it describes itself. Nothing of this is authenticated. */
+/** Another cluster, as it describes itself. None of this is authenticated. */
 export interface ForeignCluster {
-  /** "" if it does not tell. */
+  /** The other cluster's ID; "" if it does not report one. */
   readonly clusterId: string;
-  /** The peer URL that both clusters have a member at. */
+  /** The peer URL at which both clusters have a member. */
   readonly claimedUrl: string;
-  /** True: it has called the reporting member. False: it answers at the address of another member. */
+  /** True if the other cluster connected to the reporting member; false if it responds at another member's address. */
   readonly isCaller: boolean;
-  /** One of its members. */
+  /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
-  /** etcd and earlier releases do not tell these. */
+  /** This and `hasWrites` are absent for etcd and earlier releases. */
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
-  /** Present if a restore or rescue has made one of the two clusters in place of the other: what that cluster is to this one. */
+  /**
+   * Present if a restore or rescue replaced one of the two clusters with the other: the other cluster's relation to
+   * this one.
+   */
   readonly lineage?: "predecessor" | "successor";
 }
 
-/** What a rescue has taken from the cluster that it has replaced. */
+/** The point in the old cluster's history from which a rescue created a new cluster. */
 export interface RescuePoint {
-  /** The old cluster. */
+  /** The old cluster's ID. */
   readonly clusterId: string;
-  /** The end of the WAL that was rescued. */
+  /** The last entry of the WAL that was rescued. */
   readonly upTo: LogEnd;
   readonly rescue: RescueRevisions;
 }
 
-/** A member of a history that a recovery has replaced, and that went on taking writes. */
+/**
+ * Describes a member of an old cluster that kept accepting writes after a disaster recovery had replaced that cluster.
+ */
 export interface UnmergedWrites extends RescuePoint {
   /**
-   * Absent after a rescue. "force": the revisions are those of --force-new-cluster, and `rescue.shared` may be too low. "secondRecovery":
-   * the member's cluster was made by another rescue or restore of the same cluster, and has no revision in common with this one.
-   * "split": the member ran a cluster of its own, and has quarantined that data to rejoin. If it could not read it, `lastEntry.index` is 0.
+   * How the clusters diverged. Absent after a rescue. "force": the revisions are those of --force-new-cluster, and
+   * `rescue.shared` may be too low. "secondRecovery": the member's cluster came from another rescue or restore of the
+   * same cluster, and shares no revision with this one. "split": the member ran its own cluster (split brain), and
+   * quarantined that data to rejoin; `lastEntry.index` is 0 if the data was unreadable.
    */
   readonly cause?: "force" | "secondRecovery" | "split";
-  /** With "split": when it left that cluster. With etcd's flags, each cluster that a reinstalled machine starts has the same ID. */
+  /**
+   * With "split": the time at which the member left that cluster. It tells such clusters apart, because with etcd's
+   * flags every cluster that a reinstalled machine starts has the same ID.
+   */
   readonly leftAtMs?: number;
   /** With "split": the quarantined directory. Absent if the member crashed while it moved the data. */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
-  /** The old member's revision when it called. Its WAL may have later writes, which it had not applied. */
+  /** The old member's revision when it made contact. Its WAL may have later writes that it had not applied. */
   readonly revision: number;
-  /** The end of its WAL when it called. */
+  /** The last entry of the old member's WAL when it made contact. */
   readonly lastEntry: LogEnd;
-  /** Present if it has changed users or roles. */
+  /** Present if the old member has changed users or roles. */
   readonly hasAuthChanges?: true;
 }
 
-/** Where a rescued cluster has left the old one. */
+/** The revisions at which a rescued cluster diverged from the old cluster. */
 export interface RescueRevisions {
-  /** Up to this revision both have the same history for certain. */
+  /** The last revision up to which both clusters certainly have the same history. */
   readonly shared: number;
-  /** The revision of the rescued data, with the entries that its member did not know to be committed. */
+  /** The revision of the rescued data, including entries that its member did not know to be committed. */
   readonly rescued: number;
   /** The first revision of the new cluster. */
   readonly first: number;
-  /** How far users and roles had come at `shared`, by `authVersionOf` in packages/lifecycle. */
+  /** The version of the users and roles at `shared`, as computed by `authVersionOf` in packages/lifecycle. */
   readonly sharedAuthVersion: number;
 }
 
-/** A member's or a cluster's report as JSON. For anybody but root, every property named `forRoot` is left out, at any depth. */
+/**
+ * Serializes a member's or cluster's report as JSON. Unless `isForRoot`, every property named `forRoot` is omitted, at
+ * any depth.
+ */
 export function reportText(report: SelfReport | ClusterReport, isForRoot: boolean): string {
   return JSON.stringify(report, (name, value) => (name === "forRoot" && !isForRoot ? undefined : value));
 }
 
-/** How long durable writes take. */
+/** The recent latencies of durable writes. */
 export interface WriteTimes {
-  /** The last five, or as many as there were; the oldest first. */
+  /** The latencies of the last five writes (fewer after startup), oldest first. */
   readonly lastMs: readonly number[];
-  /** The time since the last one has ended. */
+  /** The time since the last write completed. */
   readonly idleMs: number;
-  /** How long the one under way has taken so far; 0 if there is none. */
+  /** How long the write in progress has taken so far; 0 if there is none. */
   readonly pendingMs: number;
-  /** Those of the last five minutes that took a second or more; at most the last 16. */
+  /** The latencies of up to 16 most recent writes in the last five minutes that took a second or more. */
   readonly stallsMs: readonly number[];
 }
 
-/** What a member has found out about another by asking it for the time, every few seconds, at its peer port. */
+/**
+ * The result of one member's probes of another. A probe requests the peer's clock on its peer port, every few seconds.
+ */
 export interface Link {
   readonly id: string;
-  /** The last probes have failed, and no connection carries messages either. */
+  /** True if the peer is partitioned: the last probes failed, and no connection carries Raft messages. */
   readonly isCut: boolean;
-  /** Present while a connection carries messages. Earlier releases do not tell it. */
+  /** Present while a connection carries Raft messages. Absent in earlier releases. */
   readonly isConnected?: true;
-  /** The shortest of the last three, so that a busy moment does not count. Absent until three in a row were answered. */
+  /**
+   * The shortest round trip of the last three probes, to filter out load spikes. Absent until three consecutive probes
+   * have succeeded.
+   */
   readonly roundTripMs?: number;
-  /** How far the other's clock is ahead at least; negative if it is behind. Absent if the last probe has failed. */
+  /**
+   * A lower bound on the peer's clock skew: positive if its clock is ahead, negative if behind. Absent if the last
+   * probe failed.
+   */
   readonly clockAheadMs?: number;
 }
 
@@ -206,81 +239,92 @@ export interface ResourceUse {
   readonly limit: number;
 }
 
-/** {@link SelfReport.damage} from the words in which a member tells of its damage; undefined if `text` is about something else. */
+/**
+ * Extracts {@link SelfReport.damage} from a member's corruption error message; undefined if `text` is a different
+ * error.
+ */
 export function corruptionIn(text: string): string | undefined {
   return /this member's database is damaged ?(at revisions? \d+(?: to \d+)?|)/.exec(text)?.[1];
 }
 
-/** The last entry of a log. */
+/** The term and index of the last entry of a Raft log. */
 export interface LogEnd {
   readonly term: number;
   readonly index: number;
 }
 
-/** Positive if `a` is the newer log of one cluster, by raft's own rule: the later term, then the greater index. */
+/** Compares two Raft logs of one cluster by term, then by index. Positive if `a` is more up to date. */
 export function compareLogEnds(a: LogEnd, b: LogEnd): number {
   return a.term - b.term || a.index - b.index;
 }
 
 export interface Certificate {
   readonly shownTo: "clients" | "members";
-  /** When it becomes valid, in milliseconds since 1970. Members of earlier releases do not report that. */
+  /** The Unix time in milliseconds at which the certificate becomes valid. Absent in earlier releases. */
   readonly fromMs?: number;
   readonly untilMs: number;
   /**
-   * Who makes the next one: the member itself by the cluster's own authority, a start with --auto-tls, or the operator, which is the
-   * default. "authority": it is not the member's, but that of an authority which vouches for it.
+   * Who renews the certificate: the member itself through the built-in CA, a restart with --auto-tls, or the operator
+   * (the default). "authority" marks a CA certificate in the member's chain rather than the member's own certificate.
    */
   readonly renewer?: "member" | "auto-tls" | "operator" | "authority";
 }
 
-/** A client that asks too much of a member. */
+/** A client that overloads a member. */
 export interface HeavyHitter {
-  /** The amount that the client exceeds: bytes that it reads or writes, keys that its ranges go through, or calls. */
+  /** The rate limit that the client exceeds: bytes read, bytes written, keys scanned, or calls. */
   readonly excess: "reads" | "writes" | "scans" | "calls";
   readonly perSecond: number;
-  /** The client, and the method and prefix that have most of that amount. Printable text; "" for what is unknown. */
+  /**
+   * The client, and the method and prefix that account for most of the load. All values are printable; "" if unknown.
+   */
   readonly forRoot?: Readonly<Record<"user" | "address" | "program" | "method" | "prefix", string>>;
 }
 
 export interface FollowerProgress {
   readonly id: string;
-  /** Its log is the leader's up to here. */
+  /** The index up to which the follower's Raft log matches the leader's. */
   readonly matchedIndex: number;
-  /** The leader has heard of it lately. */
+  /** True if the follower has responded to the leader recently. */
   readonly isActive: boolean;
 }
 
 export interface Alarm {
-  /** The member that is concerned; "0": nobody knows which. */
+  /** The ID of the affected member; "0" if it is unknown. */
   readonly memberId: string;
-  /** NOSPACE, CORRUPT, or what later versions may have. */
+  /** NOSPACE, CORRUPT, or an alarm type of a later release. */
   readonly type: string;
 }
 
-/** For sentences. */
+/** Returns the member's name for use in messages, or "member ID" if it has no name yet. */
 export function nameOf({ id, name }: Pick<ReportedMember, "id" | "name">): string {
   return name === "" ? `member ${id}` : name;
 }
 
-/** Whether it is a learner that was started as an observer. Only its own report says so. */
+/** True for a learner that was started as an observer. Only the member's own report reveals that. */
 export function isObserverMember({ isLearner, report }: ReportedMember): boolean {
   return isLearner && report?.isObserver === true;
 }
 
-/** The settings that a new member should get: those of a member that makes backups, else those from before a restore. */
+/**
+ * Returns the backup settings for a new member: those of a member that makes backups, or else those from before a
+ * restore.
+ */
 export function backupSettingsOf(reports: readonly (SelfReport | null)[]): BackupSettings | undefined {
   const backups = reports.find((report) => report?.backups !== undefined)?.backups;
   if (backups !== undefined) return backups.settings ?? { to: backups.place };
   return reports.find((report) => report?.predecessorBackups !== undefined)?.predecessorBackups;
 }
 
-/** Whether the cluster has its own CA, as one that began with --address or --join-secret does. */
+/** True if the cluster has a built-in CA, as it does if it was started with --address or --join-secret. */
 export function hasOwnCa(members: readonly ReportedMember[]): boolean {
   return members.some(({ report }) => report?.certificates.some(({ renewer }) => renewer === "member"));
 }
 
-/** The leader that members name in the highest term. undefined: they know none, or it is not in the list. */
+/**
+ * Returns the leader that members report for the highest term; undefined if they know none, or it is not in the member
+ * list.
+ */
 export function leaderOf({ members }: ClusterReport): ReportedMember | undefined {
   const [latest] = members
     .flatMap(({ report }) => (report === null || report.leader === null ? [] : [report]))
@@ -289,8 +333,9 @@ export function leaderOf({ members }: ClusterReport): ReportedMember | undefined
 }
 
 /**
- * How many entries of the log a member has yet to apply. In a busy cluster any two answers differ, so it is compared with what the
- * leader had committed when the `earlier` report was made: what came since is only on its way. null: nobody knows.
+ * Returns a member's replication lag: the number of committed entries that it has yet to apply, or null if unknown. In
+ * a busy cluster any two reports differ, so the lag is measured against the leader's commit index in the `earlier`
+ * report; newer entries count as in flight.
  */
 export function entriesBehind(
   member: ReportedMember,

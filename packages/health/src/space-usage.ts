@@ -1,32 +1,41 @@
-/** How full a member's database is: one judgement for the member, which looks for the cause from here on, the findings and the console. */
+/**
+ * Computes how full a member's database and volumes are. The findings, the console and the member, which then searches
+ * for the largest prefixes, all use the same thresholds.
+ */
 
-/** From this share of a limit on something should be done, as etcd's documentation advises for its quota. */
+/** The fraction of a limit at which an operator should act, as etcd's documentation advises for its quota. */
 export const NEARLY_FULL = 0.8;
 
-/** In bytes. A limit that is negative is none. */
+/** A database's usage and limits, in bytes. A negative limit means no limit. */
 export interface SpaceUsage {
   readonly liveBytes: number;
   readonly quotaBytes: number;
   readonly historyBytes: number;
   readonly historyLimitBytes: number;
-  /** When this member leads, it compacts a history that nears its limit. */
+  /** True if this member, as the leader, automatically compacts the history when it nears its limit. */
   readonly compactsForSpace: boolean;
 }
 
 export interface SpaceReport extends SpaceUsage {
-  /** Where the weight of each part lies. Absent while there is room, and if it lies under no prefix in particular. */
+  /**
+   * The prefix that uses the most live space, and the most history. Absent while the database is not nearly full, or if
+   * no prefix dominates.
+   */
   readonly forRoot?: Readonly<Partial<Record<keyof Fullness, HeavyPrefix>>>;
 }
 
 export interface HeavyPrefix {
-  /** As UTF-8. A long one is cut, and ends in "…". */
+  /** The prefix as UTF-8. A long prefix is truncated, and ends in "…". */
   readonly prefix: string;
-  /** It is one key. */
+  /** True if the prefix is a single key. */
   readonly isKey: boolean;
   readonly bytes: number;
 }
 
-/** Shares of the two limits; 0 where there is none, and for a history that makes room by itself. */
+/**
+ * The used fractions of the quota and of the history limit; 0 if there is no limit, or the history is compacted
+ * automatically.
+ */
 export interface Fullness {
   readonly live: number;
   readonly history: number;
@@ -39,31 +48,31 @@ export function fullnessOf(usage: SpaceUsage): Fullness {
   };
 }
 
-/** A file system on which a member has files. Sizes in bytes. */
+/** The usage of a file system on which a member has files. Sizes are in bytes. */
 export interface VolumeReport {
-  /** "data": the data directory's, with the WAL unless that has a report of its own. */
+  /** "data" is the volume of the data directory, which includes the WAL unless there is a separate "wal" report. */
   readonly holds: "data" | "wal";
   readonly totalBytes: number;
   readonly freeBytes: number;
-  /** What the database takes on it, after compression, or is about to. */
+  /** The compressed size that the database has, or is about to have, on this volume. */
   readonly databaseBytes: number;
-  /** What can still be written before the member raises the alarm NOSPACE; negative beyond that point. */
+  /** The bytes that can still be written before the member raises the NOSPACE alarm; negative beyond that point. */
   readonly roomBytes: number;
-  /** How much has to be freed before that alarm ends; 0 if nothing. */
+  /** The bytes that must be freed to clear the NOSPACE alarm; 0 if none. */
   readonly missingBytes: number;
-  /** Present if it is not free bytes that run out, but inodes or the user's disk quota. */
+  /** Present if the limiting resource is inodes or the user's disk quota rather than free bytes. */
   readonly limitedBy?: "inodes" | "quota";
 }
 
 const LOW_ROOM_SHARE = 0.1;
 const LOW_ROOM_BYTES_MAX = 1024 ** 3;
 
-/** Whether something should be done about a volume. */
+/** True if the volume is so full that an operator should act. */
 export function isNearlyFull(volume: VolumeReport): boolean {
   return wantedBytesOf(volume) > 0;
 }
 
-/** How much has to be freed on a volume until it is not nearly full any more. */
+/** Returns the bytes that must be freed so that the volume is no longer nearly full. */
 export function wantedBytesOf({ totalBytes, roomBytes, missingBytes }: VolumeReport): number {
   return Math.max(missingBytes, Math.min(totalBytes * LOW_ROOM_SHARE, LOW_ROOM_BYTES_MAX) - roomBytes);
 }

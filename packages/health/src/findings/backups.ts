@@ -1,4 +1,6 @@
-/** Findings about the backups that members make by themselves: attempts that fail, backups that are overdue, and other clusters' backups. */
+/**
+ * Findings about scheduled backups: failed attempts, overdue backups, and other clusters' backups at the destination.
+ */
 import { type BackupsReport, backupFlags, type LastBackup } from "../backup-reports.ts";
 import { backupSettingsOf, type ReportedMember } from "../report.ts";
 import { durationText, type Finding, finding, namedReportsOf } from "./finding.ts";
@@ -8,7 +10,7 @@ interface BackupMember extends BackupsReport {
   readonly name: string;
 }
 
-/** A backup is overdue when the one after it should have begun, and this much later. */
+/** A backup is overdue this long after the following backup should have started. */
 const GRACE_MS = 60_000;
 const LIST = ["backup list"];
 
@@ -28,13 +30,16 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
   ];
 }
 
-/** When the last good backup was, in a sentence; "" if no member that answers has --backup-to. */
+/** Returns a sentence about the last successful backup; "" if no reporting member has --backup-to. */
 export function backupsText(members: readonly ReportedMember[]): string {
   const backupMembers = backupMembersAmong(members);
   return backupMembers.length === 0 ? "" : lastText(lastOf(backupMembers));
 }
 
-/** No member that has reported makes backups. It is a note, because the operator may want that. */
+/**
+ * Reports that backups stopped after a restore or rescue. It is only a note, because the operator may have intended
+ * that.
+ */
 function stoppedFindings(members: readonly ReportedMember[]): Finding[] {
   const settings = backupSettingsOf(members.map(({ report }) => report));
   if (settings === undefined || members.some(({ isLearner, report }) => !isLearner && report === null)) return [];
@@ -71,7 +76,7 @@ function overdueFindings(backupMembers: readonly BackupMember[], last: LastBacku
   ];
 }
 
-/** It is only a note once another member has stood in. */
+/** Reports a member's failed backup attempt. It is only a note if another member has made a backup since. */
 function failureFindings(
   { id, name, place: destination, failure }: BackupMember,
   last: LastBackup | undefined,
@@ -88,7 +93,9 @@ function failureFindings(
   return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
 }
 
-/** The member that has listed the place most recently speaks for all. */
+/**
+ * Reports backups that retention does not delete, based on the most recent listing of the destination by any member.
+ */
 function unownedBackupFindings(destination: string, backupMembers: readonly BackupMember[]): Finding[] {
   const listings = backupMembers.flatMap((backupMember) =>
     backupMember.place === destination ? (backupMember.kept ?? []) : [],

@@ -1,15 +1,23 @@
-/** Findings about certificates that are not yet valid, have expired or soon will, with the way to renew each kind. */
+/**
+ * Findings about certificates that are not yet valid, have expired or expire soon, with renewal advice for each kind.
+ */
 import type { Certificate, ReportedMember } from "../report.ts";
 import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
-/** Leaves time to have an authority sign new ones. The cluster's own are renewed half a year before their end. */
+/**
+ * Warn early enough to have a CA sign new certificates. Those from the built-in CA are renewed half a year before they
+ * expire.
+ */
 const CERTIFICATE_WARNING_MS = 30 * DAY_MS;
 const AUDIENCES = { clients: "clients", members: "other members" } as const;
 
 type Renewer = NonNullable<Certificate["renewer"]>;
 
-/** `cluster certificates` lists all certificates, with the files to replace. */
+/**
+ * The renewal advice for each kind of certificate. `cluster certificates` lists all certificates, with the files to
+ * replace.
+ */
 const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clusterCommand">>>> = {
   operator: {
     advice: "Put the new files in place of the old ones. They are read within a second, without a restart.",
@@ -32,7 +40,10 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
   },
 };
 
-/** Certificates are mostly renewed together, so of each kind there is one finding about the expired, and one about those that follow. */
+/**
+ * Returns the certificate findings. Certificates are usually renewed together, so each kind gets one finding for the
+ * expired ones and one for those that expire soon.
+ */
 export function certificateFindings(members: readonly ReportedMember[], nowMs: number): Finding[] {
   const all = namedReportsOf(members).flatMap(({ name, certificates }) =>
     certificates.map((each) => ({ ...each, name })),
@@ -48,7 +59,7 @@ export function certificateFindings(members: readonly ReportedMember[], nowMs: n
   return early.length === 0 ? expiryFindings : [notYetValidFinding(early, nowMs), ...expiryFindings];
 }
 
-/** `those`: at least one. */
+/** Returns the finding for certificates that are not yet valid. `those` must not be empty. */
 function notYetValidFinding(those: readonly (Certificate & { name: string })[], nowMs: number): Finding {
   const names = [...new Set(those.map(({ name }) => name))].join(", ");
   const fromMs = Math.max(...those.map((each) => each.fromMs!));
@@ -61,7 +72,7 @@ function notYetValidFinding(those: readonly (Certificate & { name: string })[], 
   });
 }
 
-/** "2030-01-31 00:00 UTC". */
+/** Formats a Unix time like "2030-01-31 00:00 UTC". */
 export function timeText(ms: number): string {
   // biome-ignore lint/style/noRestrictedGlobals: it writes a time that is given, and asks for none.
   return `${new Date(ms).toISOString().slice(0, 16).replace("T", " ")} UTC`;
@@ -71,7 +82,10 @@ function renewerOf({ renewer }: Certificate): Renewer {
   return renewer !== undefined && renewer in RENEWALS ? renewer : "operator";
 }
 
-/** `those`: at least one, the first to end first. Either all have expired, or none. */
+/**
+ * Returns the finding for expiring certificates. `those` must be non-empty and sorted by expiry, and either all or none
+ * of them have expired.
+ */
 function expiryFinding(those: readonly (Certificate & { name: string })[], renewer: Renewer, nowMs: number): Finding {
   const { name, shownTo, untilMs } = those[0]!;
   const renewal = RENEWALS[renewer];
@@ -93,12 +107,12 @@ function expiryFinding(those: readonly (Certificate & { name: string })[], renew
   return finding("degraded", "certificate", title, { ...renewal, advice: shown.join("") + renewal.advice });
 }
 
-/** Whether it is time to renew a certificate that ends then, or has ended. */
+/** True if a certificate that expires at `untilMs` is due for renewal or has already expired. */
 export function expiresSoon(untilMs: number, nowMs: number): boolean {
   return untilMs - nowMs < CERTIFICATE_WARNING_MS;
 }
 
-/** "in 12 days". `untilMs` lies ahead. */
+/** Formats the time until expiry like "in 12 days". `untilMs` must be in the future. */
 export function remainingText(untilMs: number, nowMs: number): string {
   const days = Math.floor((untilMs - nowMs) / DAY_MS);
   if (days === 0) return "within a day";

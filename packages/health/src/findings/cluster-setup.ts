@@ -1,4 +1,4 @@
-/** Notes on how a cluster is set up: its learners, the number of its voters, their flags and their versions. */
+/** Notes about a cluster's setup: learners, an even number of voters, unsafe flags and version skew. */
 import { isObserverMember, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, failures, finding, isReachable, namedReportsOf, ROLL } from "./finding.ts";
 
@@ -26,7 +26,7 @@ export function clusterSetupFindings(members: readonly ReportedMember[], voters:
     const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
     findings.push(finding("note", "unsynced", title, { advice, clusterCommand: ROLL }));
   }
-  // Beside members of etcd an observer has another version for good.
+  // Ignore observers: in a cluster of etcd members their version differs permanently.
   const versions = members
     .filter((member) => !isObserverMember(member))
     .flatMap(({ id, name, report, etcdVersion }) => {

@@ -1,11 +1,11 @@
-/** Findings about what members store: data that differs or is damaged, and the alarms. */
+/** Findings about data integrity: members whose data differs or is corrupt, and alarms. */
 import { type Alarm, type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
 import { DISARM, noSpaceRemedy } from "./database-quota.ts";
 import { asWord, type Finding, finding, namedReportsOf, replaceCommand } from "./finding.ts";
 
 /**
- * If members have applied the same entries and are at different revisions, the data of one of them is wrong. While they are
- * applying entries, they answer at different moments, and their revisions cannot be compared.
+ * Reports members that have the same applied index but different revisions, which means that one of them has wrong
+ * data. While writes are being applied, the reports are from different moments, and revisions cannot be compared.
  */
 export function revisionMismatchFindings(members: readonly ReportedMember[]): Finding[] {
   const reported = namedReportsOf(members).filter(({ revision }) => revision !== undefined);
@@ -46,7 +46,7 @@ export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const urls = asWord(member?.peerUrls.join(), "URL");
   const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
   const commands = [HASHES, removal, addition, DISARM];
-  // The alarm of a member that was replaced already stays for a moment, and with etcd until it is disarmed.
+  // The member may already have been replaced: its alarm remains briefly, and with etcd until it is disarmed.
   if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
   const clusterCommand = replaceCommand(member, report);
   return finding("down", "alarm", title, {

@@ -1,4 +1,4 @@
-/** Findings about databases that near or have reached a limit, and about what fills them. */
+/** Findings about databases that are near or at their quota or history limit, and about which keys use the space. */
 
 import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
 import { type Fullness, fullnessOf, NEARLY_FULL, type SpaceReport } from "../space-usage.ts";
@@ -17,7 +17,7 @@ const REMEDIES: Readonly<Record<Part, string>> = {
 };
 
 export function quotaFindings(report: ClusterReport): Finding[] {
-  // The finding about the alarm says the same.
+  // The finding for the NOSPACE alarm already covers this.
   if (report.alarms.some(({ type }) => type === "NOSPACE")) return [];
   const reported = namedReportsOf(report.members);
   return [
@@ -26,7 +26,7 @@ export function quotaFindings(report: ClusterReport): Finding[] {
   ];
 }
 
-/** Members hold the same data, so the one that is nearest to its limit stands for all. */
+/** Reports only the member that is nearest to its limit, because all members hold the same data. */
 function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Finding[] {
   const [fullest] = reported
     .flatMap(({ name, space }) => (space === undefined ? [] : { name, space, share: fullnessOf(space)[part] }))
@@ -39,7 +39,7 @@ function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Fi
   return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeCommand(space, part)] })];
 }
 
-/** Members of etcd's and of earlier releases have one limit for everything. */
+/** Checks the quota of an etcd member or an earlier release, which have a single limit for live keys and history. */
 function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Finding[] {
   const { name, databaseBytes, databaseBytesInUse, quotaBytes } = reported;
   if (quotaBytes <= 0 || databaseBytes < NEARLY_FULL * quotaBytes) return [];
@@ -57,7 +57,7 @@ function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Find
   return [finding("note", "database-nearly-full", title, { advice, commands: [DEFRAGMENT] })];
 }
 
-/** The rest of the finding about the alarm NOSPACE. `reported`: by the member that has raised it. */
+/** Returns the advice and commands for a NOSPACE alarm. `reported` is the report of the member that raised it. */
 export function noSpaceRemedy(
   alarm: Alarm,
   reported: SelfReport | null,
@@ -82,7 +82,7 @@ export function noSpaceRemedy(
       "by hand; only etcd members need the defragmentation.";
     return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
   }
-  // Under an alarm, a history that should have made room by itself has not.
+  // The alarm shows that automatic compaction did not free enough, so count the history as a possible cause.
   const space = { ...reported.space, compactsForSpace: false };
   const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
   if (full.length === 0) {
@@ -92,7 +92,7 @@ export function noSpaceRemedy(
     return { advice, commands: [DISARM], alarm };
   }
   const causes = full.map((part) => usageText(space, part)).join("; ");
-  // Freeing a prefix frees the history as well.
+  // Advise on the first cause only: freeing a prefix also compacts the history.
   const first = full[0]!;
   return {
     advice: `${refuses}: ${causes}. ${REMEDIES[first]}`,
@@ -101,7 +101,7 @@ export function noSpaceRemedy(
   };
 }
 
-/** A clause: how full the part is and, for root, where its weight lies. */
+/** Returns a clause that states how full the live keys or the history are and, for root, which prefix uses the most. */
 function usageText(space: SpaceReport, part: Part): string {
   const takes =
     part === "live"
@@ -114,7 +114,7 @@ function usageText(space: SpaceReport, part: Part): string {
   return `${takes}, ${share} of that ${isKey ? "in the key" : "under"} ${JSON.stringify(prefix)}`;
 }
 
-/** A single key is not named: others may begin with it. */
+/** Returns the `space free` command. It never names a single key, because that key may be a prefix of other keys. */
 function freeCommand({ forRoot }: SpaceReport, part: Part): string {
   if (part === "history") return "space free --history";
   const { prefix = "", isKey = false } = forRoot?.live ?? {};
@@ -125,7 +125,10 @@ function percentOf(bytes: number, wholeBytes: number): string {
   return `${Math.round((100 * bytes) / wholeBytes)} %`;
 }
 
-/** Removes the history up to the revision that the report tells, and waits until it is gone: a defragmentation may follow. */
+/**
+ * Returns the command that compacts up to the report's revision. It waits for the physical deletion, so that a
+ * defragmentation can follow.
+ */
 function compaction({ revision }: ClusterReport): string {
   return `compact --physical ${revision}`;
 }

@@ -1,4 +1,7 @@
-/** Findings about volumes that are nearly full. Deleting data is advised only where the database is large enough for that to help. */
+/**
+ * Findings about volumes that are nearly full. They advise deleting data only if the database is large enough for that
+ * to help.
+ */
 
 import type { ClusterReport, SelfReport } from "../report.ts";
 import { isNearlyFull, type VolumeReport, wantedBytesOf } from "../space-usage.ts";
@@ -10,7 +13,7 @@ export function diskSpaceFindings(report: ClusterReport): Finding[] {
   return [...namedReportsOf(report.members), ...observers].flatMap((reported) => {
     const volume = fullestOf(reported);
     const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === reported.id);
-    // The finding about the alarm says the same.
+    // The finding for the NOSPACE alarm already covers this.
     if (volume === undefined || (isAlarmed && volume.missingBytes > 0)) return [];
     const consequence = voters.includes(reported.id) ? "the cluster rejects writes" : "it lags behind";
     const when = volume.roomBytes > 0 ? `After ${sizeText(volume.roomBytes)} more` : "From now on";
@@ -25,12 +28,12 @@ export function diskSpaceFindings(report: ClusterReport): Finding[] {
   });
 }
 
-/** The volume of a member that needs attention most; undefined if none does. */
+/** Returns the member's volume with the worst shortage of space; undefined if none is nearly full. */
 export function fullestOf({ volumes = [] }: SelfReport): VolumeReport | undefined {
   return volumes.filter(isNearlyFull).sort((a, b) => b.missingBytes - a.missingBytes || a.roomBytes - b.roomBytes)[0];
 }
 
-/** A clause: what is left on the volume. */
+/** Returns a clause that states the free space on the volume. */
 export function volumeText({ holds, freeBytes, totalBytes, limitedBy }: VolumeReport): string {
   const subject = holds === "data" ? "the volume of the data directory" : "the volume of the WAL (--wal-dir)";
   if (limitedBy === "inodes") return `${subject} has almost no inodes left`;
@@ -65,7 +68,7 @@ export function volumeRemedy(
   return { advice: `${takes}. Delete keys, or ${byHand}.`, ownCommands: ["space", "space free PREFIX"] };
 }
 
-/** Rounded up, so that freeing this much is enough. */
+/** Formats a size, rounded up so that freeing the stated amount is enough. */
 function sizeText(bytes: number): string {
   return bytes < 1e10
     ? `${Math.ceil(bytes / 1e6).toLocaleString("en-US")} MB`

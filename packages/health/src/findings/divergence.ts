@@ -1,17 +1,23 @@
-/** The finding about a member that holds acknowledged writes which the cluster has lost. Its data must outlast all other advice. */
+/**
+ * The finding about a diverged member: one that holds acknowledged writes which the cluster has lost. No other advice
+ * may lead to destroying its data.
+ */
 import { type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, namedReportsOf } from "./finding.ts";
 
-/** These describe such a member as down, slow or wrong, and most of them advise replacing it. */
+/**
+ * The findings that are suppressed for a diverged member. They describe it as down, slow or corrupt, and most advise
+ * replacing it.
+ */
 const EXPLAINED: readonly FindingKind[] = ["unreachable", "behind", "database-damaged", "slow-disk", "disk-hangs"];
 
-/** The members that any member reports as diverged. */
+/** Returns the members that any member reports as diverged. */
 export function divergedIn({ members }: ClusterReport): ReportedMember[] {
   const ids = namedReportsOf(members).flatMap(({ divergedPeers = [] }) => divergedPeers);
   return members.filter(({ id }) => ids.includes(id));
 }
 
-/** Adds a finding for each diverged member to `found`, and takes out all advice to give up that member's data. */
+/** Adds a finding for each diverged member to `found`, and removes all advice that would discard that member's data. */
 export function withDivergence(report: ClusterReport, found: readonly Finding[]): readonly Finding[] {
   const diverged = divergedIn(report);
   if (diverged.length === 0) return found;

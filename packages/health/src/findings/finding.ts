@@ -1,6 +1,6 @@
 /**
- * What a finding is, and the words that several of them share. Each other file of this folder has the findings of one topic, as a
- * function from a report to a list; diagnosis.ts calls them all.
+ * The Finding type, and text helpers that several findings share. Every other file in this directory covers one topic,
+ * as a function from a report to a list of findings; diagnosis.ts calls them all.
  */
 import { type Alarm, type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 
@@ -54,30 +54,39 @@ export type FindingKind =
   | "version-skew"
   | "volume-nearly-full";
 
-/** In commands, words in capitals are for the operator to fill in. Whoever shows a command adds what it takes to reach the cluster. */
+/**
+ * One result of the health diagnosis. In its commands, upper-case words are placeholders for the operator. The code
+ * that displays a command adds the connection flags.
+ */
 export interface Finding {
   readonly kind: FindingKind;
-  /** "note": nothing is wrong; worth knowing. "degraded": the cluster works, but less safely than it could. */
+  /** "note": nothing is wrong, but it is worth knowing. "degraded": the cluster works, but with reduced safety. */
   readonly severity: "note" | "degraded" | "unknown" | "down";
-  /** A sentence that says what is wrong. */
+  /** One sentence that states the problem. */
   readonly title: string;
-  /** More sentences: what follows from it, and what to do. */
+  /** Further sentences: the consequences, and what to do. */
   readonly advice?: string;
-  /** The member or observer at which the trouble is, if it is one. With the kind it tells the log that a finding is the same as before. */
+  /**
+   * The affected member or observer, if there is exactly one. Together with `kind` it identifies a finding, so that log
+   * output does not repeat it.
+   */
   readonly memberId?: string;
-  /** The trouble is an observer's, so it makes nothing less safe that is done to the members. */
+  /** True if the problem only affects an observer, and so does not make operations on members less safe. */
   readonly isAboutObserver?: boolean;
-  /** Commands of `quorate` itself that help, in order, as in "top --since 5m". They take the flags of `quorate ctl`. */
+  /** Suggested `quorate` commands, in order, such as "top --since 5m". They accept the flags of `quorate ctl`. */
   readonly ownCommands?: readonly string[];
-  /** Commands of `quorate ctl` that help, in order, as in "defrag --cluster". */
+  /** Suggested `quorate ctl` commands, in order, such as "defrag --cluster". */
   readonly commands?: readonly string[];
-  /** A command of `quorate cluster` that helps, as in "replace m2". If there are `commands` too, they are the same by hand. */
+  /**
+   * A suggested `quorate cluster` command, such as "replace m2". If `commands` is also set, those are the manual
+   * equivalent.
+   */
   readonly clusterCommand?: string;
-  /** The finding is about this alarm, which can be disarmed when the rest is done. */
+  /** The alarm that the finding is about. It can be disarmed after the other steps are done. */
   readonly alarm?: Alarm;
 }
 
-/** `more`: the advice, the commands, the member and the alarm. */
+/** Creates a finding. `more` holds the optional fields: advice, commands, member and alarm. */
 export function finding(
   severity: Finding["severity"],
   kind: FindingKind,
@@ -87,7 +96,7 @@ export function finding(
   return { kind, severity, title, ...more };
 }
 
-/** The title and the advice as one text. */
+/** Joins the title and the advice into one text. */
 export function sentencesOf({ title, advice = "" }: Finding): string {
   return `${title} ${advice}`.trimEnd();
 }
@@ -96,19 +105,22 @@ export function isReachable({ kind }: ReportedMember): boolean {
   return kind === "reported" || kind === "foreign";
 }
 
-/** What a member has told of itself, with its name. */
+/** A member's own health report, together with its name. */
 export type NamedReport = SelfReport & { readonly name: string };
 
 export function namedReportsOf(members: readonly ReportedMember[]): readonly NamedReport[] {
   return members.flatMap((member) => (member.report === null ? [] : { ...member.report, name: nameOf(member) }));
 }
 
-/** The command that shows which clients have kept members busy. */
+/** The command that shows which clients caused the recent load. */
 export const RECENT_LOAD = "top --since 5m";
-/** The command that restarts all members, one after the other. */
+/** The command for a rolling restart of all members. */
 export const ROLL = "roll --run COMMAND";
 
-/** The command that replaces a member. It names the member by its id if its name is not one word, could be a flag, or is another's too. */
+/**
+ * Returns the command that replaces a member. It uses the member's ID if the name is not a single shell word, looks
+ * like a flag, or is not unique.
+ */
 export function replaceCommand(member: ReportedMember | undefined, { members }: ClusterReport): string {
   if (member === undefined) return "replace NAME";
   const { id, name } = member;
@@ -116,7 +128,7 @@ export function replaceCommand(member: ReportedMember | undefined, { members }: 
   return `replace ${isClear ? asWord(name, id) : id}`;
 }
 
-/** The text, if a shell takes it as one word as it is; `otherwise` is for the operator to fill in. */
+/** Returns `text` if it is safe as one unquoted shell word, and otherwise the placeholder `otherwise`. */
 export function asWord(text = "", otherwise: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : otherwise;
 }
@@ -125,7 +137,7 @@ export function failures(count: number): string {
   return count === 0 ? "no failure" : count === 1 ? "1 failure" : `${count} failures`;
 }
 
-/** "0.4 ms", "120 ms", "1.5 s", "12 min" or "3 h". */
+/** Formats a duration like "0.4 ms", "120 ms", "1.5 s", "12 min" or "3 h". */
 export function durationText(ms: number): string {
   if (ms < 9.95) return `${ms.toFixed(1)} ms`;
   if (ms < 999.5) return `${Math.round(ms)} ms`;
@@ -133,7 +145,7 @@ export function durationText(ms: number): string {
   return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
 }
 
-/** The middle value; of two in the middle, the lower. undefined if there are none. */
+/** Returns the median (the lower of the two middle values for an even count); undefined if there are no values. */
 export function medianOf(values: readonly number[]): number | undefined {
   return [...values].sort((a, b) => a - b)[(values.length - 1) >> 1];
 }

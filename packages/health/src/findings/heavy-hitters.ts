@@ -1,8 +1,14 @@
-/** Findings about clients that ask too much. The member that they ask has judged them (member/src/traffic/heavy-hitters.ts). */
+/**
+ * Findings about heavy hitters: clients that overload a member. The member itself detects them
+ * (member/src/traffic/heavy-hitters.ts).
+ */
 import type { HeavyHitter, ReportedMember } from "../report.ts";
 import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
-/** What such a client does, given the amount a second, and what its program should do instead. */
+/**
+ * For each kind of overload: a description of the client's per-second rate, and advice on what its program should do
+ * instead.
+ */
 const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: number) => string, remedy: string]>> = {
   reads: [(bytes) => `reads ${Math.round(bytes / 1e6)} MB`, "read once and then watch for changes"],
   writes: [(bytes) => `writes ${Math.round(bytes / 1e6)} MB`, "write less, before the database is full"],
@@ -13,11 +19,14 @@ const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: 
   ],
 };
 
-/** They are notes: the cluster is as safe as before, and whoever loads it may mean to. */
+/**
+ * Returns the heavy-hitter findings. They are notes, because the cluster's safety is not affected and the load may be
+ * intended.
+ */
 export function heavyHitterFindings(members: readonly ReportedMember[]): Finding[] {
   return namedReportsOf(members).flatMap(({ id: memberId, name, greedyClients = [] }) =>
     greedyClients
-      // A later release may know more ways to be greedy.
+      // Skip unknown kinds of overload, which a later release may report.
       .filter(({ excess }) => Object.hasOwn(EXCESSES, excess))
       .map(({ excess, perSecond, forRoot }) => {
         const [does, remedy] = EXCESSES[excess];

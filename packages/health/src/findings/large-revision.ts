@@ -2,10 +2,13 @@
 import type { ClusterReport } from "../report.ts";
 import { type Finding, finding } from "./finding.ts";
 
-/** lua-cjson writes numbers with 14 significant digits, so it rounds revisions from this one on. */
+/** The smallest revision that lua-cjson rounds: it writes numbers with 14 significant digits. */
 export const ROUNDED_FROM_REVISION = 100_000_000_000_000;
 
-/** A note, because a revision never decreases and other clients are not affected. */
+/**
+ * Reports a revision that Lua clients would round. It is only a note, because a revision never decreases and other
+ * clients are not affected.
+ */
 export function largeRevisionFindings({ revision }: ClusterReport): Finding[] {
   if (revision < ROUNDED_FROM_REVISION) return [];
   const title = `The revision ${revision} has more than 14 digits: Lua clients such as APISIX round it, and their watches miss changes without an error.`;

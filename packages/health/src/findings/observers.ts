@@ -1,4 +1,4 @@
-/** Findings about observers. Their clients suffer from these troubles, but the cluster is as safe as before. */
+/** Findings about observers. These problems affect the observers' clients, but not the cluster's safety. */
 import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 import { certificateFindings } from "./certificates.ts";
@@ -6,9 +6,12 @@ import { durationText, type Finding, type FindingKind, finding, RECENT_LOAD } fr
 import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
-/** More observers with one trouble share a finding, which names this many. */
+/** If more observers than this have the same problem, they share one finding that names this many. */
 const LISTED_MAX = 3;
-/** An observer may have been taken away on purpose, and nobody can tell the members so. After this time its absence is a note. */
+/**
+ * After this time, a missing observer is only a note: it may have been removed on purpose, which cannot be announced to
+ * the members.
+ */
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
 
@@ -16,7 +19,10 @@ interface ObserverProblem {
   readonly kind: FindingKind;
   readonly severity: Finding["severity"];
   readonly has: (observer: Observer) => boolean;
-  /** The predicate of the title for one observer, given the members that it does not reach, and for several. */
+  /**
+   * The title's predicate for one observer (given the names of the members that it cannot reach), and for several
+   * observers.
+   */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;
   readonly advice: string;
@@ -88,13 +94,13 @@ export function observerFindings(report: ClusterReport, nowMs: number): Finding[
   return findingsFor(observersOf(report), report.askedObservers ?? [], report.members, nowMs);
 }
 
-/** The findings of an observer about itself, for which it asks nobody. What is wrong with the cluster is for members to find. */
+/** Returns an observer's findings about itself, from its own report only. Cluster problems are left to the members. */
 export function ownObserverFindings(own: SelfReport, nowMs: number): Finding[] {
   const itself = selfViewOf(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
   return findingsFor(itself, [own], own.upstream?.lines ?? [], nowMs);
 }
 
-/** `asked`: the reports of those among the observers that were asked themselves. */
+/** Returns the findings for these observers. `asked` holds the reports of the observers that were queried directly. */
 function findingsFor(
   observers: readonly Observer[],
   asked: readonly SelfReport[],
@@ -131,18 +137,21 @@ function findingsFor(
   return [...problems, ...ofProcesses].map((each) => ({ ...each, isAboutObserver: true }));
 }
 
-/** Observers need not have names of their own, so the address goes with the name. */
+/** Returns an observer's name together with its address, because observer names need not be unique. */
 function labelOf({ id, name, clientUrls: [url] }: Observer): string {
   const address = url === undefined ? "" : ` at ${shortened(url.replace(/^https?:\/\//, ""))}`;
   return `${shortened(name) || id}${address}`;
 }
 
-/** An observer's name or URL as long as people can read it. */
+/** Truncates an observer's name or URL to a readable length. */
 export function shortened(text: string): string {
   return text.length > NAME_LENGTH_MAX ? `${text.slice(0, NAME_LENGTH_MAX)}…` : text;
 }
 
-/** An observer's process runs out of the same things as a member's. */
+/**
+ * Presents an observer's report as a member's, so that the checks for resources, clients and certificates can be
+ * reused.
+ */
 function asMember(report: SelfReport): ReportedMember {
   const { name = "", clientUrls = [] } = report.upstream ?? {};
   const unknown = { etcdVersion: null, roundTripMs: null, problem: null };
@@ -167,12 +176,12 @@ const CONDITION_TEXTS: Readonly<Record<ObserverCondition, string>> = {
   well: "up to date",
 };
 
-/** A few words for a table. */
+/** Returns a short label of the observer's condition, for tables. */
 export function conditionText({ condition }: Observer): string {
   return CONDITION_TEXTS[condition];
 }
 
-/** "40 observers (up to date: 38, silent: 2); m2 feeds 21, m3 feeds 17." */
+/** Returns a summary like "40 observers (up to date: 38, silent: 2); m2 feeds 21, m3 feeds 17." */
 export function observersText(observers: readonly Observer[], { members }: ClusterReport): string {
   const conditions = Object.entries(CONDITION_TEXTS).flatMap(([condition, text]) => {
     const count = observers.filter((each) => each.condition === condition).length;

@@ -1,4 +1,4 @@
-/** Findings from the members' probes of each other: who cannot reach whom, how long round trips take, and whose clock is off. */
+/** Findings from the members' probes of each other: network partitions, round-trip times and clock skew. */
 import { type ClusterReport, type Link, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { durationText, type Finding, finding, isReachable, medianOf, namedReportsOf, ROLL } from "./finding.ts";
 
@@ -11,7 +11,10 @@ function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember,
   return answering.flatMap((a, i) => answering.slice(i + 1).map((b) => [a, b] as const));
 }
 
-/** Both have to say so: to one of them, a member that has just come back looks the same. */
+/**
+ * Reports network partitions between pairs of members. Both must report the failure, because from one side a member
+ * that has just restarted looks the same.
+ */
 export function partitionFindings(report: ClusterReport): Finding[] {
   const leader = leaderOf(report);
   return pairsOf(report.members)
@@ -20,20 +23,22 @@ export function partitionFindings(report: ClusterReport): Finding[] {
       const title = `${nameOf(a)} and ${nameOf(b)} are both running, but cannot reach each other: network partition.`;
       const urls = [...a.peerUrls, ...b.peerUrls].join(" and ");
       const advice = `Check firewalls, routes and certificates between ${urls}; the members' log output has the error.`;
-      // Whoever is cut off from the leader gets no entries.
+      // Attribute the finding to the member that is partitioned from the leader, because it receives no entries.
       const lost = a === leader ? b : b === leader ? a : undefined;
       return finding("degraded", "cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
     });
 }
 
-/** etcd's advice is an election timeout of ten round trips. With four, one lost packet is enough for an election. */
+/**
+ * etcd recommends an election timeout of ten round trips. At four, one lost packet is enough to trigger an election.
+ */
 const ROUND_TRIPS_ADVISED = 10;
 const ROUND_TRIPS_LEAST = 4;
-/** A busy processor alone can delay probes by this much. */
+/** Shorter round trips are ignored, because a busy CPU alone can delay probes by this much. */
 const NEAR_MS = 100;
 const ELECTION_MOST_MS = 50_000;
 
-/** One finding, about the two members that are farthest apart: the timeout has to suit them. */
+/** Reports an election timeout that is too short for the longest round trip between any two members. */
 export function roundTripFindings(members: readonly ReportedMember[]): Finding[] {
   const [farthest] = pairsOf(members)
     .flatMap(([a, b]) => {
@@ -54,13 +59,16 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
   return [finding(severity, "round-trip", title, { advice, clusterCommand: ROLL })];
 }
 
-/** From this difference on etcd warns, too. */
+/** The clock skew that causes a finding. etcd warns at the same threshold. */
 const CLOCKS_APART_MS = 1000;
 const CLOCK_ADVICE =
   "Clock skew does not affect consensus or leases; certificates, signed tokens and the timestamps in the history depend on the clock. " +
   'Synchronize the clocks with NTP: "timedatectl set-ntp true".';
 
-/** The clocks are taken as the member sees them that knows the most. If a majority agrees, the others are wrong. */
+/**
+ * Reports clock skew, using the measurements of the member that has probed the most peers. If a majority of clocks
+ * agree, the others are reported as wrong.
+ */
 export function clockSkewFindings(members: readonly ReportedMember[]): Finding[] {
   const seenBy = (observer: ReportedMember): { readonly member: ReportedMember; readonly aheadMs: number }[] =>
     members.flatMap((member) => {

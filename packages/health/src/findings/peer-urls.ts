@@ -1,4 +1,7 @@
-/** Finds members that advertise another peer URL than the member list has. Raft goes on over the connections that such a member dials. */
+/**
+ * Finds members that advertise a different peer URL than the member list has. Raft keeps working over the connections
+ * that such a member dials.
+ */
 import { nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
@@ -7,14 +10,15 @@ export function peerUrlFindings(members: readonly ReportedMember[]): Finding[] {
     const { id, peerUrls: listed, report } = member;
     const advertised = report?.peerUrls ?? [];
     if (advertised.length === 0 || advertised.some((url) => listed.includes(url))) return [];
-    // The only member of a trial or a test often has another port at each start, and nobody dials it.
+    // Ignore a single-member development cluster: it often has a new port at each start, and no peer dials it.
     if (members.length === 1 && [...listed, ...advertised].every((url) => LOOPBACK.test(url))) return [];
     const isProbed = members.some((each) =>
       each.report?.links?.some((link) => link.id === id && link.clockAheadMs !== undefined),
     );
-    // Nobody probes the only member. A listed loopback URL will not do for a second member, whatever the advertised one stands for.
+    // A sole member is never probed. But a listed loopback URL is unusable for a second member, whatever the advertised
+    // URL resolves to.
     const isAlone = members.length === 1 && !listed.some((url) => LOOPBACK.test(url));
-    // A DNS name and an IP address may be the same machine.
+    // A DNS name and an IP address may refer to the same machine.
     if (
       (isProbed || isAlone) &&
       listed.some((url) => IP_ADDRESS.test(url)) !== advertised.some((url) => IP_ADDRESS.test(url))

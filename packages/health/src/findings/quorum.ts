@@ -1,4 +1,7 @@
-/** Findings about who answers and who leads: whether the cluster has a majority, and how much more it survives. */
+/**
+ * Findings about reachability and leadership: whether the cluster has a quorum, and how many more failures it
+ * tolerates.
+ */
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
@@ -7,7 +10,7 @@ export interface Quorum {
   readonly voters: number;
   readonly needed: number;
   readonly reachable: number;
-  /** How many more voters may fail; 0 without a quorum. */
+  /** The number of additional voter failures that the cluster tolerates; 0 without a quorum. */
   readonly survives: number;
 }
 
@@ -18,7 +21,9 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
   return { voters: voters.length, needed, reachable, survives: Math.max(0, reachable - needed) };
 }
 
-/** The members that the observer which has made the report does not reach, although they have answered another member's last probe. */
+/**
+ * Returns the members that the reporting observer cannot reach, although they responded to another member's last probe.
+ */
 export function reachedOnlyByPeers({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
   if (!isSeenByObserver) return [];
   const links = members.flatMap((member) => (isObserverMember(member) ? [] : (member.report?.links ?? [])));
@@ -34,25 +39,28 @@ export function observerPartitionFindings(reachedByPeers: readonly ReportedMembe
   return [finding("note", "observer-cut-off", title, { advice, isAboutObserver: true })];
 }
 
-/** The system has said that nothing is at the address, or somebody else has answered there. */
+/**
+ * Matches errors which prove that the member is not at its address: nothing listens there, or something else responded.
+ */
 const ABSENCE = /ECONNREFUSED|connection refused|EHOSTUNREACH|ENOTFOUND|is answered by member|and nothing of use/;
 const TIMEOUT = /no answer within|timed out|ETIMEDOUT/;
 
 /**
- * Whether there is evidence that the member does not run. A timeout, a rejected certificate and missing credentials are none: they
- * also occur with a healthy member. Only such evidence justifies advice to replace a member or to rescue a cluster.
+ * True if there is evidence that the member is not running. A timeout, a rejected certificate and missing credentials
+ * are not evidence, because they also occur with a healthy member. Only evidence justifies advice to replace a member
+ * or to rescue the cluster.
  */
 function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
   if (kind !== "silent") return false;
   if (problem === LONE_CLUSTER_THERE) return true;
-  // A member has one problem for each of its URLs.
+  // `problem` joins one error for each of the member's URLs.
   return clientUrls.length === 0 || (problem ?? "").split("; ").every((each) => ABSENCE.test(each));
 }
 
-/** How the problem ends of a member that runs, and whose client port is closed to the one who asks. */
+/** The suffix of `problem` for a member that is running, but whose client port the caller cannot reach. */
 export const CLIENT_PORT_CLOSED = "but other members are connected to it";
 
-/** `members`, of which those that seem down count as "refusing" if another member has a connection to them. */
+/** Returns `members`, reclassifying a member that seems down as "refusing" if another member is connected to it. */
 export function withClosedClientPorts<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
   const links = members.flatMap(({ report }) => report?.links ?? []);
   return members.map((member) => {
@@ -62,12 +70,12 @@ export function withClosedClientPorts<Member extends ReportedMember>(members: re
   });
 }
 
-/** Whether so many voters are known to be down that the others are no majority. */
+/** True if so many voters are known to be down that the remaining voters cannot form a quorum. */
 export function isQuorumKnownLost(members: readonly ReportedMember[]): boolean {
   return members.filter((each) => !each.isLearner && !isKnownDown(each)).length < quorumOf(members).needed;
 }
 
-/** What to check first for members that neither answer nor are known to be down. */
+/** Returns advice on what to check first when members are unreachable but not known to be down. */
 export function inconclusiveAdvice(members: readonly ReportedMember[]): string {
   const hasTimedOut = members.some((each) => each.kind === "silent" && TIMEOUT.test(each.problem ?? ""));
   return hasTimedOut
@@ -133,7 +141,7 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
       const name = `${isLearner ? "The learner " : ""}${nameOf(member)}`;
       if (clientUrls.length > 0) {
         const title = `${name} at ${address} does not answer: ${problem}.`;
-        // Without a majority no member can be replaced.
+        // Give no advice: no member can be replaced without a quorum.
         if (!hasQuorum) return finding("degraded", "unreachable", title, { advice: "", memberId });
         if (!isKnownDown(member)) {
           const advice = `${without(member)} ${inconclusiveAdvice([member])}`.trim();
@@ -154,12 +162,12 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
 }
 
 export function leaderFindings(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
-  // An observer's opinion counts only if no other member tells one, as members of etcd do not.
+  // Use an observer's view of the leader only if no other member reports one, as when all voters are etcd members.
   const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
   const reported = counted.length > 0 ? counted : namedReportsOf(members);
   const leaders = [...new Set(reported.map(({ leader }) => leader))].filter((leader) => leader !== null);
   if (leaders.length === 0) {
-    // Without a quorum there can be no leader, and there is a finding about that already.
+    // Without a quorum there can be no leader, and the quorum loss already has its own finding.
     if (reachable < needed) return [];
     const advice =
       "Enough members answer, so an election should be under way; if this persists, the members cannot reach each other's peer " +
@@ -195,10 +203,13 @@ export function leaderFindings(members: readonly ReportedMember[], { needed, rea
   return findings;
 }
 
-/** A member with one of these answers, but would not carry a write in the place of another. */
+/** The findings that make a reachable voter unable to acknowledge writes if another voter fails. */
 const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
 
-/** Voters that answer count for the quorum, but not all of them help it. `found`: the findings about single members. */
+/**
+ * Reports lost fault tolerance when some reachable voters are lagging, partitioned or stalled. `found` holds the
+ * findings about individual members.
+ */
 export function faultToleranceFindings(
   members: readonly ReportedMember[],
   quorum: Quorum,

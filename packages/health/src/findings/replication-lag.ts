@@ -1,10 +1,13 @@
-/** Findings about members that do not keep up, which take two reports to tell. */
+/** Findings about replication lag and slow responses. Detecting them requires two consecutive reports. */
 import { type ClusterReport, entriesBehind, nameOf } from "../report.ts";
 import { type Finding, finding, isReachable, RECENT_LOAD } from "./finding.ts";
 
-/** A smaller difference can come from writes of a busy cluster between two answers. */
+/**
+ * The replication lag, in entries, that counts as lagging. A smaller difference can result from writes between two
+ * members' reports.
+ */
 export const FAR_BEHIND_ENTRIES = 1000;
-/** Farther than the other side of the earth. */
+/** A response time that counts as slow: longer than a round trip to the other side of the earth. */
 const SLOW_ANSWER_MS = 500;
 
 export function lagFindings(report: ClusterReport, earlier: ClusterReport): Finding[] {

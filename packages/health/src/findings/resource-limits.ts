@@ -1,8 +1,8 @@
-/** Findings about what a member's process runs out of: memory, descriptors, and places for clients' connections. */
+/** Findings about resource limits of a member's process: memory, file descriptors and client connections. */
 import type { ReportedMember, ResourceUse } from "../report.ts";
 import { type Finding, finding, type NamedReport, namedReportsOf, RECENT_LOAD } from "./finding.ts";
 
-/** From this share on etcd warns of descriptors, too. */
+/** The fraction of a limit that causes a finding. etcd warns about file descriptors at the same threshold. */
 const NEARLY_ALL = 0.8;
 
 export function resourceFindings(members: readonly ReportedMember[]): Finding[] {
@@ -22,7 +22,7 @@ function memoryFindings({ id: memberId, name, memory }: NamedReport): Finding[] 
   return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [RECENT_LOAD, "space"] })];
 }
 
-/** Most descriptors are connections, so one finding is enough. */
+/** Returns one finding for either file descriptors or connections, because most file descriptors are connections. */
 function socketFindings({ id: memberId, name, descriptors, connections }: NamedReport): Finding[] {
   const of = ({ used, limit }: ResourceUse): string =>
     `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;

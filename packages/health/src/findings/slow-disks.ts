@@ -1,13 +1,13 @@
 /**
- * Findings about slow disks, from the times of each member's last writes to its log and its database.
+ * Findings about slow disks, based on the latencies of each member's last WAL and database writes.
  *
- *   a write is under way for too long          it hangs
- *   the last three, or four of five, are slow  slow, whatever the others do
- *   the last five are noticeable               slow if the others are ten times as fast; else a note
- *   several stalled lately, but not the last   a note
+ *   a write has been pending for too long            the disk hangs
+ *   the last three, or four of five, are slow        slow, regardless of other members
+ *   the last five are noticeably slow                slow if other members are ten times as fast; otherwise a note
+ *   several recent stalls, but not the last write    a note
  *
- * A time runs until the member's loop hears of the write's end, so a starved processor shows here as well. That is why no single
- * write that has ended makes a finding.
+ * A latency is measured until the member's event loop sees the completion, so CPU starvation also shows up here. That
+ * is why a single completed write never causes a finding.
  */
 import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
 import {
@@ -25,8 +25,9 @@ import {
 type Part = "log" | "database";
 
 /**
- * Every write of a client waits for the log, and fails after some five seconds; etcd's own alert warns from half a second on. The
- * database is written in the background, many megabytes at a time, by a thread that may have to start first.
+ * The latency thresholds. Every client write waits for the WAL, and times out after about five seconds; etcd's own
+ * alert fires from 500 ms on. The database is written in the background, many megabytes at a time, by a thread that may
+ * have to start first.
  */
 const LIMITS: Readonly<Record<Part, Readonly<Record<"noticeableMs" | "slowMs" | "hangsMs", number>>>> = {
   log: { noticeableMs: 100, slowMs: 500, hangsMs: 5000 },
@@ -36,11 +37,17 @@ const WRITES_LEAST = 3;
 const WRITES_OF_A_ROW = 5;
 const STALLS_LEAST = 3;
 const SLOWER_FACTOR = 10;
-/** After this long without a write a finding says so, and after an hour it is a note: the disk may be well again. */
+/**
+ * After this long without a write, the finding mentions the age of its measurements. After an hour it is only a note,
+ * because the disk may have recovered.
+ */
 const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;
 
-/** A member's log and database mostly share a disk, so each member has one finding: the gravest, and of equals the log's. */
+/**
+ * Returns at most one finding per member, because the WAL and the database usually share a disk: the most severe, or
+ * the WAL's in a tie.
+ */
 export function slowDiskFindings(report: ClusterReport): Finding[] {
   const reported = namedReportsOf(report.members);
   return reported.flatMap((member) => {
@@ -66,7 +73,8 @@ function slowDiskFinding(
   const remedy = remedyFor(member, others, part, report);
   if (pendingMs >= hangsMs) {
     const title = `${subject} has been waiting for its disk for ${durationText(pendingMs)}.`;
-    // A database that hangs holds writes up only when much has gathered.
+    // A hanging database write blocks clients only once much unflushed data has accumulated, so it counts as a slow
+    // disk.
     return finding("degraded", part === "log" ? "disk-hangs" : "slow-disk", title, remedy);
   }
   const ownMs = usualMs(times) ?? 0;
@@ -90,7 +98,7 @@ function slowDiskFinding(
   return finding("note", "slow-disk", title, { advice, memberId: member.id, ownCommands: [RECENT_LOAD] });
 }
 
-/** undefined: too few writes to tell. */
+/** Returns the median write latency; undefined if there are too few writes. */
 function usualMs(times: WriteTimes | undefined): number | undefined {
   return times === undefined || times.lastMs.length < WRITES_LEAST ? undefined : medianOf(times.lastMs);
 }
@@ -117,7 +125,7 @@ function remedyFor(
     const advice = `${look}, or replace the member by one with a faster disk.`;
     return { memberId, advice, clusterCommand: replaceCommand(member, report) };
   }
-  // Only the leader takes this command, and it may not be among the endpoints that were given.
+  // Only the leader accepts move-leader, and it may not be among the operator's endpoints.
   const handOver = `move-leader ${fastest.id} --endpoints=${asWord(member.clientUrls[0], "URL")}`;
   return { memberId, advice: `${look}, and let ${fastest.name} lead meanwhile.`, commands: [handOver] };
 }

@@ -1,31 +1,44 @@
 /**
- * The findings about a split: two clusters claim one address, as when a machine is reinstalled and starts a cluster of its own while the
- * other members are down. What the other cluster says is not authenticated, so each finding words it as a claim.
+ * Findings about split brain: two clusters claim the same member address, as when a reinstalled machine bootstraps its
+ * own cluster while the other members are down. The other cluster's statements are not authenticated, so each finding
+ * words them as claims.
  */
 import { type ClusterReport, type ForeignCluster, hasOwnCa, nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding, replaceCommand } from "./finding.ts";
 
-/** The problem of a member whose machine has started over. It shows that the member does not run. */
+/** The `problem` of a member whose machine has bootstrapped a new cluster. It proves that the member is not running. */
 export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its address";
 const OTHER_CLUSTER_THERE = "another cluster answers at its address";
 
-/** The cluster that other members find at the address of `member`; undefined if they find none, or the member itself has reported. */
+/**
+ * Returns the foreign cluster that other members find at the address of `member`; undefined if there is none, or the
+ * member itself has reported.
+ */
 export function clusterAt(member: ReportedMember, members: readonly ReportedMember[]): ForeignCluster | undefined {
   if (member.kind === "reported") return undefined;
   return foreignClustersIn(members).find((each) => !each.isCaller && member.peerUrls.includes(each.claimedUrl));
 }
 
-/** Whether `cluster rejoin` on its machine can end that cluster. etcd and earlier releases, which tell nothing of writes, lack the command. */
+/**
+ * True if `cluster rejoin` on that machine can dissolve the other cluster. etcd and earlier releases, which do not
+ * report `hasWrites`, lack the command.
+ */
 export function canRejoin(other: ForeignCluster): boolean {
   return isLone(other) && other.hasWrites !== undefined;
 }
 
-/** A restored cluster does not count, because it is meant to go on. */
+/**
+ * True for a newly bootstrapped single-member cluster. A restored cluster does not count, because it is meant to keep
+ * running.
+ */
 function isLone({ memberCount, lineage }: ForeignCluster): boolean {
   return memberCount === 1 && lineage === undefined;
 }
 
-/** `members`, of which those at whose address another cluster answers count as silent: no credentials would help to ask them. */
+/**
+ * Returns `members`, reclassifying a member as "silent" if another cluster responds at its address: no credentials
+ * would help to reach it.
+ */
 export function withDisplaced<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
   if (foreignClustersIn(members).length === 0) return members;
   return members.map((member) => {
@@ -35,7 +48,10 @@ export function withDisplaced<Member extends ReportedMember>(members: readonly M
   });
 }
 
-/** Adds the findings about splits to `found`. They take the place of those that call a displaced member unreachable. */
+/**
+ * Adds the split-brain findings to `found`. They replace the "unreachable" findings for members whose address was taken
+ * over.
+ */
 export function withSplits(report: ClusterReport, hasQuorum: boolean, found: readonly Finding[]): readonly Finding[] {
   const { members } = report;
   const all = foreignClustersIn(members);
@@ -43,7 +59,8 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
     const other = clusterAt(member, members);
     return other === undefined ? [] : displacedFinding(member, other, report, hasQuorum);
   });
-  // One finding for each cluster that calls, unless it also answers at a member's address.
+  // One finding for each foreign cluster that connected to a member, unless that cluster also responds at a member's
+  // address.
   const callers = all.filter((each) => {
     const same = all.filter(({ clusterId }) => clusterId === each.clusterId);
     return same[0] === each && same.every(({ isCaller }) => isCaller);
@@ -57,7 +74,7 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
   ];
 }
 
-/** One sentence that names a split. `own`: the number of this cluster's members, and its revision. */
+/** Returns a description of a split brain. `own` has this cluster's member count and revision. */
 export function splitText(
   other: ForeignCluster,
   own: { readonly memberCount: number; readonly revision: number },
@@ -132,8 +149,9 @@ function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
 }
 
 /**
- * The one command that ends a split on the reinstalled machine, in quotes; the URLs are those of a voter of the original cluster. Null if
- * the clusters have their own CAs and no join secret: then that machine has no credential of the original cluster, and needs a join token.
+ * Returns the quoted command that resolves a split brain on the reinstalled machine; the URLs are those of a voter of
+ * the original cluster. Returns null if the clusters have built-in CAs and no join secret: that machine then has no
+ * credential for the original cluster, and needs a join token.
  */
 function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?: string): string | null {
   if (members.some(({ report }) => report?.hasJoinSecret))

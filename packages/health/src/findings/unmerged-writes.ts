@@ -1,14 +1,17 @@
-/** The finding about writes that the old cluster has acknowledged beside the one that has replaced it. */
+/**
+ * Findings about unmerged writes: writes that an old cluster acknowledged while the cluster that replaced it was
+ * already running.
+ */
 import { compareLogEnds, hasOwnCa, type ReportedMember, type UnmergedWrites } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
-/** One finding for each replaced cluster. It names the member that has the most. */
+/** Returns one finding per replaced cluster, which names the old member with the longest Raft log. */
 export function unmergedWritesFindings(members: readonly ReportedMember[]): Finding[] {
   const all = members
     .flatMap(({ report }) => report?.unmerged ?? [])
     .sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
-  // With etcd's flags a member need not listen at the default endpoint, and another cluster may.
+  // With etcd's flags, a member may not listen at the default endpoint, and another cluster may, so name the endpoint.
   const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
   const ofSameCluster = ({ clusterId, leftAtMs }: UnmergedWrites): UnmergedWrites[] =>
     all.filter((each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs);

@@ -1,11 +1,11 @@
-/** Reports of made-up clusters, for the tests of findings. */
+/** Builds fake cluster reports for the tests of findings. */
 import { type Diagnosis, type DiagnosisOptions, diagnose } from "../diagnosis.ts";
 import type { ClusterReport, ReportedMember, SelfReport } from "../report.ts";
 
 export const NOW_MS = 1_800_000_000_000;
 export const DAY_MS = 86_400_000;
 
-/** A member that follows member 1 in term 2, unless said otherwise. */
+/** Returns a member that follows member 1 in term 2, unless overridden. */
 export function member(
   n: number,
   report: Partial<SelfReport> = {},
