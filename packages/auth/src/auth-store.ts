@@ -1,18 +1,19 @@
 /**
- * The users, the roles with their permissions, whether auth is on, and the auth revision, which counts the changes. This is
- * replicated state: the applier changes it as the log says, and services ask it about every request.
+ * Stores users, roles and their permissions (RBAC), whether auth is enabled, and the auth revision, which counts the
+ * changes. This is replicated state: the applier changes it from Raft log entries, and services consult it for every
+ * request.
  *
- *   log ─▶ addUser, grantRole, … ─▶ users, roles ─┬─▶ tables
- *                                                 └─▶ merged permissions of a user (built when they are next used)
- *   request ─▶ authorise(caller, access, keys) ─▶ null, or why it is refused
+ *   Raft log ─▶ addUser, grantRole, … ─▶ users, roles ─┬─▶ tables
+ *                                                      └─▶ merged permissions of a user (rebuilt lazily)
+ *   request ─▶ authorize(caller, access, keys) ─▶ null, or the error
  *
  * Invariants:
- *  - a change happens as a whole and raises the revision by one, or changes nothing. Only enabling auth leaves the revision
- *    as it is, as in etcd;
- *  - checks are made in etcd's order, so that a client is told the same one of two reasons;
- *  - every request is checked against the present permissions: merged ones know the generation they were merged at, and are
- *    merged again when that has passed;
- *  - {@link AuthStore.authorize} and {@link AuthStore.authorizeKeys} alone decide whether a key may be read or written.
+ * - a change is atomic: it increments the revision by one, or changes nothing. Only enabling auth leaves the revision
+ *   unchanged, as in etcd;
+ * - checks run in etcd's order, so that a request with two faults gets the same error;
+ * - every request is checked against the current permissions: merged permissions record their generation, and are
+ *   rebuilt when it is outdated;
+ * - only {@link AuthStore.authorize} and {@link AuthStore.authorizeKeys} decide whether a key may be read or written.
  */
 import { type ErrorKind, PermissionType } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
@@ -33,15 +34,17 @@ import { type Allowed, allowedBy, type Permission, Role } from "./role.ts";
 import { compareNames, isSameBytes, type Listing, SortedNameMap } from "./sorted-name-map.ts";
 import type { Identity } from "./tokens.ts";
 
-/** The user without whom auth can't be enabled, and the role that makes a user an administrator. */
+/**
+ * The name of the user that must exist before auth can be enabled, and of the role that makes a user an administrator.
+ */
 export const ROOT = "root";
 
 export const Access = { Read: 0, Write: 1 } as const;
 export type Access = (typeof Access)[keyof typeof Access];
 
-/** What a user's password must be checked against. */
+/** The stored hash against which a user's password is verified. */
 export interface StoredPassword {
-  /** The text of a bcrypt hash; not empty. Must not be changed. */
+  /** The non-empty bcrypt string. Must not be modified. */
   readonly hash: Uint8Array;
   /** The auth revision at which the user had this password. */
   readonly revision: number;
@@ -51,18 +54,18 @@ interface UserEntry {
   readonly name: string;
   readonly nameBytes: Uint8Array;
   readonly password: Uint8Array;
-  /** In the order of their bytes. */
+  /** The user's role names, sorted by their bytes. */
   readonly roles: readonly string[];
-  /** Undefined for a user made by an old etcd, which had no options. */
+  /** Undefined for a user created by an old etcd version, which had no options. */
   readonly options: UserAddOptions | undefined;
   merged: MergedPermissions | null;
 }
 
-/** What all roles of a user allow together. */
+/** The union of the permissions of all of a user's roles. */
 interface MergedPermissions extends Allowed {
-  /** The last generation at which this was known to be right. */
+  /** The last store generation at which these permissions were known to be current. */
   generation: number;
-  /** The merged roles, without those that do not exist. */
+  /** The roles that were merged, excluding roles that do not exist. */
   readonly roles: readonly Role[];
   readonly isAdmin: boolean;
 }
@@ -72,9 +75,9 @@ const ROW_BYTES_PER_STEP = 2048;
 const ROLES_PER_STEP = 16;
 
 const FIRST_REVISION = 1;
-/** How many characters bcrypt writes in front of a hash, to name its algorithm and cost. */
+/** The length of a bcrypt string's prefix, which names the algorithm and the cost. */
 const HASH_KIND_LENGTH = 7;
-/** The permission that clients see in the role root, whatever it was granted. */
+/** The permission that RoleGet reports for the root role, regardless of its actual grants. */
 const ALL_KEYS: Permission = {
   permType: PermissionType.READWRITE,
   key: NO_BYTES,
@@ -85,18 +88,21 @@ export class AuthStore {
   readonly #tables: AuthTables;
   readonly #users = new SortedNameMap<UserEntry>();
   readonly #roles = new SortedNameMap<Role>();
-  /** How many users have a password whose hash begins so. */
+  /** The number of users per bcrypt prefix (algorithm and cost). */
   readonly #hashKinds = new Map<string, number>();
   #isEnabled = false;
   #revision = 0;
-  /** Changes with the users and roles. Permissions that were merged at another generation must be checked again. */
+  /** Incremented on every change of users or roles. Merged permissions of an older generation must be revalidated. */
   #generation = 0;
-  /** The user of the last check, with the merged permissions, because a client's requests often come in a row. */
+  /**
+   * Caches the merged permissions of the last user checked, because consecutive requests often come from the same
+   * client.
+   */
   #lastUser = "";
   #lastPermissions: MergedPermissions | null = null;
   #steps = 0;
 
-  /** Reads the tables. Throws AuthRecordCorruptError. */
+  /** Loads the users and roles from the tables. Throws AuthRecordCorruptError. */
   constructor(tables: AuthTables) {
     this.#tables = tables;
     tables.scan("auth", (key, value) => {
@@ -117,8 +123,8 @@ export class AuthStore {
   }
 
   /**
-   * Writes the first auth revision if there is none, as etcd does at its first start: an etcd member that got these tables
-   * without one would count from 0. Must be called as soon as the tables may be written.
+   * Writes the initial auth revision if there is none, as etcd does at its first start: an etcd member that received
+   * these tables without a revision would count from 0. Must be called as soon as the tables are writable.
    */
   begin(): void {
     if (this.#revision !== 0) return;
@@ -126,7 +132,7 @@ export class AuthStore {
     this.#tables.put("auth", revisionKey, encodeRevision(FIRST_REVISION));
   }
 
-  /** Hot: used for every request. */
+  /** True if auth is enabled. Hot path: read for every request. */
   get isEnabled(): boolean {
     return this.#isEnabled;
   }
@@ -136,9 +142,10 @@ export class AuthStore {
   }
 
   /**
-   * Checks whether the caller may read or write a range of keys: the key buffer[keyStart, keyEnd) alone if the range end
-   * buffer[rangeEndStart, rangeEndEnd) is empty, every key from there on if that is one zero byte, else all keys before it.
-   * Returns null if so. A null `caller` is anonymous. Hot: allocates only to merge permissions after a change.
+   * Checks whether the caller may read or write a key range, and returns null if so. The key is buffer[keyStart,
+   * keyEnd) and the range end is buffer[rangeEndStart, rangeEndEnd): empty for a single key, one zero byte for all keys
+   * from the key on, and otherwise an exclusive end. A null `caller` is anonymous. Hot path: allocates only to merge
+   * permissions after a change.
    */
   authorize(
     caller: Identity | null,
@@ -158,9 +165,9 @@ export class AuthStore {
   }
 
   /**
-   * Checks whether the caller may read or write all of these keys, which have one character per byte. Returns null if so,
-   * or if there are none. The time depends on the caller's permissions between the first and last key, not on the number of
-   * keys.
+   * Checks whether the caller may read or write all of these keys, which have one character per byte. Returns null if
+   * so, or if there are no keys. The cost depends on the number of the caller's permissions between the first and last
+   * key, not on the number of keys.
    */
   authorizeKeys(caller: Identity | null, access: Access, keys: Ascending): ErrorKind | null {
     if (!this.#isEnabled || keys.atOrAfter("") === undefined) return null;
@@ -170,14 +177,14 @@ export class AuthStore {
     return permissions.isAdmin || intervals.coverAll(keys) ? null : "PermissionDenied";
   }
 
-  /** Whether a check of this caller is fast. If not, thousands of permissions may have to be merged for it first. */
+  /** True if authorizing this caller is fast. Otherwise thousands of permissions may have to be merged first. */
   hasCachedPermissions(caller: Identity | null): boolean {
     if (!this.#isEnabled || caller === null) return true;
     const user = this.#users.get(caller.user);
     return user === undefined || user.merged?.generation === this.#generation;
   }
 
-  /** Checks whether the caller is an administrator. Like etcd, it does not look at the revision. */
+  /** Checks whether the caller is an administrator. As in etcd, the token's auth revision is ignored. */
   authorizeAdmin(caller: Identity | null): ErrorKind | null {
     if (!this.#isEnabled) return null;
     if (caller === null || caller.user === "") return "UserEmpty";
@@ -192,7 +199,7 @@ export class AuthStore {
     return rejected !== null && name === (caller?.user ?? "") ? null : rejected;
   }
 
-  /** Checks whether the caller may see a role. Administrators may see all roles, others only those they have. */
+  /** Checks whether the caller may see a role. Administrators may see all roles, other users only their own. */
   authorizeRoleGet(caller: Identity | null, role: string): ErrorKind | null {
     const rejected = this.authorizeAdmin(caller);
     if (rejected === null) return null;
@@ -200,34 +207,38 @@ export class AuthStore {
     return holds ? null : rejected;
   }
 
-  /** A user's name in UTF-8. Must not be changed, as the store uses it too. */
+  /** Returns a user's name in UTF-8. The buffer is shared with the store, and must not be modified. */
   nameBytes(user: string): Uint8Array {
     return this.#users.get(user)?.nameBytes ?? Buffer.from(user);
   }
 
-  /** The names of all users, in the order of their bytes. To be iterated once; later changes do not show. */
+  /**
+   * Returns all user names, sorted by their bytes. The result can be iterated once, and does not reflect later changes.
+   */
   users(): Listing<string> {
     return this.#users.names();
   }
 
-  /** The names of all roles, likewise. */
+  /** Returns all role names, in the same way as {@link users}. */
   roles(): Listing<string> {
     return this.#roles.names();
   }
 
-  /** Null if there is no such user. */
+  /** Returns the role names of a user; null if the user does not exist. */
   rolesOf(user: string): readonly string[] | null {
     return this.#users.get(user)?.roles ?? null;
   }
 
-  /** Null if there is no such role. */
+  /** Returns the permissions of a role; null if the role does not exist. */
   permissionsOfRole(role: string): readonly Permission[] | null {
     const entry = this.#roles.get(role);
     if (entry === undefined) return null;
     return role === ROOT ? [ALL_KEYS] : entry.permissions;
   }
 
-  /** What a password must be checked against before a log-in may be proposed, or why the user can not log in. */
+  /**
+   * Returns the hash to verify a password against before a login is proposed, or the reason why the user cannot log in.
+   */
   passwordOf(name: string): StoredPassword | ErrorKind {
     if (!this.#isEnabled) return "AuthNotEnabled";
     const user = this.#users.get(name);
@@ -237,34 +248,41 @@ export class AuthStore {
     return { hash: user.password, revision: this.#revision };
   }
 
-  /** The stored hash of a user's password, empty if the user has none; null if there is no such user. Must not be changed. */
+  /**
+   * Returns a user's password hash, which must not be modified: empty if the user has no password, null if the user
+   * does not exist.
+   */
   passwordHashOf(name: string): Uint8Array | null {
     return this.#users.get(name)?.password ?? null;
   }
 
   /**
-   * How many users have a password whose hash begins so, by these first characters: "$2a$10$". They say
-   * how long it takes to check a password.
+   * The number of users per bcrypt prefix, such as "$2a$10$". The prefix determines how long verifying a password
+   * takes.
    */
   get hashKinds(): ReadonlyMap<string, number> {
     return this.#hashKinds;
   }
 
-  /** Checks, as etcd does, whether a log-in is still valid when it is applied. Its password was checked before. */
+  /**
+   * Checks, as etcd does, whether a login is still valid when its entry is applied. The password was verified before
+   * the proposal.
+   */
   checkLogin(name: string): ErrorKind | null {
     if (!this.#isEnabled) return "AuthNotEnabled";
     const user = this.#users.get(name);
     return user === undefined || user.options?.noPassword === true ? "AuthFailed" : null;
   }
 
-  /** How much was written and merged since the last call, in the steps that a {@link WorkBudget} counts. */
+  /** Returns and resets the work done on writing and merging since the last call, in work-budget steps. */
   takeSteps(): number {
     const steps = this.#steps;
     this.#steps = 0;
     return steps;
   }
 
-  // The methods from here on are applied from the log. Each returns null, or why it has changed nothing.
+  // The methods below are called when Raft log entries are applied. Each returns null on success, or the error if it
+  // changed nothing.
 
   enable(): ErrorKind | null {
     if (this.#isEnabled) return null;
@@ -276,7 +294,7 @@ export class AuthStore {
     return null;
   }
 
-  /** Returns false if auth was off already. */
+  /** Disables auth. Returns false if it was already disabled. */
   disable(): boolean {
     if (!this.#isEnabled) return false;
     this.#isEnabled = false;
@@ -286,8 +304,8 @@ export class AuthStore {
   }
 
   /**
-   * `passwordHash` is the text of a bcrypt hash; null if the request had no valid one. Not needed for a user without
-   * password.
+   * Adds a user. `passwordHash` is a bcrypt string, or null if the request had no valid one. It is ignored for a user
+   * with `noPassword`.
    */
   addUser(name: string, passwordHash: Uint8Array | null, options: UserAddOptions | undefined): ErrorKind | null {
     if (name === "") return "UserEmpty";
@@ -311,7 +329,10 @@ export class AuthStore {
     return null;
   }
 
-  /** As for {@link addUser}. For a user without password, only the revision changes. */
+  /**
+   * Changes a password; `passwordHash` is as for {@link addUser}. For a user with `noPassword`, only the auth revision
+   * changes.
+   */
   changePassword(name: string, passwordHash: Uint8Array | null): ErrorKind | null {
     const user = this.#users.get(name);
     if (user === undefined) return "UserNotFound";
@@ -322,7 +343,10 @@ export class AuthStore {
     return null;
   }
 
-  /** The role root need not exist. Granting a role that the user has succeeds, and changes nothing. */
+  /**
+   * Grants a role to a user. The root role need not exist. Granting a role that the user already has succeeds and
+   * changes nothing.
+   */
   grantRole(name: string, role: string): ErrorKind | null {
     const user = this.#users.get(name);
     if (user === undefined) return "UserNotFound";
@@ -355,8 +379,9 @@ export class AuthStore {
   }
 
   /**
-   * Deletes a role and takes it from all users. It allows nothing from the first step on. The users' records are changed at the
-   * given pace, over many turns if there are a hundred thousand. Nothing else may change the store until it is done.
+   * Deletes a role and revokes it from all users. The role stops granting access from the first step on. The users'
+   * records are updated within the work budget, over many event-loop turns if there are a hundred thousand. Nothing
+   * else may change the store until this finishes.
    */
   *deleteRole(name: string, pace: WorkBudget): SlicedWork<ErrorKind | null> {
     if (this.#isEnabled && name === ROOT) return "InvalidAuthManagement";
@@ -377,7 +402,7 @@ export class AuthStore {
     return null;
   }
 
-  /** See {@link Role.granting}. */
+  /** Grants a permission to a role; see {@link Role.granting}. */
   grantPermission(name: string, permission: Permission | undefined): ErrorKind | null {
     if (permission === undefined) return "PermissionNotGiven";
     if (!isGrantable(permission)) return "InvalidAuthManagement";
@@ -432,7 +457,7 @@ export class AuthStore {
     this.#tables.put("authRoles", Buffer.from(role.name), role.row);
   }
 
-  /** The caller's merged permissions, or why no key may be accessed at all. */
+  /** Returns the caller's merged permissions, or the error if the caller may not access any key. */
   #permissionsFor(caller: Identity | null): MergedPermissions | ErrorKind {
     if (caller === null || caller.revision === 0) return "UserEmpty";
     if (caller.revision !== null && caller.revision < this.#revision) return "AuthOldRevision";
@@ -446,7 +471,7 @@ export class AuthStore {
     return permissions;
   }
 
-  /** The merged permissions of a user. They are merged again only if one of the user's own roles has changed. */
+  /** Returns a user's merged permissions. They are rebuilt only if one of the user's own roles has changed. */
   #permissionsOf(user: UserEntry): MergedPermissions {
     const { merged } = user;
     if (merged !== null && merged.generation === this.#generation) return merged;
@@ -460,10 +485,10 @@ export class AuthStore {
       return merged;
     }
     const isAdmin = isAdministrator(user);
-    // An administrator may access every key.
+    // An administrator may access every key, so nothing needs to be merged.
     const granting = isAdmin ? [] : roles.filter(({ permissions }) => permissions.length > 0);
     for (const { permissions } of granting) this.#steps += permissions.length;
-    // Users with the same single role share what it allows.
+    // Users with the same single role share that role's intervals.
     const { read, write } =
       granting.length === 1 ? granting[0]!.allowed : allowedBy(granting.flatMap(({ permissions }) => permissions));
     user.merged = { generation: this.#generation, roles, isAdmin, read, write };
@@ -475,12 +500,12 @@ function isAdministrator({ roles }: UserEntry): boolean {
   return roles.includes(ROOT);
 }
 
-/** How many steps it takes to go through a user's roles and to store them. */
+/** Returns the work, in steps, of scanning and storing a user's roles. */
 function stepsOf({ roles }: UserEntry): number {
   return 1 + Math.floor(roles.length / ROLES_PER_STEP);
 }
 
-/** The place of a name among these, which are in order. */
+/** Returns the index at which `name` belongs in the sorted `names`. */
 function insertionIndexOf(name: string, names: readonly string[]): number {
   let low = 0;
   let high = names.length;

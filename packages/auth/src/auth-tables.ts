@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the rows of users, roles and the state of auth, in etcd's form, so that snapshots can be exchanged with
- * etcd:
+ * Encodes and decodes the table rows for users, roles and the auth status in etcd's format, so that snapshots can be
+ * exchanged with etcd:
  *
  *     table       key             value
  *     auth        authEnabled     one byte, 0 or 1
@@ -11,18 +11,21 @@
 import { Role, User } from "@quorate/api/messages";
 
 /**
- * The longest name of a user or role, in bytes, that a member may propose. The store accepts longer names in the log, because
- * etcd's members propose them.
+ * The maximum length in bytes of a user or role name that a member may propose. The store accepts longer names from the
+ * Raft log, because etcd members can propose them.
  */
 export const NAME_BYTES_MAX = 1024;
 
 export type AuthTable = "auth" | "authUsers" | "authRoles";
 
-/** The tables where the store keeps its rows. */
+/** The database tables in which the auth store keeps its rows. */
 export interface AuthTables {
-  /** Null removes the row. Keys may have any length, as names do. The store does not change the bytes afterwards. */
+  /**
+   * Writes a row; a null value deletes it. Keys may have any length, like names. The store does not modify the bytes
+   * afterwards.
+   */
   put(table: AuthTable, key: Uint8Array, value: Uint8Array | null): void;
-  /** Key and value are borrowed until `visit` returns. */
+  /** Visits all rows of a table. The key and value are only valid until `visit` returns. */
   scan(table: AuthTable, visit: (key: Uint8Array, value: Uint8Array) => void): void;
 }
 
@@ -33,7 +36,7 @@ export function encodeEnabled(isEnabled: boolean): Uint8Array {
   return Uint8Array.of(isEnabled ? 1 : 0);
 }
 
-/** As in etcd, any value but a 1 means off. */
+/** Decodes the enabled flag. As in etcd, any value other than 1 means disabled. */
 export function decodeEnabled(value: Uint8Array): boolean {
   return value.length === 1 && value[0] === 1;
 }
@@ -44,7 +47,7 @@ export function encodeRevision(revision: number): Uint8Array {
   return bytes;
 }
 
-/** Throws {@link AuthRecordCorruptError}, also for a revision beyond 2^53. */
+/** Decodes the auth revision. Throws {@link AuthRecordCorruptError}, also for a revision above 2^53. */
 export function decodeRevision(value: Uint8Array): number {
   if (value.length !== 8) throw new AuthRecordCorruptError("auth", revisionKey, `${value.length} bytes`);
   const revision = Number(Buffer.from(value).readBigUInt64BE(0));
@@ -52,7 +55,7 @@ export function decodeRevision(value: Uint8Array): number {
   return revision;
 }
 
-/** Throws {@link AuthRecordCorruptError}. */
+/** Decodes a user row. Throws {@link AuthRecordCorruptError}. */
 export function decodeUser(key: Uint8Array, value: Uint8Array): User {
   try {
     return User.decode(value);
@@ -61,7 +64,7 @@ export function decodeUser(key: Uint8Array, value: Uint8Array): User {
   }
 }
 
-/** Throws {@link AuthRecordCorruptError}. */
+/** Decodes a role row. Throws {@link AuthRecordCorruptError}. */
 export function decodeRole(key: Uint8Array, value: Uint8Array): Role {
   try {
     return Role.decode(value);
@@ -71,10 +74,11 @@ export function decodeRole(key: Uint8Array, value: Uint8Array): Role {
 }
 
 /**
- * The error that this package throws. A refused operation does not throw: it returns a kind of the API's table of errors,
- * because refusals are ordinary results of applying an entry.
+ * A row of the auth tables is not a valid etcd or Quorate record. The database is corrupt, and the error is not
+ * recoverable.
  *
- * A row of the auth tables is not one that etcd or Quorate writes: the database is damaged, and nothing recovers it.
+ * This is the only error that the package throws. A rejected operation returns an API error kind instead, because
+ * rejections are normal results of applying an entry.
  */
 export class AuthRecordCorruptError extends Error {
   readonly kind = "AuthRecordCorrupt";

@@ -1,4 +1,7 @@
-/** Users, roles and permissions, which the log changes, the check of every access to a key, and the tokens of users. */
+/**
+ * Authentication and RBAC: the replicated users, roles and permissions, the authorization of key access, and auth
+ * tokens.
+ */
 export { Access, AuthStore, ROOT, type StoredPassword } from "./auth-store.ts";
 export { AuthRecordCorruptError, type AuthTable, type AuthTables, NAME_BYTES_MAX } from "./auth-tables.ts";
 export type { Permission } from "./role.ts";

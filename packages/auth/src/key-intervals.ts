@@ -1,17 +1,17 @@
 /**
- * The keys that permissions to read, or to write, allow together: half-open intervals, merged where they overlap or touch, so
- * that neither the order of grants nor duplicates matter.
+ * The set of keys that a user's read permissions, or write permissions, allow. It is stored as half-open intervals,
+ * merged where they overlap or touch, so that the order of grants and duplicates do not matter.
  *
  *     granted   [a,c)  [b,d)  [d,f)  k            a single key is the interval up to the next possible key
- *     merged    [a,f)  [k,k\0)                    `null` as an end stands for no end
+ *     merged    [a,f)  [k,k\0)                    a `null` end is unbounded
  *
- * They are built once per user and change. Every request is checked against them, which allocates nothing. A request's range
- * that contains no key is an exception: {@link GrantTree} decides about that, from the grants as they were given.
+ * The intervals are built once per user and auth change. Checking a request against them allocates nothing. An empty or
+ * inverted request range is a special case, which {@link GrantTree} decides from the unmerged grants.
  */
 import { type Ascending, compareBytes } from "@quorate/platform";
 
 /**
- * The range of a permission, as it is stored. An empty range end stands for the single key, one zero byte for every key from
+ * The key range of a permission, as stored. An empty range end means the single key; one zero byte means all keys from
  * `key` on.
  */
 export interface KeyRange {
@@ -19,22 +19,20 @@ export interface KeyRange {
   readonly rangeEnd: Uint8Array;
 }
 
-/** The keys [begin, end), compared by bytes; a null `end` stands for no end. */
+/** The keys [begin, end) in byte order; a null `end` is unbounded. */
 interface Interval {
   readonly begin: Uint8Array;
   end: Uint8Array | null;
 }
 
 export class Intervals {
-  /** Ascending, with gaps between them. */
+  /** The merged intervals, in ascending order and with gaps between them. */
   readonly #merged: readonly Interval[];
-  /** In the order of the user's roles and of each role's permissions. */
+  /** The unmerged ranges, in the order of the user's roles and of each role's permissions. */
   readonly #ranges: readonly KeyRange[];
   #tree: GrantTree | null = null;
 
-  /**
-   * Keeps a reference to the ranges. Those that {@link isGrantable} refuses allow nothing, if the tables have any.
-   */
+  /** Retains `ranges`. Invalid ranges (see {@link isGrantable}) allow nothing, should the tables contain any. */
   constructor(ranges: readonly KeyRange[]) {
     this.#ranges = ranges;
     const intervals = ranges.map(intervalOf).filter(isNonEmpty).sort(byBegin);
@@ -48,8 +46,9 @@ export class Intervals {
   }
 
   /**
-   * Whether every key of a request's range is allowed. The range is the single key buffer[keyStart, keyEnd) if its end is
-   * empty, and every key from there on if that is one zero byte. For a range that contains no key, the answer is etcd's.
+   * True if every key of a request's range is allowed. The range is the single key buffer[keyStart, keyEnd) if the
+   * range end is empty, and all keys from there on if it is one zero byte. For an empty or inverted range, the result
+   * matches etcd's.
    */
   covers(buffer: Uint8Array, keyStart: number, keyEnd: number, rangeEndStart: number, rangeEndEnd: number): boolean {
     const isOneKey = rangeEndStart === rangeEndEnd;
@@ -66,8 +65,8 @@ export class Intervals {
   }
 
   /**
-   * Whether all of these keys are allowed, which have one character per byte. Only one key is looked at for each interval,
-   * and not those between.
+   * True if all of these keys, which have one character per byte, are allowed. It examines only one key per interval
+   * and skips the rest.
    */
   coverAll(keys: Ascending): boolean {
     for (let text = keys.atOrAfter(""); text !== undefined; ) {
@@ -80,7 +79,7 @@ export class Intervals {
     return true;
   }
 
-  /** Answers for a range that ends where it begins or before. */
+  /** Decides for a range whose end is not after its start. */
   #coversEmptyRange(begin: Uint8Array, end: Uint8Array): boolean {
     this.#tree ??= new GrantTree(
       this.#ranges.map((range) => {
@@ -91,12 +90,12 @@ export class Intervals {
     return this.#tree.covers({ begin, end });
   }
 
-  /** The interval that contains this key; null if none does. */
+  /** Returns the interval that contains this key; null if there is none. */
   #intervalContaining(buffer: Uint8Array, start: number, end: number): Interval | null {
     const merged = this.#merged;
     let low = 0;
     let high = merged.length;
-    // Finds the first interval that begins behind the key.
+    // Binary search for the first interval that starts after the key.
     while (low < high) {
       const middle = (low + high) >>> 1;
       const { begin } = merged[middle]!;
@@ -112,7 +111,7 @@ export class Intervals {
   }
 }
 
-/** etcd's rule for what may be granted. */
+/** True if etcd accepts the range as a permission. */
 export function isGrantable({ key, rangeEnd }: KeyRange): boolean {
   if (key.length === 0) return false;
   if (rangeEnd.length === 0 || isOpenEnd(rangeEnd, 0, rangeEnd.length)) return true;
@@ -139,7 +138,7 @@ function byBegin(a: Interval, b: Interval): number {
   return compareBytes(a.begin, 0, a.begin.length, b.begin, 0, b.begin.length);
 }
 
-/** Whether there is a key between the first interval and the second, which begins no earlier. */
+/** True if there is a gap between the first interval and the second, which must not start earlier. */
 function isApart({ end }: Interval, { begin }: Interval): boolean {
   return end !== null && compareBytes(end, 0, end.length, begin, 0, begin.length) < 0;
 }
@@ -149,17 +148,14 @@ function laterEnd(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null
   return compareBytes(a, 0, a.length, b, 0, b.length) >= 0 ? a : b;
 }
 
-/**
- * The keys [begin, end), compared by bytes. Null stands for a place behind all keys; etcd takes an empty `begin` for that
- * too.
- */
+/** The keys [begin, end) in byte order. Null sorts after all keys; etcd treats an empty `begin` that way too. */
 export interface Span {
   readonly begin: Uint8Array | null;
   readonly end: Uint8Array | null;
 }
 
 interface Node extends Span {
-  /** The last end of this node and all below it. */
+  /** The maximum end in this node's subtree. */
   last: Uint8Array | null;
   left: Node | null;
   right: Node | null;
@@ -167,25 +163,25 @@ interface Node extends Span {
 }
 
 /**
- * Decides, as etcd does, whether a user may access a range that contains no key because it ends where it begins or before.
- * The log may hold such a request, `delete b..a` for instance, and a member that decided differently would apply it
- * differently.
+ * Decides, as etcd does, whether a user may access a range that contains no key because its end is not after its start.
+ * The Raft log may contain such a request, such as `delete b..a`, and all members must apply it with the same result.
  *
- * There is no right answer. etcd walks its tree of grants with the range, so its answer depends on the tree's shape. This
- * tree has therefore the same shape: a red-black tree, balanced bottom-up (CLRS, 3rd ed., 13.3), whose nodes know the last
- * end below them. The grants are inserted role by role, in the order of each role's permissions (etcd 3.7, pkg/adt).
+ * There is no correct answer. etcd walks its interval tree of grants with the range, so its result depends on the
+ * tree's shape. This tree therefore has the same shape: a red-black tree, balanced bottom-up (CLRS, 3rd ed., 13.3),
+ * whose nodes store the maximum end in their subtree. Grants are inserted role by role, in the order of each role's
+ * permissions (etcd 3.7, pkg/adt).
  *
- *                  [c,e) last e                 The range [d,b) is right of all that end by d, and meets those that
- *                 ╱            ╲                contain d. It is left of none, because its own end comes too early.
+ *                  [c,e) last e                 The range [d,b) is right of all grants that end by d, and meets those
+ *                 ╱            ╲                that contain d. It is left of none, because its own end is too early.
  *      [a,b) last b         [d,\0) last null
  *
- * For ordinary ranges {@link Intervals} gives the same answers, faster. It makes this tree when it first needs one, hardly
- * ever.
+ * For normal ranges {@link Intervals} gives the same results faster. It builds this tree lazily, which is rarely
+ * needed.
  */
 export class GrantTree {
   #root: Node | null = null;
 
-  /** The order of the grants matters. Keeps a reference to their bytes. */
+  /** Builds the tree. The order of the grants matters. Retains their bytes. */
   constructor(grants: readonly Span[]) {
     for (const { begin, end } of grants) {
       this.#root = inserted(this.#root, { begin, end, last: end, left: null, right: null, isRed: true });
@@ -193,7 +189,7 @@ export class GrantTree {
     }
   }
 
-  /** Whether the grants that etcd finds for the range have no gaps and reach from its beginning to its end. */
+  /** True if the grants that etcd's tree walk finds for the range are contiguous and span the whole range. */
   covers(asked: Span): boolean {
     let first: Span | null = null;
     let end: Uint8Array | null = null;
@@ -212,7 +208,10 @@ export class GrantTree {
   }
 }
 
-/** Calls `see` with the grants that the walk meets, in order. Stops, and returns false, when `see` does. */
+/**
+ * Calls `see` with each grant that the tree walk finds, in order. Stops and returns false as soon as `see` returns
+ * false.
+ */
 function visit(node: Node | null, asked: Span, see: (grant: Span) => boolean): boolean {
   if (node === null) return true;
   const side = sideOf(asked, node);
@@ -224,7 +223,9 @@ function visit(node: Node | null, asked: Span, see: (grant: Span) => boolean): b
   return visit(node.left, asked, see) && see(node) && visit(node.right, asked, see);
 }
 
-/** -1 if `a` is left of `b`, 1 if it is right of it, 0 for neither: ordinary ranges then overlap. */
+/**
+ * Returns -1 if `a` is left of `b`, 1 if it is right of `b`, and otherwise 0, which for normal ranges means overlap.
+ */
 function sideOf(a: Span, b: Span): -1 | 0 | 1 {
   if (compareEnds(a.begin, b.begin) < 0 && compareEnds(a.end, b.begin) <= 0) return -1;
   return compareEnds(a.begin, b.end) >= 0 ? 1 : 0;
@@ -237,12 +238,12 @@ function inserted(node: Node | null, added: Node): Node {
   return balanced(node);
 }
 
-/** The order in the tree. Equal grants are inserted behind each other. */
+/** The sort order of the tree. A grant is inserted after any equal grants. */
 function isBefore(a: Span, b: Span): boolean {
   return (compareEnds(a.begin, b.begin) || compareEnds(a.end, b.end)) < 0;
 }
 
-/** Balances a subtree that may have two red nodes in a row below its top, and returns the new top. */
+/** Rebalances a subtree that may have two consecutive red nodes below its root, and returns the new root. */
 function balanced(node: Node): Node {
   const { left, right } = node;
   const isLeftWrong = left?.isRed === true && (isRed(left.left) || isRed(left.right));
@@ -267,7 +268,7 @@ function balanced(node: Node): Node {
   return top;
 }
 
-/** Rotates a node left: its right child takes its place. */
+/** Rotates a node left, and returns its former right child as the new subtree root. */
 function rotatedLeft(node: Node): Node {
   const top = node.right!;
   node.right = top.left;
@@ -275,7 +276,7 @@ function rotatedLeft(node: Node): Node {
   return measured(top);
 }
 
-/** Rotates a node right: its left child takes its place. */
+/** Rotates a node right, and returns its former left child as the new subtree root. */
 function rotatedRight(node: Node): Node {
   const top = node.left!;
   node.left = top.right;

@@ -1,15 +1,15 @@
 /**
- * Sorts a role's permissions as etcd does: by key, and those with the same key in the order in which Go's sort happens to
- * leave them. That order matters. A grant changes the first permission of its key if that has the same range, and adds
- * another one if not, so members with a different order would get different permissions. They would also decide differently
- * about ranges that contain no key (key-intervals.ts).
+ * Sorts a role's permissions exactly as etcd does: by key, with equal keys in the order that Go's unstable sort happens
+ * to produce. That order matters. A grant updates the first permission with its key if the range end also matches, and
+ * otherwise adds a new permission, so members with different orders would end up with different permissions. They would
+ * also decide differently about empty ranges (key-intervals.ts).
  *
- * Before each sort the list is in order, except for the last permission, which was just granted. What Go's sort.Sort (since
- * 1.19, pattern-defeating quicksort) does to such a list depends on its length:
+ * Before each sort the list is sorted except for the last permission, which was just granted. What Go's sort.Sort
+ * (pattern-defeating quicksort since Go 1.19) does with such a list depends on its length:
  *
- *     1 to 12        insertion: the order of grants
- *     13 to 49       nothing if the last is in place, else quicksort; see {@link Quicksort}
- *     50 and more    found nearly sorted, the last shifted to its place: the order of grants
+ *     1 to 12        insertion sort: stable
+ *     13 to 49       nothing if the last element is in order, otherwise quicksort; see {@link Quicksort}
+ *     50 and more    detected as nearly sorted, and the last element is shifted into position: stable
  */
 import { compareBytes } from "@quorate/platform";
 
@@ -21,23 +21,23 @@ const INSERTION_COUNT_MAX = 12;
 const SHIFTING_COUNT_MIN = 50;
 
 /**
- * Whether, in a list of this length, the last permission goes behind those with smaller and equal keys and nothing else
- * moves.
+ * True if Go's sort is stable for a list of this length: the new permission goes after all smaller and equal keys, and
+ * nothing else moves.
  */
 export function isStableSort(count: number): boolean {
   return count <= INSERTION_COUNT_MAX || count >= SHIFTING_COUNT_MIN;
 }
 
-/** Sorts a list as etcd does. All but its last element must be in order. */
+/** Sorts a list as etcd does. All elements except the last must already be sorted. */
 export function sortAfterGrant(permissions: Keyed[]): void {
   if (!isStableSort(permissions.length)) new Quicksort(permissions).run();
   else permissions.sort((a, b) => compareBytes(a.key, 0, a.key.length, b.key, 0, b.key.length));
 }
 
 /**
- * Go's quicksort for fewer than 50 elements, without what it only does to longer lists: medians of medians, shifting,
- * reversing. After an uneven split it swaps some elements of the next part at random, seeded by the part's length, and after
- * too many it uses a heap sort.
+ * Reproduces Go's pattern-defeating quicksort for fewer than 50 elements, omitting the steps that only apply to longer
+ * lists (median of medians, shifting, reversing). After an unbalanced partition it swaps some elements pseudo-randomly,
+ * seeded by the length, and after too many it falls back to heapsort.
  */
 class Quicksort {
   readonly #list: Keyed[];
@@ -51,7 +51,9 @@ class Quicksort {
     this.#sort(0, count, bitLength(count));
   }
 
-  /** Sorts [from, to). `badSplitsMax` is how many uneven splits are allowed before it changes to a heap sort. */
+  /**
+   * Sorts [from, to). `badSplitsMax` is the number of unbalanced partitions allowed before falling back to heapsort.
+   */
   #sort(from: number, to: number, badSplitsMax: number): void {
     let [start, end, badSplitsLeft] = [from, to, badSplitsMax];
     let wasEven = true;
@@ -93,7 +95,7 @@ class Quicksort {
       for (let j = i; j > start && this.#isLess(j, j - 1); j--) this.#swap(j, j - 1);
   }
 
-  /** The median of three elements that are a quarter apart, and whether these were in order. */
+  /** Returns the median of three elements a quarter of the range apart, and whether they were in order. */
   #choosePivot(start: number, end: number): { readonly pivot: number; readonly isAscending: boolean } {
     const quarter = Math.floor((end - start) / 4);
     let [low, middle, high] = [start + quarter, start + 2 * quarter, start + 3 * quarter];
@@ -113,7 +115,10 @@ class Quicksort {
     return { pivot: middle, isAscending };
   }
 
-  /** Moves smaller elements before the pivot and the others behind it. `wasSplit`: they were there already. */
+  /**
+   * Partitions around the pivot: smaller elements before it, the others after it. `wasSplit` is true if no element had
+   * to move.
+   */
   #split(start: number, end: number, pivot: number): { readonly middle: number; readonly wasSplit: boolean } {
     this.#swap(start, pivot);
     let low = start + 1;
@@ -129,7 +134,10 @@ class Quicksort {
     }
   }
 
-  /** Moves elements equal to the pivot, the smallest of all, to the front. Returns where the greater ones begin. */
+  /**
+   * Moves the elements equal to the pivot, which is the minimum, to the front. Returns the index of the first greater
+   * element.
+   */
   #skipEquals(start: number, end: number, pivot: number): number {
     this.#swap(start, pivot);
     let low = start + 1;
@@ -192,7 +200,7 @@ class Quicksort {
   }
 }
 
-/** How many bits the number has: 4 for 13. */
+/** Returns the number of significant bits: 4 for 13. */
 function bitLength(number: number): number {
   return 32 - Math.clz32(number);
 }

@@ -1,8 +1,9 @@
 /**
- * A role with its permissions, in etcd's order (permission-order.ts), and its row in the tables. Roles never change: granting
- * or revoking makes a new one. As a role may have many thousands of permissions, its row is not encoded anew but spliced:
+ * A role with its permissions in etcd's order (permission-order.ts), and its encoded table row. Roles are immutable: a
+ * grant or revoke creates a new Role. A role may have many thousands of permissions, so its row is spliced rather than
+ * re-encoded:
  *
- *     row   name │ permission │ permission │ ▲ │ permission │ …       a new one goes behind those with a smaller or equal key
+ *     row   name │ permission │ permission │ ▲ │ permission │ …       a new one goes after those with a smaller or equal key
  */
 
 import { PermissionType } from "@quorate/api";
@@ -15,7 +16,7 @@ import { isSameBytes } from "./sorted-name-map.ts";
 
 /** One permission of a role, on a range of keys. */
 export interface Permission {
-  /** A PermissionType. Unknown numbers allow nothing. */
+  /** A value of PermissionType. Unknown values allow nothing. */
   readonly permType: number;
   readonly key: Uint8Array;
   /** Empty for the single key; one zero byte for every key from `key` on. */
@@ -34,29 +35,29 @@ export class Role {
   #row: Uint8Array | null;
   #allowed: Allowed | null = null;
 
-  /** `row`: the role's canonical encoding, if that is known. */
+  /** `row` is the role's canonical encoding, if the caller already has it. */
   constructor(name: string, permissions: readonly Permission[], row: Uint8Array | null = null) {
     this.name = name;
     this.permissions = permissions;
     this.#row = row;
   }
 
-  /** The encoded role, as it is stored. Must not be changed. */
+  /** The encoded role, as stored in the table. Must not be modified. */
   get row(): Uint8Array {
     this.#row ??= rowOf(this.name, this.permissions);
     return this.#row;
   }
 
-  /** What the role allows. Built at the first use. */
+  /** The key intervals that the role allows. Built on first use. */
   get allowed(): Allowed {
     this.#allowed ??= allowedBy(this.permissions);
     return this.#allowed;
   }
 
   /**
-   * The role with one more permission. If the first permission with this key has the same range end too, only its type
-   * changes. As the others are not looked at, there may be duplicates; etcd does the same, and members of both kinds must
-   * agree.
+   * Returns the role with a permission added. If the first permission with this key also has the same range end, only
+   * its type changes. Other permissions with the key are not examined, so duplicates can arise; etcd does the same, and
+   * a mixed cluster must agree.
    */
   granting(permission: Permission): Role {
     const at = this.#firstNotBefore(permission.key);
@@ -77,7 +78,7 @@ export class Role {
     return new Role(this.name, permissions);
   }
 
-  /** The role without all permissions of exactly this key and range end; null if there are none. */
+  /** Returns the role without the permissions that have exactly this key and range end; null if there are none. */
   revoking(key: Uint8Array, rangeEnd: Uint8Array): Role | null {
     const first = this.#firstNotBefore(key);
     const end = this.#endOf(first, key);
@@ -85,7 +86,7 @@ export class Role {
     return left.length === end - first ? null : this.#with(first, end, left);
   }
 
-  /** The role with `others` instead of the permissions [start, end). */
+  /** Returns the role with the permissions [start, end) replaced by `others`. */
   #with(start: number, end: number, others: readonly Permission[]): Role {
     const { name, permissions, row } = this;
     const rowStart = skipFields(row, 0, (name === "" ? 0 : 1) + start);
@@ -97,7 +98,7 @@ export class Role {
     );
   }
 
-  /** The place of the first permission whose key is not smaller than this. */
+  /** Returns the index of the first permission whose key is not smaller than `key`. */
   #firstNotBefore(key: Uint8Array): number {
     const { permissions } = this;
     let low = 0;
@@ -111,7 +112,7 @@ export class Role {
     return low;
   }
 
-  /** The place behind the last permission with this key, the first of which is at `start`. */
+  /** Returns the index after the last permission with this key. The first such permission is at `start`. */
   #endOf(start: number, key: Uint8Array): number {
     const { permissions } = this;
     let end = start;
@@ -120,7 +121,7 @@ export class Role {
   }
 }
 
-/** What these permissions allow together. Keeps a reference to them. */
+/** Returns the key intervals that these permissions allow. Retains the permissions. */
 export function allowedBy(permissions: readonly Permission[]): Allowed {
   const allowing = (type: number): Intervals =>
     new Intervals(permissions.filter(({ permType }) => permType === type || permType === PermissionType.READWRITE));
@@ -131,7 +132,7 @@ function rowOf(name: string, keyPermission: readonly Permission[]): Uint8Array {
   return RoleMessage.encode({ name: Buffer.from(name), keyPermission });
 }
 
-/** The end of the `count` fields that begin at `at`. */
+/** Returns the offset after the `count` protobuf fields that start at `at`. */
 function skipFields(row: Uint8Array, at: number, count: number): number {
   const reader = new Reader();
   reader.reset(row, at, row.length);

@@ -1,19 +1,20 @@
 /**
- * Simple tokens: random texts that every member remembers, because it has applied the log-in.
+ * Simple tokens: random strings that every member keeps in memory, because every member applies the login.
  *
- *   token      <16 random letters> . <index before the entry of the log-in>      "pKkUBnAhcyoGDQGS.42"
+ *   token      <16 random letters> . <index before the login's entry>      "pKkUBnAhcyoGDQGS.42"
  *
- *   loggedIn ──▶ valid ── known(): its TTL begins anew ──▶ valid
- *                  │                     (noted once a second, so it may live a second longer)
- *                  └── unused for the TTL · user dropped · all dropped · replaced by newer ones ──▶ invalid
+ *   loggedIn ──▶ valid ── known(): its TTL restarts ──▶ valid
+ *                  │                     (recorded once a second, so it may live a second longer)
+ *                  └── unused for the TTL · user dropped · all dropped · evicted by newer tokens ──▶ invalid
  *
- * A user who logs in again and again loses the tokens that were unused the longest, and other users lose none.
+ * A user who logs in repeatedly evicts only that user's least recently used tokens.
  *
- * The member that proposes the log-in chooses the letters, and the index is the same everywhere, so all members know the same
- * token. Only the member where it was used knows of that. Another member may therefore forget the token while the first still
- * accepts it, and a client that is refused logs in again. Nothing is kept over a restart.
+ * The member that proposes the login chooses the letters, and the index is the same everywhere, so all members derive
+ * the same token. Token use is not replicated. So one member may expire a token while another still accepts it, and a
+ * rejected client logs in again. Tokens do not survive a restart.
  *
- * A token may be used here before its log-in was applied. Its index shows that, and the call waits ({@link WaitingTokens}).
+ * A token may arrive before this member has applied its login. The token's index shows that, and the call waits
+ * ({@link WaitingTokens}).
  */
 import { type Clock, type Random, UsageTally } from "@quorate/platform";
 import type { Identity, Login, Resolved, Tokens } from "./tokens.ts";
@@ -21,30 +22,32 @@ import type { Identity, Login, Resolved, Tokens } from "./tokens.ts";
 const LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const NONCE_LENGTH = 16;
 
-/** The most tokens that are kept; each takes about 300 bytes. */
+/** The maximum number of stored tokens. Each takes about 300 bytes. */
 const TOKENS_MAX = 65_536;
 const TOKENS_PER_USER_MAX = 4096;
-/** When there is no room left, one in so many tokens is dropped at once, since finding the oldest takes a pass over all. */
+/**
+ * At a limit, one in this many tokens is evicted in a single batch, because finding the oldest requires a full scan.
+ */
 const EVICTED_ONE_IN = 16;
 
 export interface SimpleTokensOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
-  /** Must not be guessable. */
+  /** The source of the tokens' letters. Must be unpredictable. */
   readonly random: Random;
-  /** How long a token lives without being used; etcd's default is 300,000. */
+  /** How long an unused token stays valid. etcd's default is 300,000. */
   readonly ttlMs: number;
-  /** The index of the last applied entry; default 0. {@link SimpleTokens.applied} must be called for later ones. */
+  /** The index of the last applied entry; default 0. {@link SimpleTokens.applied} must be called for later entries. */
   readonly appliedIndex?: number;
-  /** For tests. */
+  /** Overrides the token limits, for tests. */
   readonly tokensMax?: number;
   readonly tokensPerUserMax?: number;
 }
 
 interface StoredToken {
   readonly identity: Identity;
-  /** Whether the token was used since {@link SimpleTokens.expire} was last called. */
+  /** True if the token was used since the last call of {@link SimpleTokens.expire}. */
   isInUse: boolean;
-  /** The clock's time of its last use before that, or of its first use since. */
+  /** The monotonic time of the token's last use, to within one interval between calls of `expire`. */
   usedAtMs: number;
 }
 
@@ -55,10 +58,10 @@ export class SimpleTokens implements Tokens {
   readonly #tokensMax: number;
   readonly #tokensPerUserMax: number;
   readonly #tokens = new Map<string, StoredToken>();
-  /** How many are held of a user, if any. */
+  /** The number of stored tokens of each user who has any. */
   readonly #countOf = new Map<string, number>();
   readonly #waiting: WaitingTokens;
-  /** The last token that {@link known} has looked up, because a client's calls often come in a row. */
+  /** Caches the last token that {@link known} looked up, because consecutive calls often come from the same client. */
   #lastToken = "";
   #lastStored: StoredToken | undefined = undefined;
 
@@ -78,7 +81,7 @@ export class SimpleTokens implements Tokens {
     this.#waiting = new WaitingTokens(clock, appliedIndex);
   }
 
-  /** How many tokens are remembered, expired ones included until {@link expire}. */
+  /** The number of stored tokens, including expired tokens until the next {@link expire}. */
   get count(): number {
     return this.#tokens.size;
   }
@@ -90,7 +93,8 @@ export class SimpleTokens implements Tokens {
   }
 
   loggedIn(login: Login): void {
-    // A member that is configured to sign tokens sends no letters, and anybody could guess the rest of the token.
+    // A member configured for signed tokens proposes no nonce. Store nothing, because the rest of the token is
+    // guessable.
     if (login.nonce === "") return;
     const { user } = login;
     if (this.#tokenCountOf(user) >= this.#tokensPerUserMax) this.#evict(this.#tokensPerUserMax, user);
@@ -110,8 +114,8 @@ export class SimpleTokens implements Tokens {
   }
 
   /**
-   * Hot: called for every call. One look-up and no allocation. Reading the clock would double the time, so it is read once a
-   * second.
+   * Hot path: called for every call, with one lookup and no allocation. Reading the clock would double the cost, so it
+   * is read only once a second per token.
    */
   known(token: string): Identity | undefined {
     if (token !== this.#lastToken) {
@@ -133,7 +137,7 @@ export class SimpleTokens implements Tokens {
     if (identity !== undefined) done(identity);
     else if (this.#tokens.has(token)) done(null);
     else {
-      // The log-in is the entry after the one the token names.
+      // The login's entry is the one after the index in the token.
       const ready = (): void => done(this.known(token) ?? null);
       this.#waiting.add(indexOf(token) + 1, source, ready, () => done("busy"));
     }
@@ -166,7 +170,7 @@ export class SimpleTokens implements Tokens {
     this.#waiting.expire();
   }
 
-  /** Drops the tokens that were not used for the longest time: those of `user`, or of all users if that is null. */
+  /** Evicts the least recently used tokens: those of `user`, or of all users if `user` is null. */
   #evict(capacity: number, user: string | null): void {
     const candidates: [string, StoredToken][] = [];
     for (const each of this.#tokens) if (user === null || each[1].identity.user === user) candidates.push(each);
@@ -203,37 +207,37 @@ function textOf(login: Login): string {
   return `${login.nonce}.${login.index}`;
 }
 
-/** The index in a token's text; NaN if the text is not that of a token. */
+/** Returns the Raft index contained in a token; NaN if the string is not a well-formed token. */
 function indexOf(token: string): number {
   const match = /^[a-zA-Z]{16}\.(\d{1,16})$/.exec(token);
   return match === null ? Number.NaN : Number(match[1]);
 }
 
-/** A follower that is further behind cannot serve its clients anyway. */
+/** How long a call waits for its login to be applied. A follower that lags more cannot serve its clients anyway. */
 const WAIT_MS = 5000;
-/** An entry that is further ahead could not be applied in that time. */
+/** A token more than this many entries ahead does not wait, because its entry could not be applied in time. */
 const AHEAD_MAX = 2_000_000;
 const WAITING_MAX = 1024;
 
 interface Waiting {
   readonly index: number;
   readonly untilMs: number;
-  /** The connection that the call came by. */
+  /** The connection on which the call arrived. */
   readonly source: unknown;
   readonly ready: () => void;
   readonly rejected: () => void;
 }
 
 /**
- * Calls whose token belongs to a log-in that this member has not applied yet: a client may reach a follower sooner than the
- * log does. They wait until the entry is applied. Anybody can make up a token that seems to be of a future entry, so only so
- * many calls wait, not for long, and not for an entry that is far away. When too many wait, the connection with the most gives up
- * the call that has waited longest. A real log-in arrives within moments, so that is hardly ever one with a real token.
+ * Holds calls whose token belongs to a login that this member has not applied yet: a client can reach a follower before
+ * the log entry does. Anyone can forge a token with a future index, so the number of waiting calls, the waiting time
+ * and the index distance are all limited. When too many calls wait, the oldest call of the connection with the most is
+ * rejected. A real login is applied within moments, so that is hardly ever a call with a real token.
  */
 class WaitingTokens {
   readonly #clock: Pick<Clock, "monotonicMs">;
   #appliedIndex: number;
-  /** In the order they came, which is also the order in which their time ends. */
+  /** The waiting calls in arrival order, which is also the order of their deadlines. */
   #waiting: Waiting[] = [];
   readonly #sources = new UsageTally();
   /** The lowest index that a call waits for, so that other entries cost one comparison. */
@@ -245,8 +249,8 @@ class WaitingTokens {
   }
 
   /**
-   * Calls `ready` once: when the entry of this index has been applied, when the time is over, or at once if the entry is
-   * applied or too far ahead. Calls `rejected` instead if the call has to make room for others.
+   * Calls `ready` once: when the entry at `index` is applied, when the wait times out, or immediately if the entry is
+   * already applied or too far ahead. Calls `rejected` instead if the call is evicted.
    */
   add(index: number, source: unknown, ready: () => void, rejected: () => void): void {
     const isAhead = index > this.#appliedIndex && index <= this.#appliedIndex + AHEAD_MAX;
@@ -265,7 +269,7 @@ class WaitingTokens {
     longest!.rejected();
   }
 
-  /** Hot: called for every entry. */
+  /** Releases the calls that wait for this index. Hot path: called for every applied entry. */
   applied(index: number): void {
     this.#appliedIndex = index;
     if (index >= this.#leastIndex) this.#release((each) => each.index <= index);
@@ -278,7 +282,7 @@ class WaitingTokens {
     if (first.untilMs <= nowMs) this.#release((each) => each.untilMs <= nowMs);
   }
 
-  /** Calls `ready` for all that `isOver` selects. These may call `add` again at once. */
+  /** Calls `ready` for all waiting calls that `isOver` selects. The callbacks may call `add` re-entrantly. */
   #release(isOver: (waiting: Waiting) => boolean): void {
     const over: Waiting[] = [];
     const rest: Waiting[] = [];

@@ -1,24 +1,27 @@
-/** A map of users or roles by name, which lists them as etcd does, in the order of their names' bytes. */
+/** A map of users or roles by name. It lists the names sorted by their bytes, as etcd does. */
 import { compareBytes, ShardedMap, SortedStringSet } from "@quorate/platform";
 
-/** Compares keys and names by their bytes, as etcd does. JavaScript compares strings differently. */
+/** True if two keys or names have the same bytes. */
 export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return compareBytes(a, 0, a.length, b, 0, b.length) === 0;
 }
 
-/** Compares names by the bytes of their UTF-8, for sorting. */
+/** Compares names by their UTF-8 bytes, as etcd does. JavaScript's own string order is different. */
 export function compareNames(a: string, b: string): number {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
-/** A list whose length is known and that can be iterated, such as an array, without being copied. */
+/** An iterable of known length, such as an array, that can be listed without copying it. */
 export interface Listing<Item> extends Iterable<Item> {
   readonly length: number;
 }
 
 export class SortedNameMap<Entry> {
   readonly #entries = new ShardedMap<string, Entry>();
-  /** The names in order, as UTF-8 with one character per byte. Sorting a hundred thousand for each list would take too long. */
+  /**
+   * The sorted names, as UTF-8 with one character per byte. Sorting a hundred thousand names for each listing would
+   * take too long.
+   */
   readonly #order = new SortedStringSet();
 
   get(name: string): Entry | undefined {
@@ -34,7 +37,7 @@ export class SortedNameMap<Entry> {
     this.#order.add(Buffer.from(name).toString("latin1"));
   }
 
-  /** False if there was none. */
+  /** Deletes an entry. Returns false if it did not exist. */
   delete(name: string): boolean {
     this.#order.delete(Buffer.from(name).toString("latin1"));
     return this.#entries.delete(name);
@@ -44,7 +47,7 @@ export class SortedNameMap<Entry> {
     return this.#entries.values();
   }
 
-  /** The present names, to be iterated once. Later changes do not show. */
+  /** Returns the current names. The result can be iterated once, and does not reflect later changes. */
   names(): Listing<string> {
     return new Names(this.#order.size, this.#order.view());
   }

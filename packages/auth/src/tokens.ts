@@ -1,60 +1,69 @@
 /**
- * The interface of the three kinds of tokens: simple tokens (simple-tokens.ts), signed ones (in the server), and none at all
- * ({@link NoTokens}). The server makes the configured kind and asks it about every call with a token.
+ * The interface of the three token providers: simple tokens (simple-tokens.ts), signed JWTs (in the server), and none
+ * ({@link NoTokens}). The server creates the configured provider, and consults it for every call with a token.
  *
- *   Authenticate ─▶ nonce() ─▶ log ─▶ every member: loggedIn() ─▶ the member the client called: issue() ─▶ client
+ *   Authenticate ─▶ nonce() ─▶ Raft log ─▶ every member: loggedIn() ─▶ the member the client called: issue() ─▶ client
  *   call with a token ─▶ known() ─▶ Identity, or unknown ─▶ resolve() ─▶ Identity, null or "busy"
  */
 
-/** The user that a call comes from. */
+/** The authenticated user of a call. */
 export interface Identity {
   readonly user: string;
   /**
-   * The auth revision at which the user was authenticated. Access to keys is refused if users or roles have changed since.
-   * Null for simple tokens, which are always taken for current.
+   * The auth revision at which the user authenticated. Key access is rejected if users or roles have changed since.
+   * Null for simple tokens, which always count as current.
    */
   readonly revision: number | null;
 }
 
-/** A log-in that was applied. */
+/** A login whose Raft log entry was applied. */
 export interface Login {
   readonly user: string;
-  /** What {@link Tokens.nonce} returned on the member that proposed the log-in. */
+  /** The value that {@link Tokens.nonce} returned on the member that proposed the login. */
   readonly nonce: string;
-  /** The auth revision at the log-in. */
+  /** The auth revision at the time of the login. */
   readonly revision: number;
-  /** The index before that of the log-in's entry. etcd puts it into simple tokens, and it is the same on every member. */
+  /** The index before the login's entry. etcd includes it in simple tokens, and it is the same on every member. */
   readonly index: number;
 }
 
-/** Null for an invalid token. "busy" if too many tokens are waiting for their log-in, so that this one could not be checked. */
+/**
+ * The result of a token lookup: null for an invalid token, or "busy" if too many tokens are waiting for their login to
+ * be applied.
+ */
 export type Resolved = Identity | null | "busy";
 
 export interface Tokens {
-  /** The text that goes into the log with a log-in (its field simple_token); "" for kinds that need none. */
+  /** Returns the value for the `simple_token` field of a login's Raft log entry; "" for providers that need none. */
   nonce(): string;
-  /** Called on every member when it applies a log-in, in the order of the log. */
+  /** Called on every member when it applies a login, in log order. */
   loggedIn(login: Login): void;
-  /** Makes the token for a log-in, after {@link loggedIn}. Null if this member has no private key to sign it, say. */
+  /**
+   * Issues the token for a login, after {@link loggedIn}. Calls `done` with null on failure, for example without a
+   * private key for signing.
+   */
   issue(login: Login, done: (token: string | null) => void): void;
-  /** The user of a token, if it is known without waiting. This also extends the token's life. Hot: called for every call. */
+  /**
+   * Returns the user of a token if it is known without waiting, and extends the token's lifetime. Hot path: called for
+   * every call.
+   */
   known(token: string): Identity | undefined;
   /**
-   * Finds the user of a token, which may take until this member has applied the log-in. `done` is called once. When too many
-   * tokens wait, the `source` with the most has to make room, such as a connection.
+   * Looks up the user of a token, which may have to wait until this member has applied the login. `done` is called
+   * once. When too many tokens are waiting, one is evicted from the `source` (such as a connection) that has the most.
    */
   resolve(token: string, done: (identity: Resolved) => void, source?: unknown): void;
-  /** Called for every applied entry, as tokens may wait for it. */
+  /** Called for every applied entry, because tokens may be waiting for it. */
   applied(index: number): void;
-  /** Ends all tokens of a user that was deleted or has a new password. */
+  /** Revokes all tokens of a user who was deleted or has a new password. */
   dropUser(user: string): void;
-  /** Ends all tokens, because auth was switched off or a snapshot has replaced the state. */
+  /** Revokes all tokens, because auth was disabled or a snapshot replaced the state. */
   dropAll(): void;
-  /** Forgets expired tokens. Must be called once a second. */
+  /** Removes expired tokens. Must be called once a second. */
   expire(): void;
 }
 
-/** The tokens of `--auth-token=`, an empty value: nobody can log in, and every token is invalid. */
+/** The token provider for an empty `--auth-token=`: every login fails, and every token is invalid. */
 export class NoTokens implements Tokens {
   nonce(): string {
     return "";

@@ -1,10 +1,10 @@
 /**
- * What does a renewal cost with 100,000 leases? Prints nanoseconds and bytes.
+ * Benchmarks lease renewal with 100,000 leases. Prints the time per renewal and the heap per lease.
  *
  *   node --expose-gc packages/lease/bench/renew.ts
  *
- * The budget is 300,000 renewals a second, 3.3 µs each, for all of a keep-alive. One 2-core machine, Node 24.21: 0.5 µs a
- * renewal, 330 bytes of heap a lease with one key.
+ * The target is 300,000 renewals a second, or 3.3 µs for a whole keep-alive. Measured on a 2-core machine with Node
+ * 24.21: 0.5 µs per renewal, and 330 bytes of heap per lease with one key.
  */
 import { measure } from "../../../bench/timing.ts";
 import { Lessor } from "../src/index.ts";

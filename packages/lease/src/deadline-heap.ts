@@ -1,9 +1,9 @@
 /**
- * A binary heap of entries by the time they are due, the earliest first. Entries with the same time are sorted by `order`, so
- * that every run is the same. Each entry knows its place, so it can be moved or removed without a search.
+ * A binary min-heap of entries by deadline. Entries with the same deadline are sorted by `order`, so that runs are
+ * deterministic. Each entry stores its heap index, so it can be moved or removed without a search.
  *
- * The lessor does not move a lease's entry when the lease is renewed, but only when the old time has come. A renewal
- * therefore takes just a few stores, and the entry moves at most once per TTL, however often the lease is renewed.
+ * The lessor does not move a lease's entry on renewal, but only when the old deadline arrives. A renewal therefore
+ * takes just a few memory writes, and the entry moves at most once per TTL, however often the lease is renewed.
  */
 
 import { assert } from "@quorate/platform";
@@ -11,7 +11,7 @@ import { assert } from "@quorate/platform";
 export const NOT_IN_HEAP = -1;
 
 export interface DeadlineEntry {
-  /** Only the heap may write this and `index`. */
+  /** The deadline. Only the heap may write this and `heapIndex`. */
   dueMs: number;
   heapIndex: number;
   readonly order: bigint;
@@ -24,12 +24,12 @@ export class DeadlineHeap<Entry extends DeadlineEntry> {
     return this.#entries.length;
   }
 
-  /** The entry that is due first; null if the heap is empty. */
+  /** Returns the entry with the earliest deadline; null if the heap is empty. */
   peek(): Entry | null {
     return this.#entries[0] ?? null;
   }
 
-  /** Adds the entry or moves it to another time. */
+  /** Adds the entry, or changes its deadline if it is already in the heap. */
   schedule(entry: Entry, dueMs: number): void {
     entry.dueMs = dueMs;
     if (entry.heapIndex === NOT_IN_HEAP) {

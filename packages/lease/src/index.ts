@@ -1,4 +1,7 @@
-/** Leases: the log grants and revokes them, and the leader's clock says when they expire. Knows no sockets and no raft. */
+/**
+ * Leases: Raft log entries grant and revoke them, and the leader's clock determines when they expire. This package has
+ * no dependency on networking or Raft.
+ */
 
 export type { RevokeWaiter } from "./lease.ts";
 export {

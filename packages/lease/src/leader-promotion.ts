@@ -1,9 +1,9 @@
 /**
- * Starts the clocks of very many leases for a new leader, a few thousand at a time. A leader that started a million at once
- * would send no heartbeat for more than a second, and lose its leadership for it.
+ * Starts the timers of a very large number of leases on a new leader, a few thousand at a time. Starting a million at
+ * once would block heartbeats for over a second, and cost the leader its leadership.
  *
- * It also spreads the expiries, so that no more leases expire in a second than can be revoked in it. Leases of the same TTL
- * would all expire in the same second; those that do not fit into it go to the next second with room:
+ * It also spreads out the expiries, so that no more leases expire per second than can be revoked. Leases with the same
+ * TTL would all expire in the same second; the excess moves to the next second that has capacity:
  *
  *     second   60 [750] ─▶ 61 [750] ─▶ 62 [312]    63 [0]         a lease of 60 s expires in second 62
  */
@@ -11,12 +11,12 @@ import type { Lease } from "./lease.ts";
 
 export class Promotion {
   readonly #leases: Iterator<Lease>;
-  /** The expiry of a lease with no time left. */
+  /** The base time to which each lease's TTL is added. */
   readonly #startMs: number;
   readonly #perSecond: number;
   /** How many leases expire in each second. */
   readonly #counts = new Map<number, number>();
-  /** For each full second a later one, which may be full as well. */
+  /** Maps each full second to a later second to try next, which may also be full. */
   readonly #next = new Map<number, number>();
 
   constructor(leases: Iterator<Lease>, startMs: number, perSecond: number) {
@@ -25,18 +25,21 @@ export class Promotion {
     this.#perSecond = perSecond;
   }
 
-  /** The next of the leases that existed at the promotion; null after the last. It may have been revoked or renewed since. */
+  /**
+   * Returns the next lease that existed at the promotion; null after the last. It may have been revoked or renewed
+   * since.
+   */
   next(): Lease | null {
     const { done, value } = this.#leases.next();
     return done === true ? null : value;
   }
 
-  /** The earliest expiry that the lease can get. */
+  /** Returns the lease's earliest possible expiry, before spreading. */
   earliestMs(lease: Lease): number {
     return this.#startMs + lease.secondsAfterFailover * 1000;
   }
 
-  /** The lease's expiry. Must be called only once for each lease, as it counts them. */
+  /** Assigns the lease's expiry. Must be called only once per lease, because it counts the leases per second. */
   expiryMs(lease: Lease): number {
     const second = this.#vacantFrom(lease.secondsAfterFailover);
     const count = this.#counts.get(second) ?? 0;
@@ -49,7 +52,7 @@ export class Promotion {
     const next = this.#next;
     let vacant = first;
     for (let second = next.get(vacant); second !== undefined; second = next.get(vacant)) vacant = second;
-    // Shortens the way for the next search.
+    // Path compression, to speed up the next search.
     for (let second = first; second !== vacant; ) {
       const after = next.get(second)!;
       next.set(second, vacant);

@@ -1,13 +1,13 @@
 /**
- * Encodes and decodes the rows of the table `lease`, in etcd's form, so that snapshots can be exchanged with etcd:
+ * Encodes and decodes the rows of the table `lease` in etcd's format, so that snapshots can be exchanged with etcd:
  *
- *     key     id, 8 bytes, big-endian, two's complement: negative ids are legal and sort after the positive ones
+ *     key     ID, 8 bytes, big-endian, two's complement: negative IDs are valid and sort after the positive ones
  *     value   leasepb.Lease   08 ID   10 TTL   18 RemainingTTL          zero fields are absent
  */
 import { RequestRefusal } from "@quorate/api";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
 
-/** There is no such lease. Also thrown for a grant of id 0, which no lease can have. */
+/** The lease does not exist. Also thrown for a grant of ID 0, which is not a valid lease ID. */
 export class LeaseNotFoundError extends RequestRefusal {
   readonly kind = "LeaseNotFound";
   constructor(operation: "grant" | "revoke", id: bigint) {
@@ -32,7 +32,10 @@ export class LeaseTtlTooLargeError extends RequestRefusal {
   }
 }
 
-/** A record of the lease table is not one that etcd or Quorate writes: the database is damaged, and nothing recovers it. */
+/**
+ * A row of the lease table is not a valid etcd or Quorate record. The database is corrupt, and the error is not
+ * recoverable.
+ */
 export class LeaseRecordCorruptError extends Error {
   readonly kind = "LeaseRecordCorrupt";
   constructor(key: Uint8Array, reason: string, cause?: unknown) {
@@ -76,7 +79,7 @@ export function encodeLeaseRecord(lease: LeaseRecord): Uint8Array {
   return bytes;
 }
 
-/** Throws {@link LeaseRecordCorruptError}. */
+/** Decodes a row of the lease table. Throws {@link LeaseRecordCorruptError}. */
 export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array): LeaseRecord {
   if (key.length !== KEY_SIZE_BYTES) throw new LeaseRecordCorruptError(key, `key of ${key.length} bytes, expected 8`);
   let id = 0n;

@@ -1,23 +1,23 @@
-/** One lease and its keys. Only the lessor creates, changes and sees these objects. */
+/** A lease and its attached keys. These objects are private to the lessor. */
 import { type Ascending, SortedStringSet } from "@quorate/platform";
 import { type DeadlineEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 
 /**
- * The keys that are attached to one lease. Most leases have exactly one (a lock, a session, a registered service), so a set
- * is only made for the second key, which saves 20 MB with 100,000 leases.
+ * The keys attached to one lease. Most leases have exactly one key (a lock, a session, a registered service), so a set
+ * is allocated only for the second key. That saves 20 MB with 100,000 leases.
  *
  * Keys are stored as strings with one character per byte, which are compact and sort like the bytes.
  */
 export class KeySet implements Ascending {
   #only: string | null = null;
-  /** Not null if there are several keys. It then holds all of them, and #only is null. */
+  /** All keys, if there are several; `#only` is null in that case. */
   #many: SortedStringSet | null = null;
 
   get size(): number {
     return this.#many !== null ? this.#many.size : this.#only !== null ? 1 : 0;
   }
 
-  /** Adds a copy of the key, unless it is there. */
+  /** Adds a copy of the key, unless it is already present. */
   add(key: Uint8Array): void {
     const text = textOf(key);
     if (this.#many !== null) {
@@ -32,7 +32,7 @@ export class KeySet implements Ascending {
     }
   }
 
-  /** Removes the key, if it is there. */
+  /** Removes the key, if it is present. */
   remove(key: Uint8Array): void {
     const text = textOf(key);
     if (this.#many !== null) {
@@ -48,12 +48,12 @@ export class KeySet implements Ascending {
     return this.#only !== null && this.#only >= text ? this.#only : undefined;
   }
 
-  /** The present keys, ascending. Changes during the iteration do not show. */
+  /** Returns the current keys in ascending order. Changes during the iteration are not visible. */
   texts(): Iterable<string> {
     return this.#many?.view() ?? (this.#only === null ? [] : [this.#only]);
   }
 
-  /** Copies of the keys, ascending. */
+  /** Returns copies of the keys in ascending order. */
   sorted(): Uint8Array[] {
     return Array.from(this.texts(), (text) => Buffer.from(text, "latin1"));
   }
@@ -63,15 +63,20 @@ function textOf(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }
 
-/** A keep-alive that came too late and waits until the lease is revoked. One of its methods is called, once. */
+/**
+ * A keep-alive for an expired lease, which waits until the lease is revoked. Exactly one of its methods is called,
+ * once.
+ */
 export interface RevokeWaiter {
-  /** The lease is gone: answer with TTL 0. */
+  /** Called when the lease was revoked. The keep-alive responds with TTL 0. */
   revoked(): void;
-  /** This member does not lead any more, so the next leader decides about the lease. */
+  /** Called when this member loses leadership. The next leader decides whether the lease is alive. */
   demoted(): void;
 }
 
-/** A lease's entry in one of the heaps. The lease has it, so that it is found without a search. */
+/**
+ * A lease's entry in the expiry heap or the checkpoint heap. The lease references it, so it is found without a search.
+ */
 export class LeaseEntry implements DeadlineEntry {
   readonly lease: Lease;
   dueMs = 0;
@@ -88,17 +93,26 @@ export class LeaseEntry implements DeadlineEntry {
 
 export class Lease {
   readonly id: bigint;
-  /** The granted TTL, after it was raised to the least one. */
+  /** The granted TTL, after raising it to the minimum TTL. */
   readonly ttlSeconds: number;
-  /** The last checkpoint, which the next leader uses instead of the TTL; 0 for none. */
+  /**
+   * The remaining TTL at the last checkpoint, which a new leader uses instead of the full TTL; 0 if there is no
+   * checkpoint.
+   */
   remainingTtlSeconds: number;
-  /** The monotonic clock's time at which the lease expires; Infinity while its clock does not run. */
+  /** The monotonic time at which the lease expires; Infinity while its timer is not running, as on followers. */
   expiryMs: number = Number.POSITIVE_INFINITY;
   readonly keys: KeySet = new KeySet();
   readonly expiry: LeaseEntry = new LeaseEntry(this);
-  /** Null until it is scheduled: most leases are too short to be checkpointed. */
+  /**
+   * The lease's entry in the checkpoint heap. Null until it is scheduled, because most leases are too short to be
+   * checkpointed.
+   */
   checkpoint: LeaseEntry | null = null;
-  /** The serial number of the last checkpoint that this leader has proposed, applied or not; 0 once it is known to be cleared. */
+  /**
+   * The sequence number of the last checkpoint that this leader proposed, applied or not; 0 once it is known to be
+   * cleared.
+   */
   ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;
 
@@ -108,7 +122,7 @@ export class Lease {
     this.remainingTtlSeconds = remainingTtlSeconds;
   }
 
-  /** How long a new leader lets the lease live. */
+  /** The TTL that a new leader gives the lease: the checkpointed remainder, or else the full TTL. */
   get secondsAfterFailover(): number {
     return this.remainingTtlSeconds > 0 ? this.remainingTtlSeconds : this.ttlSeconds;
   }

@@ -1,11 +1,11 @@
 /**
- * The leases of one member. Its methods are of two kinds:
+ * Manages the leases of one member, like etcd's lessor. It has two kinds of methods:
  *
- *   applied   grant, revoke, checkpoint, attach, detach, load     change replicated state as the log's entries say
- *   leading   promote, renew, expired, dueCheckpoints, demote     work with the leader's clock, and never change that state
+ *   applied   grant, revoke, checkpoint, attach, detach, load     change replicated state, driven by Raft log entries
+ *   leader    promote, renew, expired, dueCheckpoints, demote     use the leader's clock, and never change replicated state
  *
- * The leader's clock only finds out that a lease has expired. The lease is gone when the log says so: the leader proposes to
- * revoke it, and every member applies that. On a member that does not lead, leases never expire.
+ * The leader's clock only detects that a lease has expired. The lease is deleted through the Raft log: the leader
+ * proposes a revoke, and every member applies it. Leases never expire on a follower.
  *
  *                      promote                     expired() returns it
  *   ┌───────────┐   ┌──────────┐   time passes   ┌─────────┐   revoke applied
@@ -15,15 +15,16 @@
  *         └────────────┘    └ (never from overdue) ◀──┘
  *
  * Invariants:
- *  - a lease never expires early: a monotonic clock measures its time from the moment it was applied, promoted or renewed;
- *  - on the leader every lease whose clock was started is in the expiry heap, due no later than it expires;
- *  - `expired` returns a lease again and again until it is revoked. Otherwise its keys would stay for ever if the proposal to
- *    revoke it was lost;
- *  - on any other member both heaps are empty and nobody waits, so that followers do not gather what they never use;
- *  - the table holds exactly what a restart needs: id, TTL, and the remaining TTL of persisted checkpoints.
+ * - a lease never expires early: its TTL is measured on a monotonic clock, from its grant, the promotion or its last
+ *   renewal;
+ * - on the leader, every lease with a running timer is in the expiry heap, with a deadline no later than its expiry;
+ * - `expired` keeps returning a lease until it is revoked. Otherwise a lost revoke proposal would leave its keys
+ *   forever;
+ * - on followers both heaps are empty and there are no waiters, so that followers do not accumulate unused state;
+ * - the table holds exactly what a restart needs: the ID, the TTL, and the remaining TTL of persisted checkpoints.
  *
- * The applier and the lease service call it, on one thread. It calls nobody synchronously except waiters. A key is attached
- * to at most one lease: the store, which knows the key's lease, detaches it before it attaches it to another.
+ * The applier and the Lease service call the lessor on one thread. Its only synchronous callbacks are to waiters. A key
+ * is attached to at most one lease: the store, which knows the key's lease, detaches it before attaching it to another.
  */
 
 import { type Ascending, assert, type Clock, ShardedMap } from "@quorate/platform";
@@ -39,21 +40,30 @@ import {
   LeaseTtlTooLargeError,
 } from "./lease-record.ts";
 
-/** etcd's limit: a larger TTL in nanoseconds would not fit its int64. */
+/** etcd's maximum TTL: a larger TTL would overflow an int64 of nanoseconds. */
 const TTL_SECONDS_MAX = 9_000_000_000;
 
-/** The most leases that {@link Lessor.expired} returns. It is called twice a second, which gives 1000 revokes a second. */
+/**
+ * The maximum number of leases that {@link Lessor.expired} returns. It is called twice a second, which allows 1000
+ * revokes a second.
+ */
 const LEASE_COUNT_PER_EXPIRY = 500;
 
-/** With this many leases or more, a promotion spreads their expiries, at three quarters of the rate they can be revoked. */
+/**
+ * With at least this many leases, a new leader spreads out their expiries, to three quarters of the maximum revoke
+ * rate.
+ */
 const SPREAD_LEASE_COUNT_MIN = 1000;
 const SPREAD_PER_SECOND = 750;
 const SPREAD_GAP_MS: number = 1000 / SPREAD_PER_SECOND;
 
-/** How many leases' clocks are started in one turn, which takes 2 to 5 ms. */
+/** The number of lease timers started per event-loop turn, which takes 2 to 5 ms. */
 const CLOCKS_PER_SLICE = 4096;
 
-/** How many entries of a heap are looked at in one turn: after a pause, millions that were renewed may be due at once. */
+/**
+ * The maximum number of heap entries examined per event-loop turn. After a process pause, millions of renewed leases
+ * may be due together.
+ */
 const ENTRIES_PER_SLICE = 10_000;
 
 const CHECKPOINT_COUNT_MAX = 1000;
@@ -61,7 +71,7 @@ const CHECKPOINT_COUNT_MAX = 1000;
 const RETRY_INTERVAL_MS = 3000;
 
 /**
- * The table `lease`, where leases are stored. A null value removes the row. The lessor does not change the bytes afterwards.
+ * The database table `lease`. A null value deletes the row. The lessor does not modify the bytes after passing them.
  */
 export interface LeaseTable {
   put(key: Uint8Array, value: Uint8Array | null): void;
@@ -70,30 +80,40 @@ export interface LeaseTable {
 export interface LessorOptions {
   readonly clock: Clock;
   readonly table: LeaseTable;
-  /** Smaller TTLs are raised to this, at least 1. In etcd it is 1.5 election timeouts, rounded up. */
+  /**
+   * Smaller TTLs are raised to this minimum, which must be at least 1. In etcd it is 1.5 election timeouts, rounded up.
+   */
   readonly minTtlSeconds: number;
-  /** `expired` returns a lease again if it was not revoked in this time. Should be the request timeout. Default 3000. */
+  /**
+   * `expired` returns a lease again if it was not revoked within this time. Should be the request timeout. Default
+   * 3000.
+   */
   readonly expiryRetryMs?: number;
-  /** How often the leader records the remaining TTL of leases that live longer than this. Default null: never. */
+  /**
+   * How often the leader checkpoints the remaining TTL of leases whose TTL exceeds this interval. Default null: never.
+   */
   readonly checkpointIntervalMs?: number | null;
 }
 
-/** What {@link Lessor.renew} returns if it does not return a TTL. */
+/** The results of {@link Lessor.renew} other than a TTL. */
 export const Renewal = {
-  /** There is no such lease. The client is told so by a TTL of 0. */
+  /** The lease does not exist. The client gets a TTL of 0. */
   NotFound: 0,
-  /** This member does not lead: forward the request to the leader. */
+  /** This member is not the leader, so the request must be forwarded. */
   NotPrimary: -1,
-  /** The lease has expired and will be revoked. {@link Lessor.awaitRevoke} tells when. */
+  /** The lease has expired and will be revoked. Use {@link Lessor.awaitRevoke} to wait for that. */
   Overdue: -2,
-  /** Clear the checkpoint ({@link Lessor.beginClearing}), then renew again: otherwise a new leader would cut the lease short. */
+  /**
+   * The caller must clear the checkpoint ({@link Lessor.beginClearing}) and renew again; otherwise a new leader would
+   * expire the lease early.
+   */
   CheckpointFirst: -3,
 } as const;
 
 export interface LeaseTimeToLive {
   readonly id: bigint;
   readonly grantedTtlSeconds: number;
-  /** Truncated toward zero, as in etcd; 0 or negative once overdue; null on a member that does not lead. */
+  /** The remaining TTL, truncated toward zero as in etcd; 0 or negative once expired; null on a follower. */
   readonly remainingSeconds: number | null;
 }
 
@@ -113,7 +133,7 @@ export class Lessor {
   readonly #checkpoints = new DeadlineHeap<LeaseEntry>();
   #isPrimary = false;
   #ownCheckpointCount = 0;
-  /** Not null while the clocks of very many leases are still being started. */
+  /** Non-null while a new leader is still starting the timers of a very large number of leases. */
   #promotion: Promotion | null = null;
 
   constructor(options: LessorOptions) {
@@ -128,8 +148,8 @@ export class Lessor {
   }
 
   /**
-   * Replaces all leases with those in the table, at a start and after a snapshot. Their keys must be attached afterwards.
-   * Throws LeaseRecordCorruptError.
+   * Replaces all leases with those in the table, at startup and after a snapshot. Their keys must be attached
+   * afterwards. Throws LeaseRecordCorruptError.
    */
   load(scan: (visit: (key: Uint8Array, value: Uint8Array) => void) => void): void {
     this.demote();
@@ -141,7 +161,10 @@ export class Lessor {
     });
   }
 
-  /** Returns the effective TTL. Throws LeaseNotFoundError (id 0), LeaseTtlTooLargeError, LeaseExistsError, in that order. */
+  /**
+   * Creates a lease and returns its effective TTL. Throws LeaseNotFoundError (ID 0), LeaseTtlTooLargeError or
+   * LeaseExistsError, checked in that order.
+   */
   grant(id: bigint, ttlSeconds: number): number {
     if (id === 0n) throw new LeaseNotFoundError("grant", id);
     if (ttlSeconds > TTL_SECONDS_MAX) throw new LeaseTtlTooLargeError(id, ttlSeconds, TTL_SECONDS_MAX);
@@ -158,8 +181,9 @@ export class Lessor {
   }
 
   /**
-   * Removes the lease and returns copies of its keys, ascending. The caller must delete them in one write transaction, or make
-   * none if there are no keys. That transaction may detach them. Throws LeaseNotFoundError.
+   * Removes the lease and returns copies of its keys in ascending order. The caller must delete them in one write
+   * transaction, or start no transaction if there are no keys. That transaction may detach them. Throws
+   * LeaseNotFoundError.
    */
   revoke(id: bigint): Uint8Array[] {
     const lease = this.#leases.get(id);
@@ -176,8 +200,8 @@ export class Lessor {
   }
 
   /**
-   * Sets the time that the next leader will give the lease instead of its TTL; 0 for the TTL again. `persist`: keep it over a
-   * restart, which not every cluster version allows. An unknown id is ignored.
+   * Sets the remaining TTL that the next leader will use instead of the full TTL; 0 clears the checkpoint. `persist`
+   * also writes it to the table, which not every cluster version allows. An unknown ID is ignored.
    */
   checkpoint(id: bigint, remainingTtlSeconds: number, persist: boolean): void {
     const lease = this.#leases.get(id);
@@ -191,17 +215,23 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
-  /** Attaches a key to a lease; copied. An unknown lease is ignored: only records that were damaged earlier can name one. */
+  /**
+   * Attaches a copy of the key to a lease. An unknown lease is ignored: only a previously corrupted record can refer to
+   * one.
+   */
   attach(id: bigint, key: Uint8Array): void {
     this.#leases.get(id)?.keys.add(key);
   }
 
-  /** Detaches a key from a lease. Unknown ones are ignored, as the deletions that follow a revoke come here too. */
+  /**
+   * Detaches a key from a lease. An unknown lease is ignored, because the deletions that follow a revoke also call
+   * this.
+   */
   detach(id: bigint, key: Uint8Array): void {
     this.#leases.get(id)?.keys.remove(key);
   }
 
-  /** The lease that the key is attached to; 0n if none. Looks at every lease. */
+  /** Returns the lease that the key is attached to; 0n if none. Scans all leases. */
   leaseOf(key: Uint8Array): bigint {
     const text = Buffer.from(key).toString("latin1");
     for (const lease of this.#leases.values()) if (lease.keys.atOrAfter(text) === text) return lease.id;
@@ -216,43 +246,46 @@ export class Lessor {
     return this.#leases.size;
   }
 
-  /** How many expiries and checkpoints are scheduled; none on a member that does not lead. */
+  /** The number of scheduled expiries and checkpoints; 0 on a follower. */
   get scheduledCount(): number {
     return this.#expiries.size + this.#checkpoints.size;
   }
 
-  /** How many keys are attached to a lease; 0 for an unknown one. */
+  /** Returns the number of keys attached to a lease; 0 for an unknown lease. */
   keyCount(id: bigint): number {
     return this.#leases.get(id)?.keys.size ?? 0;
   }
 
   /**
-   * The keys that a lease has now, ascending, as strings with one character per byte. They can be iterated over many turns,
-   * while others are attached and detached.
+   * Returns a lease's current keys in ascending order, as strings with one character per byte. The result can be
+   * iterated over many event-loop turns, while keys are attached and detached.
    */
   keyTexts(id: bigint): Iterable<string> {
     return this.#leases.get(id)?.keys.texts() ?? [];
   }
 
-  /** All ids in no particular order. Leases that come or go during the iteration may be among them or not. */
+  /**
+   * Yields all lease IDs in no particular order. Leases granted or revoked during the iteration may or may not be
+   * included.
+   */
   *ids(): Generator<bigint, void> {
     for (const { id } of this.#leases.values()) yield id;
   }
 
-  /** Copies of a lease's keys, ascending; none for an unknown lease. */
+  /** Returns copies of a lease's keys in ascending order; empty for an unknown lease. */
   keys(id: bigint): Uint8Array[] {
     return this.#leases.get(id)?.keys.sorted() ?? [];
   }
 
   /**
-   * A lease's keys by their order, so that a check of ranges need not look at each of a million keys. They have one character
-   * per byte. Null for an unknown lease.
+   * Returns a lease's keys as an ordered set, so that a permission check by range need not visit each of a million
+   * keys. The keys have one character per byte. Returns null for an unknown lease.
    */
   ascendingKeys(id: bigint): Ascending | null {
     return this.#leases.get(id)?.keys ?? null;
   }
 
-  /** Null for an unknown lease. */
+  /** Returns the granted and remaining TTL of a lease; null for an unknown lease. */
   timeToLive(id: bigint): LeaseTimeToLive | null {
     const lease = this.#leases.get(id);
     if (lease === undefined) return null;
@@ -260,12 +293,12 @@ export class Lessor {
     return {
       id,
       grantedTtlSeconds: lease.ttlSeconds,
-      // Adding 0 turns the -0 of a lease overdue by less than a second into the 0 it is.
+      // Adding 0 normalizes the -0 of a lease that expired less than a second ago.
       remainingSeconds: this.#isPrimary ? Math.trunc(remainingMs / 1000) + 0 : null,
     };
   }
 
-  /** All ids. The leader sorts them by expiry, the earliest first; other members return them in no particular order. */
+  /** Returns all lease IDs: on the leader sorted by expiry, earliest first, and on followers in no particular order. */
   leases(): bigint[] {
     const leases = [...this.#leases.values()];
     if (this.#isPrimary) leases.sort(byExpiry);
@@ -273,9 +306,9 @@ export class Lessor {
   }
 
   /**
-   * Starts the clock of every lease, with its full or checkpointed TTL plus `extendMs`. That should be one election timeout,
-   * as the time without a leader, who alone can renew leases, must not count. Call this when the first entry of the new
-   * leader's term is applied, and then {@link startClocks} in later turns for as long as it returns true.
+   * Starts the timer of every lease, with its full or checkpointed TTL plus `extendMs`. That should be one election
+   * timeout, because clients cannot renew leases while there is no leader. Call this when the first entry of the new
+   * leader's term is applied, and then call {@link startClocks} in later event-loop turns while it returns true.
    */
   promote(extendMs: number): void {
     assert(!this.#isPrimary, "a lessor is promoted once per leadership");
@@ -294,7 +327,8 @@ export class Lessor {
   }
 
   /**
-   * Starts more clocks after the promotion of very many leases; false when all of them run. Before that a lease can't expire.
+   * Starts the next batch of lease timers after a promotion with very many leases. Returns false once all are running.
+   * A lease cannot expire before its timer is started.
    */
   startClocks(): boolean {
     const promotion = this.#promotion;
@@ -307,14 +341,14 @@ export class Lessor {
         return false;
       }
       if (this.#leases.get(lease.id) !== lease) continue;
-      // A lease that was renewed meanwhile has its time already.
+      // A lease that was renewed since the promotion already has its expiry.
       if (lease.expiryMs === Number.POSITIVE_INFINITY) this.#expireAt(lease, promotion.expiryMs(lease));
       if (lease.checkpoint === null) this.#scheduleCheckpoint(lease, nowMs);
     }
     return true;
   }
 
-  /** Stops every clock and tells every waiter. Does nothing if this member was not leading. */
+  /** Stops all lease timers and notifies all waiters. Does nothing if this member was not the leader. */
   demote(): void {
     if (!this.#isPrimary) return;
     this.#isPrimary = false;
@@ -332,11 +366,12 @@ export class Lessor {
   }
 
   /**
-   * Starts the lease's clock over; returns the granted TTL in seconds, or one of {@link Renewal}. The caller must have
-   * confirmed before that this member still leads, or an old leader could promise time that the new one does not give. It
-   * waits for that before this call and not after it, so a lease that was revoked meanwhile is found missing.
+   * Restarts the lease's timer. Returns the granted TTL in seconds, or a {@link Renewal} code. The caller must first
+   * confirm that this member is still the leader, or a deposed leader could promise time that the new leader does not
+   * honor. Confirming before this call, not after it, also means that a lease revoked meanwhile is reported as missing.
    *
-   * Hot: called for every keep-alive. It takes a look-up and two stores; deadline-heap.ts says why the heap does not change.
+   * Hot path: called for every keep-alive. It takes one lookup and two memory writes; deadline-heap.ts explains why the
+   * heap is not updated.
    */
   renew(id: bigint): number {
     if (!this.#isPrimary) return Renewal.NotPrimary;
@@ -344,10 +379,10 @@ export class Lessor {
     if (lease === undefined) return Renewal.NotFound;
     const nowMs = this.#clock.monotonicMs();
     if (lease.expiryMs <= nowMs) return Renewal.Overdue;
-    // The answer promises the granted TTL, so the lease gets it even if an earlier leader has left a checkpoint; etcd grants
-    // only the checkpointed rest then. It gets it before the checkpoint is cleared, because that may have to wait behind an
-    // entry which takes longer to apply than the lease has left.
-    // It keeps the extension that the promotion gave it, which stands for renewals that the last leader may still be answering.
+    // The response promises the full TTL, so extend the lease by that even if an earlier leader left a checkpoint; etcd
+    // only grants the checkpointed remainder then. Extend it before the checkpoint is cleared, because clearing may be
+    // queued after an entry that takes longer to apply than the lease has left. Never shorten the extension from the
+    // promotion, which covers renewals that the previous leader may still be acknowledging.
     this.#expireAt(lease, Math.max(nowMs + lease.ttlSeconds * 1000, this.#expiryMsOf(lease)));
     if (this.#checkpointIntervalMs === null) return lease.ttlSeconds;
     if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === 0) return lease.ttlSeconds;
@@ -355,8 +390,9 @@ export class Lessor {
   }
 
   /**
-   * Call when `renew` has returned CheckpointFirst, and propose a checkpoint with remaining TTL 0. Call the result when that
-   * very entry is applied, and not at all if it is lost. The entry says nothing of a checkpoint that is proposed after it.
+   * Call this when `renew` returned CheckpointFirst, and propose a checkpoint with a remaining TTL of 0. Call the
+   * returned function when that exact entry is applied, and never if it is lost. The entry does not clear a checkpoint
+   * that is proposed after it.
    */
   beginClearing(id: bigint): () => void {
     const lease = this.#leases.get(id)!;
@@ -367,8 +403,8 @@ export class Lessor {
   }
 
   /**
-   * Calls the waiter when the lease is revoked or this member demoted. False, without a call, if it is gone or this member
-   * does not lead.
+   * Registers a waiter to be called when the lease is revoked or this member is demoted. Returns false, without
+   * registering, if the lease does not exist or this member is not the leader.
    */
   awaitRevoke(id: bigint, waiter: RevokeWaiter): boolean {
     const lease = this.#leases.get(id);
@@ -378,7 +414,7 @@ export class Lessor {
     return true;
   }
 
-  /** Forgets a waiter whose request has ended, if it is still waiting. */
+  /** Unregisters a waiter whose request was cancelled, if it is still registered. */
   forgetWaiter(id: bigint, waiter: RevokeWaiter): void {
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.waiters === null) return;
@@ -387,9 +423,9 @@ export class Lessor {
   }
 
   /**
-   * Leases that have expired, the earliest first; at most `limit` and 500. The leader should confirm that it still leads, ask
-   * {@link isOverdue} again, and then propose to revoke each. A lease that is not revoked is returned again after
-   * `expiryRetryMs`. Empty on a member that does not lead.
+   * Returns expired leases, earliest first, at most `limit` and at most 500. The leader should confirm its leadership,
+   * check {@link isOverdue} again, and then propose a revoke for each. A lease that is not revoked is returned again
+   * after `expiryRetryMs`. Returns nothing on a follower.
    */
   expired(limit: number = LEASE_COUNT_PER_EXPIRY): bigint[] {
     const ids: bigint[] = [];
@@ -400,7 +436,7 @@ export class Lessor {
       if (entry === null || entry.dueMs > nowMs) break;
       const lease = entry.lease;
       if (lease.expiryMs > nowMs) {
-        // The lease was renewed, which left the heap as it was: its entry is moved now.
+        // The lease was renewed, which did not update the heap, so move its entry now.
         this.#expiries.schedule(entry, lease.expiryMs);
         continue;
       }
@@ -410,13 +446,13 @@ export class Lessor {
     return ids;
   }
 
-  /** Whether the lease exists and has expired by this leader's clock. */
+  /** True if the lease exists and has expired according to this leader's clock. */
   isOverdue(id: bigint): boolean {
     const lease = this.#leases.get(id);
     return lease !== undefined && lease.expiryMs <= this.#clock.monotonicMs();
   }
 
-  /** The remaining TTLs that the leader should now propose to record, rounded up; at most 1000. */
+  /** Returns up to 1000 checkpoints that the leader should propose now, with the remaining TTLs rounded up. */
   dueCheckpoints(): DueCheckpoint[] {
     const due: DueCheckpoint[] = [];
     const nowMs = this.#clock.monotonicMs();
@@ -425,9 +461,9 @@ export class Lessor {
       if (entry === null || entry.dueMs > nowMs) break;
       const lease = entry.lease;
       const remainingTtlSeconds = Math.ceil((lease.expiryMs - nowMs) / 1000);
-      // Scheduled again at once, so that a lost proposal is not the last one.
+      // Reschedule immediately, so that checkpointing continues even if this proposal is lost.
       this.#scheduleCheckpoint(lease, nowMs);
-      // An overdue lease is about to be revoked, and one that was just renewed has its full TTL.
+      // Skip an expired lease, which is about to be revoked, and a just-renewed lease, which has its full TTL.
       if (lease.expiryMs <= nowMs || remainingTtlSeconds >= lease.ttlSeconds) continue;
       lease.ownCheckpoint = ++this.#ownCheckpointCount;
       due.push({ id: lease.id, remainingTtlSeconds });
@@ -439,19 +475,22 @@ export class Lessor {
     this.#table.put(encodeLeaseKey(lease.id), encodeLeaseRecord(lease));
   }
 
-  /** For a lease whose clock a promotion has yet to start, the earliest expiry that it can get. */
+  /** Returns the lease's expiry, or its earliest possible expiry if the promotion has not started its timer yet. */
   #expiryMsOf(lease: Lease): number {
     const isStarted = this.#promotion === null || lease.expiryMs < Number.POSITIVE_INFINITY;
     return isStarted ? lease.expiryMs : this.#promotion!.earliestMs(lease);
   }
 
-  /** Expiries only move to later times. The heap's entry stays where it is, and `expired` finds that out. */
+  /**
+   * Sets a lease's expiry, which only ever moves later. An existing heap entry is not updated; `expired` corrects it
+   * lazily.
+   */
   #expireAt(lease: Lease, expiryMs: number): void {
     lease.expiryMs = expiryMs;
     if (lease.expiry.heapIndex < 0) this.#expiries.schedule(lease.expiry, expiryMs);
   }
 
-  /** Leases whose TTL is longer than the interval are scheduled for as long as this member leads. */
+  /** Schedules the next checkpoint, if the lease's TTL is longer than the checkpoint interval. */
   #scheduleCheckpoint(lease: Lease, nowMs: number): void {
     const intervalMs = this.#checkpointIntervalMs;
     if (intervalMs === null || lease.ttlSeconds * 1000 <= intervalMs) return;
@@ -459,7 +498,9 @@ export class Lessor {
     this.#checkpoints.schedule(lease.checkpoint, nowMs + intervalMs);
   }
 
-  /** Moves expiries apart, only ever later, so that no more than about 750 leases have to be revoked in any second. */
+  /**
+   * Spreads out the expiries, only ever delaying them, so that at most about 750 leases must be revoked in any second.
+   */
   #spread(): void {
     const leases = [...this.#leases.values()].sort(byExpiry);
     let earliestMs = Number.NEGATIVE_INFINITY;

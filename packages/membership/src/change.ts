@@ -1,6 +1,6 @@
 /**
- * Changes of the cluster's membership, and their form in the log: raftpb's ConfChange, whose type and context together tell
- * which change it is.
+ * Membership changes, and their encoding in the Raft log as a raftpb.ConfChange, whose type and context together
+ * identify the change.
  *
  *   change          type                     context
  *   add             AddNode, AddLearnerNode  {"id":N,"peerURLs":[..],"isLearner":true,"name":..,"clientURLs":[..]}
@@ -8,37 +8,37 @@
  *   updatePeerUrls  UpdateNode               {"id":N,"peerURLs":[..]}
  *   remove          RemoveNode               none
  *
- * A member proposes what {@link encodeChange} returns. Every applier decodes it with {@link decodeChange}, checks it with
- * `Membership.validate`, and applies it if it was not refused.
+ * A member proposes the result of {@link encodeChange}. Every applier decodes it with {@link decodeChange}, checks it
+ * with `Membership.validate`, and applies it unless it is rejected.
  *
- * Before that it asks whether the change may be proposed: etcd's --strict-reconfig-check, and the rule by which a learner is
- * ready to vote. These rules depend on what one member sees of the others, so only the member that gets the request checks
- * them. What every member must decide alike is checked by `Membership.validate` when the change is applied.
+ * This file also has the checks before a proposal: etcd's --strict-reconfig-check, and whether a learner is ready for
+ * promotion. They depend on one member's view of the others, so only the member that receives the request runs them.
+ * Checks that must be deterministic on all members are in `Membership.validate`.
  *
- * Invariant: after a change that passes, a majority of the voters is started and connected, even if a voter that is being
- * added does not start.
+ * Invariant: after a change that passes the checks, a quorum of the voters is started and connected, even if a newly
+ * added voter never starts.
  */
 import { decodeChangeContext, encodeMember, encodePromotion, MalformedMember, type Member } from "./member-json.ts";
 
 export type MembershipChange =
-  /** A voter, or a learner. */
+  /** Adds a voter or a learner. */
   | { readonly kind: "add"; readonly member: Member }
-  /** A learner becomes a voter. */
+  /** Promotes a learner to a voter. */
   | { readonly kind: "promote"; readonly id: bigint }
   | { readonly kind: "remove"; readonly id: bigint }
   | { readonly kind: "updatePeerUrls"; readonly id: bigint; readonly peerUrls: readonly string[] };
 
-/** raftpb's ConfChangeType, once more, because this package may not import raft. */
+/** A copy of raftpb's ConfChangeType, because this package must not import the raft package. */
 const WireType = { AddNode: 0, RemoveNode: 1, UpdateNode: 2, AddLearnerNode: 3 } as const;
 
-/** The part of raftpb's ConfChange that matters here. Raft's own ConfChange has these fields and a request id. */
+/** The fields of raftpb.ConfChange that this package needs. The full message also has a request ID. */
 export interface WireChange {
   readonly type: (typeof WireType)[keyof typeof WireType];
   readonly nodeId: bigint;
   readonly context: Uint8Array;
 }
 
-/** The id of the member that changes. */
+/** Returns the ID of the member that the change affects. */
 export function subjectOf(change: MembershipChange): bigint {
   return change.kind === "add" ? change.member.id : change.id;
 }
@@ -63,8 +63,8 @@ export function encodeChange(change: MembershipChange): WireChange {
 }
 
 /**
- * Throws {@link MalformedMember} for a change that no member proposes and none could apply: its context is not a member as
- * JSON, has another id than the change, or disagrees with its type about whether the member is a learner.
+ * Decodes a ConfChange. Throws {@link MalformedMember} for a change that no member would propose: its context is not a
+ * JSON member, has a different ID than the change, or contradicts the change's type about being a learner.
  */
 export function decodeChange({ type, nodeId, context }: WireChange): MembershipChange {
   if (type === WireType.RemoveNode) return { kind: "remove", id: nodeId };
@@ -86,21 +86,27 @@ export function decodeChange({ type, nodeId, context }: WireChange): MembershipC
   }
 }
 
-/** What one member knows of another, or of itself. */
+/** One member's view of another member, or of itself, for the reconfiguration checks. */
 export interface MemberConnectivity {
   readonly id: bigint;
   readonly isLearner: boolean;
-  /** Whether the member has published its name, which it does after its start. */
+  /** True if the member has published its name, which it does after it starts. */
   readonly isStarted: boolean;
   readonly isSelf: boolean;
-  /** For how long the connection with it has not been interrupted; null if there is none. Ignored for the member itself. */
+  /**
+   * How long the connection to the member has been up without interruption; null if it is down. Ignored for the local
+   * member.
+   */
   readonly activeMs: number | null;
 }
 
-/** Why a change may not be proposed: kinds of the API's table of errors. */
+/** The API errors that prevent a membership change from being proposed. */
 export type ReconfigRefusal = "NotEnoughStartedMembers" | "UnhealthyCluster";
 
-/** Only connections that have lasted longer than this count, because a quorum can't rely on a member that comes and goes. */
+/**
+ * A connection counts as healthy only after it has been up for this long, because a quorum cannot rely on a flapping
+ * member.
+ */
 const HEALTHY_AFTER_MS = 5000;
 
 /** Checks whether a voter or a learner may be added to these members. */
@@ -110,53 +116,60 @@ export function checkAdd(members: readonly MemberConnectivity[], isLearner: bool
   if (!isLearner && !isFirstOfTwo && startedAmong(voters) < quorumOf(voters.length + 1)) {
     return "NotEnoughStartedMembers";
   }
-  // Otherwise a single voter could never get a second one: the quorum of two voters is both.
+  // Skip the connectivity check for a single voter. Otherwise it could never add a second, because the quorum of two
+  // voters is both.
   if (voters.length === 1) return null;
-  // A learner costs no quorum, so it may catch up beside the dead voter whose place it is to take. etcd counts it as a voter.
+  // A learner does not affect the quorum, so it may catch up while the dead voter that it replaces is still a member.
+  // etcd counts it as a voter.
   const needed = quorumOf(isLearner ? voters.length : voters.length + 1);
   return connectedAmong(voters) < needed ? "UnhealthyCluster" : null;
 }
 
-/** Checks whether this member may be removed. An unknown id is treated as a voter's, and refused when the change is applied. */
+/**
+ * Checks whether this member may be removed. An unknown ID is treated as a voter, and rejected when the change is
+ * applied.
+ */
 export function checkRemove(members: readonly MemberConnectivity[], id: bigint): ReconfigRefusal | null {
   const target = members.find((each) => each.id === id);
   if (target?.isLearner) return null;
   const voters = votersAmong(members);
   const remaining = voters.filter((each) => each.id !== id);
   if (startedAmong(remaining) < quorumOf(remaining.length)) return "NotEnoughStartedMembers";
-  // A member that is down is not part of any quorum, so removing it loses nothing.
+  // A member that is down contributes to no quorum, so removing it is safe.
   if (target === undefined || (!target.isSelf && target.activeMs === null)) return null;
   return connectedAmong(voters) - 1 < quorumOf(voters.length - 1) ? "UnhealthyCluster" : null;
 }
 
-/** Checks whether one of these members, a learner, may become a voter. It counts as started. */
+/** Checks whether a learner among these members may be promoted. The learner counts as started. */
 export function checkPromote(members: readonly MemberConnectivity[]): ReconfigRefusal | null {
   const voters = votersAmong(members);
   return startedAmong(voters) + 1 < quorumOf(voters.length + 1) ? "NotEnoughStartedMembers" : null;
 }
 
-/** A learner is ready once it has this part of the leader's log. */
+/** A learner is ready for promotion once it has this fraction of the leader's Raft log. */
 const READY_RATIO = 0.9;
 
 export interface PromotionCandidate {
-  /** Up to which index the member's log is known to match the leader's; null if raft knows no such member. */
+  /**
+   * The index up to which the member's Raft log is known to match the leader's; null if Raft does not know the member.
+   */
   readonly match: number | null;
   /** The leader's own last index; at least 1. */
   readonly leaderMatch: number;
   readonly isLearner: boolean;
-  /** Whether the leader has a connection with the member. */
+  /** True if the leader is connected to the member. */
   readonly isConnected: boolean;
 }
 
 /**
- * Checks, on the leader, whether a learner is ready to vote. Unlike etcd, it also refuses a learner that has caught up but is
- * not connected any more: as a voter that is down, it could cost the cluster its quorum.
+ * Checks, on the leader, whether a learner is ready for promotion. Unlike etcd, it also rejects a learner that has
+ * caught up but is disconnected: as a voter that is down, it could cause quorum loss.
  */
 export function checkReady(candidate: PromotionCandidate): "MemberNotFound" | "LearnerNotReady" | null {
   const { match, leaderMatch, isLearner, isConnected } = candidate;
   if (match === null) return "MemberNotFound";
   if (match / leaderMatch < READY_RATIO) return "LearnerNotReady";
-  // A voter passes here, and is refused when the change is applied.
+  // A voter passes this check, and is rejected when the change is applied.
   return isLearner && !isConnected ? "LearnerNotReady" : null;
 }
 

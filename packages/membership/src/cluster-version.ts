@@ -1,28 +1,28 @@
 /**
- * The rules for the version at which a cluster runs: the lowest major and minor version of its members. The leader decides on
- * it ({@link decideClusterVersion}) and the log replicates it. It determines which operations may be put into the log,
+ * The rules for the cluster version: the lowest major and minor version among the members. The leader decides it
+ * ({@link decideClusterVersion}), and the Raft log replicates it. It determines which operations may be proposed,
  * because an older member could not apply newer ones.
  *
- *   undecided ──some server's version unknown──▶ 3.0.0 ──all known──▶ lowest ──all raised──▶ higher
+ *   undecided ──some server's version unknown──▶ 3.0.0 ──all known──▶ lowest ──all upgraded──▶ higher
  *       └─all known───────────────────────────────────────────────────▲ │  ▲
- *                                           downgrade to the next lower │  │ cancelled, or done and all raised again
+ *                                           downgrade to the next lower │  │ cancelled, or done and all upgraded again
  *                                                                       ▼  │
  *                                                                     target
  *
- * Invariant: the version only ever gets lower by a downgrade, which goes to the minor version just below that of the cluster
- * and of its oldest server.
+ * Invariant: only a downgrade lowers the version, and only to the minor version just below both the cluster version and
+ * the oldest server's version.
  */
 
-/** The parts of a version that decisions depend on; patch and pre-release do not matter. */
+/** The parts of a version that matter for decisions; the patch level and pre-release tag are ignored. */
 export interface Version {
   readonly major: number;
   readonly minor: number;
 }
 
-/** The version of a cluster until the versions of all members are known. */
+/** The cluster version until the versions of all members are known. */
 const LOWEST_CLUSTER_VERSION = "3.0.0";
 
-/** Parses a semantic version, such as "3.7.1" or "3.8.0-alpha.1"; null if the text is none. */
+/** Parses a semantic version, such as "3.7.1" or "3.8.0-alpha.1"; null if the text is not one. */
 export function parseVersion(text: string): Version | null {
   const match = /^(\d{1,9})\.(\d{1,9})\.\d+(?:-[0-9A-Za-z.-]+)?(?:\+[0-9A-Za-z.-]+)?$/.exec(text);
   return match === null ? null : { major: Number(match[1]), minor: Number(match[2]) };
@@ -33,15 +33,15 @@ export function compareVersions(a: Version, b: Version): number {
   return a.major - b.major || a.minor - b.minor;
 }
 
-/** The form in which a cluster version is replicated and stored. */
+/** Formats a cluster version as it is replicated and stored: "major.minor.0". */
 export function clusterVersionText(version: Version): string {
   return `${version.major}.${version.minor}.0`;
 }
 
 /**
- * The cluster version that the leader should propose, "major.minor.0"; null if `current` should stay. `servers` are the
- * versions of all members' servers, the leader's included; null for a member that did not answer. `downgradeTarget` is null
- * if no downgrade has been started.
+ * Returns the cluster version that the leader should propose, as "major.minor.0"; null to keep `current`. `servers` are
+ * the server versions of all members including the leader, with null for a member that did not respond.
+ * `downgradeTarget` is null if no downgrade is in progress.
  */
 export function decideClusterVersion(
   current: string | null,
@@ -60,17 +60,17 @@ export function decideClusterVersion(
   return decided.major === lowest.major && compareVersions(decided, lowest) < 0 ? clusterVersionText(lowest) : null;
 }
 
-/** Whether `to` is the minor version just below `from`: no other downgrade is possible. */
+/** True if `to` is the minor version just below `from`, which is the only allowed downgrade. */
 export function isDowngradeOf(from: Version, to: Version): boolean {
   return from.major === to.major && from.minor - 1 === to.minor;
 }
 
-/** Parses the target of a downgrade as operators write it, "major.minor" or a whole version; null if it is neither. */
+/** Parses a downgrade target given as "major.minor" or as a full version; null if it is neither. */
 export function parseDowngradeTarget(text: string): Version | null {
   return parseVersion(text) ?? parseVersion(`${text}.0`);
 }
 
-/** Whether every server runs the target's version. `servers` is as for {@link decideClusterVersion}. */
+/** True if every server runs the target version. `servers` is as for {@link decideClusterVersion}. */
 export function isDowngradeDone(target: string, servers: readonly (string | null)[]): boolean {
   const wanted = parseVersion(target);
   return servers.every((text) => {
@@ -79,24 +79,30 @@ export function isDowngradeDone(target: string, servers: readonly (string | null
   });
 }
 
-/** Whether a server is older than its cluster. It must not run then, as the log may hold entries that it can't apply. */
+/**
+ * True if a server is older than the cluster version. It must not run then, because the Raft log may have entries that
+ * it cannot apply.
+ */
 export function isOlderThanCluster(server: string, cluster: string): boolean {
   const own = parseVersion(server);
   const decided = parseVersion(cluster);
   return own !== null && decided !== null && compareVersions(own, decided) < 0;
 }
 
-/** Why a server must not run in a cluster of this version, in etcd's words; null if it may, or the version is not decided. */
+/**
+ * Returns etcd's error message if the server is too old for this cluster version; null if it is not, or the version is
+ * undecided.
+ */
 export function tooOldMessage(server: string, cluster: string | null): string | null {
   if (cluster === null || !isOlderThanCluster(server, cluster)) return null;
   return `invalid downgrade; server version is lower than determined cluster version: ${server}, the cluster runs at ${cluster}`;
 }
 
 /**
- * Whether a server of version `server` may join a running cluster. `clusterVersions` is what the members say the cluster's
- * version is; null or an invalid text stands for an unknown one. At least one must be known, and none may be above the
- * server's version. During a downgrade all must be exactly one minor version above it, since only the target's version may
- * join.
+ * True if a server of version `server` may join a running cluster. `clusterVersions` are the cluster versions that the
+ * members report; null or an invalid string means unknown. At least one must be known, and none may be above the
+ * server's version. During a downgrade all must be exactly one minor version above it, because only the target version
+ * may join.
  */
 export function mayJoin(
   server: string,
@@ -114,7 +120,7 @@ export function mayJoin(
   );
 }
 
-/** The lowest version; null if any is unknown. */
+/** Returns the lowest version; null if any version is unknown. */
 function lowestOf(servers: readonly (string | null)[]): Version | null {
   let lowest: Version | null = null;
   for (const text of servers) {
@@ -126,21 +132,19 @@ function lowestOf(servers: readonly (string | null)[]): Version | null {
 }
 
 /**
- * Encodes and decodes the stored state of a downgrade, in etcd's form: {"target-version":"3.6.0","enabled":true}, or with an
- * empty target and false if there is none.
- *
- * The stored text is not a downgrade.
+ * The stored downgrade state is malformed. It must be in etcd's format: {"target-version":"3.6.0","enabled":true}, or
+ * an empty target and false if there is no downgrade.
  */
 export class MalformedDowngrade extends Error {
   readonly kind = "MalformedDowngrade";
 }
 
-/** `target` is null if there is no downgrade. */
+/** Encodes the downgrade state in etcd's format. `target` is null if there is no downgrade. */
 export function encodeDowngrade(target: string | null): string {
   return JSON.stringify({ "target-version": target ?? "", enabled: target !== null });
 }
 
-/** The target's version; null if there is no downgrade. Throws MalformedDowngrade. */
+/** Returns the target version of a stored downgrade state; null if there is no downgrade. Throws MalformedDowngrade. */
 export function decodeDowngrade(text: string): string | null {
   let parsed: unknown;
   try {

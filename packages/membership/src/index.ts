@@ -1,4 +1,4 @@
-/** The members of the cluster, how they get their ids, and the cluster's version. Knows no sockets and nothing of raft. */
+/** The cluster's member list, member IDs and cluster version. This package has no dependency on networking or Raft. */
 export {
   checkAdd,
   checkPromote,

@@ -1,12 +1,12 @@
 /**
- * Computes the 64-bit ids of members and clusters by etcd's hashes, so that a member keeps its id when etcd is replaced by
- * Quorate. The member's name does not matter.
+ * Computes the 64-bit member and cluster IDs with etcd's hashes, so that a member keeps its ID when Quorate replaces
+ * etcd. The member's name is not part of the hash.
  */
 import { createHash } from "node:crypto";
 
 /**
- * The id of a member of a new cluster: the first eight bytes, big-endian, of the SHA-1 of its sorted peer URLs, joined
- * without a separator, and the cluster token.
+ * Returns the ID of a member of a new cluster: the first eight bytes, big-endian, of the SHA-1 of its sorted peer URLs
+ * (joined without a separator) and the cluster token.
  */
 export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
   const hash = createHash("sha1");
@@ -15,14 +15,17 @@ export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
 }
 
 /**
- * The id of a member that is added to a running cluster. Instead of the token the hash has the time of the request, so that
- * the URLs of a removed member can be used again with a new id.
+ * Returns the ID of a member that is added to a running cluster. The hash uses the time of the request instead of the
+ * token, so that a removed member's URLs can be reused with a new ID.
  */
 export function addedMemberIdOf(peerUrls: readonly string[], unixSeconds: number): bigint {
   return memberIdOf(peerUrls, String(Math.floor(unixSeconds)));
 }
 
-/** The id of a cluster: the same hash of the ids of its first members, ascending, eight bytes each. */
+/**
+ * Returns a cluster's ID: the same kind of hash over the IDs of its initial members, in ascending order and eight bytes
+ * each.
+ */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const hash = createHash("sha1");
   const eight = Buffer.alloc(8);
@@ -33,7 +36,7 @@ export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   return hash.digest().readBigUInt64BE(0);
 }
 
-/** An id as it is written everywhere: in lower-case hex without leading zeroes. */
+/** Formats an ID as lower-case hex without leading zeroes. */
 export function idText(id: bigint): string {
   return id.toString(16);
 }

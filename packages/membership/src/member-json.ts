@@ -1,8 +1,8 @@
 /**
- * Encodes and decodes members as JSON. The table `members` stores them so, and configuration changes in the log have them as
- * their context. The `id` is a decimal number up to 2^64-1, which JSON.parse would round, so it is parsed once more as a
- * string. The order of fields, omissions and escapes are those of Go's encoder, because all members of a mixed cluster
- * must write the same bytes.
+ * Encodes and decodes members as JSON, the format of the table `members` and of the context of a ConfChange. The `id`
+ * is a decimal number up to 2^64-1, which JSON.parse would round, so it is parsed a second time as a string. Field
+ * order, omitted fields and escapes match Go's encoder, because all members of a mixed cluster must write the same
+ * bytes.
  */
 import { ascending, idText } from "./member-id.ts";
 
@@ -15,7 +15,7 @@ export interface Member {
   readonly clientUrls: readonly string[];
 }
 
-/** The text is not a member as JSON. In the tables or the log this means that they are damaged. */
+/** The text is not a valid JSON member. In a table or in the Raft log, this indicates corruption. */
 export class MalformedMember extends Error {
   readonly kind = "MalformedMember";
 }
@@ -25,22 +25,22 @@ export function encodeMember(member: Member): string {
   return `{"id":${member.id},${raftAttributes(member)}${attributes}}`;
 }
 
-/** The part of a member that configuration changes set: its peer URLs, and whether it is a learner. */
+/** Encodes the fields that configuration changes set: the peer URLs and the learner flag. */
 function encodeRaftAttributes(member: Member): string {
   return `{${raftAttributes(member)}}`;
 }
 
-/** The part of a member that it publishes itself: its name and client URLs. */
+/** Encodes the fields that a member publishes itself: its name and client URLs. */
 function encodeOwnAttributes(member: Member): string {
   return `{${encodeAttributes(member, "")}}`;
 }
 
-/** The context that makes an AddNode change a promotion. */
+/** Returns the ConfChange context that marks an AddNode change as a promotion. */
 export function encodePromotion(id: bigint): string {
   return `{"id":${id},"peerURLs":null,"isPromote":true}`;
 }
 
-/** Throws {@link MalformedMember}. */
+/** Decodes one JSON member. Throws {@link MalformedMember}. */
 export function decodeMember(text: string): Member {
   return memberOf(parse(text), text);
 }
@@ -66,7 +66,7 @@ function raftAttributes(member: Member): string {
   return `"peerURLs":${strings(member.peerUrls)}${member.isLearner ? ',"isLearner":true' : ""}`;
 }
 
-/** `before` is written before the first field, if there is one. */
+/** Encodes the name and client URLs. `before` is prepended unless both are empty. */
 function encodeAttributes(member: Member, before: "" | ","): string {
   const fields: string[] = [];
   if (member.name !== "") fields.push(`"name":${string(member.name)}`);
@@ -79,7 +79,8 @@ function strings(values: readonly string[]): string {
 }
 
 /**
- * Go also escapes characters that could end a script element, and two line separators that old JavaScript forbids in strings.
+ * Encodes a JSON string as Go does, which also escapes the HTML characters <, > and &, and the two Unicode line
+ * separators.
  */
 function string(value: string): string {
   return JSON.stringify(value.toWellFormed()).replace(/[<>&\u2028\u2029]/g, (character) => {
@@ -100,12 +101,12 @@ function parse(text: string): unknown {
 /** Matches each string and each number in valid JSON. */
 const STRING_OR_NUMBER = /"(?:\\.|[^"\\])*"|[-\d][-+.\deE]*/g;
 
-/** Parses valid JSON, and gives each number as a string. */
+/** Parses valid JSON, returning every number as a string to avoid rounding. */
 function withoutNumbers(text: string): unknown {
   return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`)));
 }
 
-/** Null if the id is negative or a fraction. */
+/** Returns the ID as a bigint; null if it is negative or a fraction. */
 function exactId({ id }: { id: string }): bigint | null {
   return /^\d{1,20}$/.test(id) ? BigInt(id) : null;
 }
@@ -133,8 +134,8 @@ function excerpt(text: string): string {
 }
 
 /**
- * Encodes the membership in the form of etcd's retired v2 store, which is still the data of a raft snapshot. etcd 3.6 panics
- * if it can't parse it; etcd 3.7 writes it but does not read it, and neither does Quorate.
+ * Encodes the membership in the format of etcd's retired v2 store, which is still the payload of a Raft snapshot. etcd
+ * 3.6 panics if it cannot parse it; etcd 3.7 and Quorate write it but do not read it.
  *
  *   /0/members/<hex>/raftAttributes  {"peerURLs":[..],"isLearner":true}
  *   /0/members/<hex>/attributes      {"name":"..","clientURLs":[..]}       of started members only
@@ -152,16 +153,16 @@ interface Node {
   readonly Path: string;
   readonly CreatedIndex: number;
   readonly ModifiedIndex: number;
-  /** Go's zero time, which means never. */
+  /** Go's zero time, which means that the node never expires. */
   readonly ExpireTime: "0001-01-01T00:00:00Z";
   readonly Value: string;
-  /** Null for a file. */
+  /** The children of a directory node; null for a leaf node. */
   readonly Children: Record<string, Node> | null;
 }
 
-/** The encoded store. Equal memberships give equal bytes. */
+/** Returns the encoded v2 store. Equal memberships give equal bytes. */
 export function encodeV2Store(membership: MembershipView): Uint8Array {
-  // The store numbered its changes. These are the numbers of a new store that was filled in this order.
+  // The v2 store numbered its changes. Use the indexes that a new store would get if it were filled in this order.
   let lastIndex = 0;
   const file = (path: string, value: string): Node => {
     lastIndex++;

@@ -1,17 +1,18 @@
 /**
- * The members of the cluster and the version it runs at. This is replicated state: only applied log entries change it, and it
- * is stored in the tables `members`, `members_removed` and `cluster`, with the keys and values of etcd's buckets. The applier
- * changes it, and services read it.
+ * The cluster's member list and cluster version. This is replicated state: only applied Raft log entries change it, and
+ * it is stored in the tables `members`, `members_removed` and `cluster`, with the keys and values of etcd's buckets.
+ * The applier changes it, and services read it.
  *
- *   log entry ─▶ decodeChange ─▶ validate ──refused──▶ nothing changes, on any member
+ *   log entry ─▶ decodeChange ─▶ validate ──rejected──▶ nothing changes, on any member
  *                                   └──null──▶ apply ─▶ memory and tables
  *
  * Invariants:
- *  - memory holds the same as the tables, and changes only by `load` and by applied entries;
- *  - the id of a removed member is remembered for ever and never used again: the member may have voted, and a new one with its
- *    id would not know of that;
- *  - no peer URL belongs to two members;
- *  - whether a change is refused depends only on this state, the change and `maxLearners`, so that all members decide alike.
+ * - the in-memory state matches the tables, and changes only through `load` and applied entries;
+ * - the ID of a removed member is kept forever and never reused: a new member with that ID would not know how the old
+ *   one voted;
+ * - no peer URL belongs to two members;
+ * - whether a change is rejected depends only on this state, the change and `maxLearners`, so all members reach the
+ *   same decision.
  */
 import { assert } from "@quorate/platform";
 import type { MembershipChange } from "./change.ts";
@@ -20,13 +21,13 @@ import { decodeDowngrade, encodeDowngrade } from "./cluster-version.ts";
 import { ascending, idText } from "./member-id.ts";
 import { decodeMember, encodeMember, type Member } from "./member-json.ts";
 
-/** The tables where membership is stored. A null value removes the row. */
+/** The database tables that store the membership. A null value deletes the row. */
 export interface MembershipTables {
   put(table: "members" | "members_removed" | "cluster", key: Uint8Array, value: Uint8Array | null): void;
   scan(table: "members" | "members_removed" | "cluster", visit: (key: Uint8Array, value: Uint8Array) => void): void;
 }
 
-/** Why a change was refused: kinds of the API's table of errors. */
+/** The API errors with which a committed change can be rejected. */
 export type ChangeRefusal =
   | "MemberExists"
   | "PeerUrlExists"
@@ -53,7 +54,7 @@ export class Membership {
   }
 
   /**
-   * Replaces everything in memory with what the tables hold. Called at a start, and when a snapshot has replaced the tables.
+   * Reloads the in-memory state from the tables. Called at startup, and after a snapshot has replaced the tables.
    * Throws MalformedMember or MalformedDowngrade.
    */
   load(): void {
@@ -74,12 +75,12 @@ export class Membership {
     });
   }
 
-  /** "major.minor.0"; null until it was decided. */
+  /** The cluster version as "major.minor.0"; null until it is decided. */
   get clusterVersion(): string | null {
     return this.#clusterVersion;
   }
 
-  /** The version of the downgrade that an operator has started; null if there is none. */
+  /** The target version of the downgrade in progress; null if there is none. */
   get downgradeTarget(): string | null {
     return this.#downgradeTarget;
   }
@@ -88,17 +89,17 @@ export class Membership {
     return this.#members.get(id);
   }
 
-  /** Sorted by id, as every etcd response lists them. */
+  /** Returns all members sorted by ID, the order used in etcd's responses. */
   members(): Member[] {
     return [...this.#members.values()].sort((a, b) => ascending(a.id, b.id));
   }
 
-  /** Sorted by id. */
+  /** Returns the voters, sorted by ID. */
   voters(): Member[] {
     return this.members().filter((each) => !each.isLearner);
   }
 
-  /** Sorted by id. */
+  /** Returns the learners, sorted by ID. */
   learners(): Member[] {
     return this.members().filter((each) => each.isLearner);
   }
@@ -107,14 +108,14 @@ export class Membership {
     return this.#removed.has(id);
   }
 
-  /** Ascending. */
+  /** Returns the IDs of all removed members, in ascending order. */
   removedIds(): bigint[] {
     return [...this.#removed].sort(ascending);
   }
 
   /**
-   * Checks a committed change. Returns null if it may be applied, or why it must have no effect. All members come to the same
-   * answer, provided that `maxLearners` is configured the same everywhere.
+   * Validates a committed change. Returns null if it may be applied, or the error for which it must be ignored. All
+   * members get the same result, provided that they have the same `maxLearners`.
    */
   validate(change: MembershipChange, maxLearners: number): ChangeRefusal | null {
     const id = subjectOf(change);
@@ -130,7 +131,7 @@ export class Membership {
         return present.isLearner ? null : "MemberNotLearner";
       case "remove":
         if (present === undefined) return "MemberNotFound";
-        // Raft accepts no configuration without voters, and would end the process again at every replay of the log.
+        // Raft rejects a configuration without voters, which would crash the process again on every replay of the log.
         return !present.isLearner && this.voters().length === 1 ? "NotEnoughStartedMembers" : null;
       case "updatePeerUrls":
         if (present === undefined) return "MemberNotFound";
@@ -140,7 +141,9 @@ export class Membership {
     }
   }
 
-  /** The members and removed ids that there will be once these changes are committed. This object and its tables stay as they are. */
+  /**
+   * Returns the membership as it will be once these changes are applied. This object and its tables are not modified.
+   */
   after(changes: readonly MembershipChange[], maxLearners: number): Pick<Membership, "members" | "isRemoved"> {
     const future = new Membership(this.clusterId, { put: () => {}, scan: () => {} });
     for (const [id, member] of this.#members) future.#members.set(id, member);
@@ -149,7 +152,7 @@ export class Membership {
     return future;
   }
 
-  /** Applies a change that {@link validate} did not refuse. */
+  /** Applies a change that {@link validate} accepted. */
   apply(change: MembershipChange): void {
     switch (change.kind) {
       case "add":
@@ -179,7 +182,7 @@ export class Membership {
     this.#tables.put("members_removed", key, removedMark);
   }
 
-  /** Changes nothing else about the member. Above all, a learner stays a learner. */
+  /** Updates only the member's peer URLs. In particular, a learner stays a learner. */
   updatePeerUrls(id: bigint, peerUrls: readonly string[]): void {
     const member = this.#members.get(id);
     assert(member !== undefined, "a member whose URLs are updated is there");
@@ -193,8 +196,8 @@ export class Membership {
   }
 
   /**
-   * Stores the name and client URLs that a member has published after its start. An unknown id is ignored: the member may
-   * have been removed meanwhile.
+   * Stores the name and client URLs that a member published after it started. An unknown ID is ignored, because the
+   * member may have been removed meanwhile.
    */
   setAttributes(id: bigint, name: string, clientUrls: readonly string[]): void {
     const member = this.#members.get(id);
@@ -206,7 +209,7 @@ export class Membership {
     this.#tables.put("cluster", clusterVersionKey, Buffer.from(version));
   }
 
-  /** Starts a downgrade, or ends it if `target` is null. */
+  /** Starts a downgrade, or clears it if `target` is null. */
   setDowngradeTarget(target: string | null): void {
     this.#downgradeTarget = target;
     this.#tables.put("cluster", downgradeKey, Buffer.from(encodeDowngrade(target)));

@@ -1,19 +1,22 @@
 /**
- * Parses and checks the URLs to listen on and to advertise, by etcd's rules and with its texts: http and https need `host:port`
- * and no path; unix and unixs name a socket's path; a URL to listen on needs an IP address or "localhost".
+ * Parses and validates listen and advertise URLs, with etcd's rules and error messages: http and https need `host:port`
+ * and no path; unix and unixs name a socket path; a listen URL needs an IP address or "localhost".
  */
 export interface ServiceUrl {
-  /** The URL as it was given. Member ids are hashed from this text, and other members get it. */
+  /** The URL as it was given. Member IDs are hashed from this text, and it is sent to other members. */
   readonly text: string;
   readonly scheme: "http" | "https" | "unix" | "unixs";
-  /** http, https: the host without brackets, may be empty (all addresses). */
+  /** For http and https: the host without brackets. Empty means all addresses. */
   readonly host: string;
   readonly port: number;
-  /** unix, unixs: where the socket file is. */
+  /** For unix and unixs: the path of the socket file. */
   readonly path: string;
 }
 
-/** The URLs of a list with commas, without repetitions and sorted by text, as in etcd. Throws Error with etcd's text. */
+/**
+ * Parses a comma-separated list of URLs, deduplicated and sorted by text as in etcd. Throws an Error with etcd's
+ * message.
+ */
 export function parseUrls(text: string): ServiceUrl[] {
   if (text.trim() === "") return [];
   const urls = new Map(
@@ -34,7 +37,7 @@ export function urlListProblem(text: string): string | null {
   }
 }
 
-/** Why etcd would refuse to listen there; null if it would not. */
+/** Returns etcd's error message if the URL is invalid as a listen URL, or null. */
 export function listenProblem(url: ServiceUrl): string | null {
   if (url.scheme === "unix" || url.scheme === "unixs") return null;
   if (url.host === "localhost" || url.host === "") return null;
@@ -43,7 +46,7 @@ export function listenProblem(url: ServiceUrl): string | null {
     : `expected IP in URL for binding (${url.text})`;
 }
 
-/** Why etcd would refuse to tell others that URL; null if it would not. */
+/** Returns etcd's error message if the URL is invalid as an advertise URL, or null. */
 export function advertiseProblem(url: ServiceUrl): string | null {
   if (url.scheme === "unix" || url.scheme === "unixs") return null;
   return url.host === "" ? `unexpected empty host (${url.text})` : null;
@@ -53,9 +56,9 @@ export function isTls(url: ServiceUrl): boolean {
   return url.scheme === "https" || url.scheme === "unixs";
 }
 
-/** `given` has no blanks around it. Throws Error with etcd's text. */
+/** Parses one URL, which must already be trimmed. Throws an Error with etcd's message. */
 export function parseUrl(given: string): ServiceUrl {
-  // The scheme is written in lower case before anything is compared or hashed, as Go does.
+  // Lower-case the scheme before the URL is compared or hashed, as Go does.
   const text = given.replace(/^[a-zA-Z][a-zA-Z0-9+.-]*:/, (scheme) => scheme.toLowerCase());
   const match = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/.exec(text);
   const scheme = match?.[1];

@@ -1,11 +1,13 @@
 /** The versions that this server reports. */
 import manifest from "../../../package.json" with { type: "json" };
 
-/** Tools decide by etcd's version what they may ask, so the server names one. */
+/**
+ * The version numbers. The server reports an etcd version, because tools use it to decide which requests they may send.
+ */
 export const VERSIONS = {
-  /** The version of etcd whose API this server speaks. */
+  /** The etcd version whose API this server implements. */
   etcd: "3.7.1",
-  /** The version of Quorate itself, which package.json alone says. */
+  /** Quorate's own version. Its only source is package.json. */
   own: manifest.version as string,
   /** The highest cluster version that this server supports, and the storage version that it writes. */
   cluster: "3.7.0",

@@ -1,4 +1,4 @@
-/** The tables of a membership in memory, for tests. */
+/** In-memory membership tables, for tests. */
 import type { MembershipTables } from "../membership.ts";
 
 export class FakeTables implements MembershipTables {
@@ -14,7 +14,7 @@ export class FakeTables implements MembershipTables {
     for (const row of this.rows.values()) if (row.table === table) visit(row.key, row.value);
   }
 
-  /** The rows as text: "table/key" to value. */
+  /** The rows as a map from "table/key" to the value as text. */
   get texts(): Record<string, string> {
     return Object.fromEntries([...this.rows].map(([id, row]) => [id, row.value.toString()]));
   }
