@@ -154,7 +154,7 @@ describe("three members", () => {
     assert.equal(code, 1, stdout);
     assert.match(
       stdout,
-      new RegExp(`^Degraded: The log of ${slow.name}, the leader, takes \\d+\\.\\d s for each write; the other`, "m"),
+      new RegExp(`^Degraded: The WAL of ${slow.name}, the leader, takes \\d+\\.\\d s for each write; the other`, "m"),
     );
     assert.match(stdout, /^Degraded: The clock of m2 is 5 min ahead of the other members'/m);
     rmSync(troubles[1]!);

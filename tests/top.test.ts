@@ -51,9 +51,9 @@ test("a client that reads 12 MB without pause is named by top, by cluster status
     const status = await until("the metric counts it, and cluster status tells of it", async () => {
       if (!/^quorate_greedy_clients 1$/m.test(await (await fetch(`${url}/metrics`)).text())) return false;
       const { stdout } = await quorate("cluster", "status");
-      return stdout.includes("asks too much") && stdout.replace(/\s+/g, " ");
+      return stdout.includes("is overloading") && stdout.replace(/\s+/g, " ");
     });
-    assert.match(status, /"quorate-rpc" at 127\.0\.0\.1 asks too much of m2: it reads \d+ MB a second, /);
+    assert.match(status, /"quorate-rpc" at 127\.0\.0\.1 is overloading m2: it reads \d+ MB a second, /);
     assert.match(status, /mostly by Range of "catalog\/\*"\. .* top --since 5m/);
   } finally {
     isGreedy = false;

@@ -127,13 +127,13 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     const flags = ["--observer", "--data-dir", "observer.etcd", "--join", await tokenOf(a, " --observer")];
     await observer.serve(flags).untilLogged(READY);
     clone(observer, copy);
-    await copy.serve(flags).untilLogged(/is a copy of it[\s\S]*ready to serve client requests/);
+    await copy.serve(flags).untilLogged(/this observer is a clone[\s\S]*ready to serve client requests/);
     await until("status lists both", async () => {
       const { stdout } = await a.type("cluster", "status").end();
       return [observer, copy].every(({ address }) => stdout.includes(address));
     });
     assert.match(await copy.run("get greeting"), /hello/);
-    assert.doesNotMatch(observer.member.log, /is a copy of it/);
+    assert.doesNotMatch(observer.member.log, /this observer is a clone/);
   });
 
   scene(

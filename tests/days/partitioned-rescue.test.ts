@@ -71,7 +71,7 @@ test("writes of the old side are reported until one command has merged them", {
     assert.equal(await contents(), "both new changed before deleted before kept before other new");
     assert.match(await holder.run(`${merge} --yes`, 1), /Not merged: 2 keys in conflict/);
     assert.equal(await contents(), "both new changed old created old kept before other new");
-    assert.match(await rescued.run("cluster status", 1), /The old cluster went on/);
+    assert.match(await rescued.run("cluster status", 1), /The old cluster kept running/);
     assert.match(plan, /role r: only in the copy/);
     await write(rescued, "role add r");
     assert.match(await holder.run(`${merge} --overwrite --yes`), /Done: 2 changes applied/);

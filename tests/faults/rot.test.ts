@@ -242,7 +242,7 @@ describe("rot in a member that is alone", { timeout: 600_000 }, () => {
       assert.equal(await member.calls.get(`rot/${KEYS - 1}`), storedAt(KEYS - 1));
       await member.calls.put("rot/more");
       const status = await runQuorate(["cluster", "status", `--endpoints=${member.clientUrl}`]);
-      assert.match(status.stdout, /The database of \S+ is damaged at revisions? 2\b/);
+      assert.match(status.stdout, /The database of \S+ is corrupt at revisions? 2\b/);
       assert.notEqual(status.code, 0);
       assert.match(await (await fetch(`${member.clientUrl}/metrics`)).text(), /^quorate_database_damaged 1$/m);
       assert.match(

@@ -161,14 +161,17 @@ test("certificates near their end are pointed out, those that end together in on
     { shownTo: "members", untilMs: NOW_MS - 1 },
   ] as const;
   assert.deepEqual(titles(diagnoseMembers([member(1, { certificates })])), [
-    "The certificate that m1 shows to other members has expired.",
-    "The certificate that m1 shows to clients expires in 5 days.",
+    "The certificate that m1 presents to other members has expired.",
+    "The certificate that m1 presents to clients expires in 5 days.",
   ]);
   const together = certificates.map((each) => ({ ...each, untilMs: NOW_MS + 2.5 * DAY_MS }));
   const [finding, ...others] = diagnoseMembers([1, 2, 3].map((n) => member(n, { certificates: together }))).findings;
   assert.deepEqual(others, []);
   assert.equal(finding!.title, "6 certificates expire soon, the first in 2 days.");
-  assert.match(finding!.advice!, /^Shown to clients: m1, m2, m3\. Shown to other members: m1, m2, m3\. Put the new/);
+  assert.match(
+    finding!.advice!,
+    /^Presented to clients: m1, m2, m3\. Presented to other members: m1, m2, m3\. Put the new/,
+  );
 });
 
 test("a member is behind by what it lacks of the earlier report, and an etcd member by what the leader knows", () => {
@@ -210,8 +213,8 @@ test("a member that tells of damage in its database degrades the cluster", () =>
   ]);
   assert.equal(seen.health, "degraded");
   assert.deepEqual(titles(seen), [
-    "The database of m2 is damaged at revisions 2 to 9.",
-    "The database of m3 is damaged.",
+    "The database of m2 is corrupt at revisions 2 to 9.",
+    "The database of m3 is corrupt.",
   ]);
   assert.equal(corruptionIn("etcdserver: no leader"), undefined);
 });

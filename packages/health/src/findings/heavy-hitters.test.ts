@@ -9,7 +9,7 @@ const READER: HeavyHitter = { excess: "reads", perSecond: 240e6, forRoot };
 test("a greedy client is named with what it reads, and the command that shows more", () => {
   const seen = diagnoseMembers([member(1), member(2, { greedyClients: [READER] }), member(3)]);
   assert.deepEqual(titles(seen), [
-    'The client "report.py" of user "shop" at 10.0.0.7 asks too much of m2: it reads 240 MB a second, mostly by Range of "app/*".',
+    'The client "report.py" of user "shop" at 10.0.0.7 is overloading m2: it reads 240 MB a second, mostly by Range of "app/*".',
   ]);
   assert.deepEqual([seen.health, seen.findings[0]!.ownCommands], ["healthy", ["top --since 5m"]]);
 });
@@ -22,5 +22,5 @@ test("users other than root learn that there is one, and a kind of greed of a la
     member(2),
     member(3),
   ]);
-  assert.deepEqual(titles(seen), ["A client asks too much of m1: it reads 240 MB a second."]);
+  assert.deepEqual(titles(seen), ["A client is overloading m1: it reads 240 MB a second."]);
 });

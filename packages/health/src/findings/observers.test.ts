@@ -36,7 +36,11 @@ for (const [state, health, title] of [
   ],
   [{ silentMs: 4000 }, "degraded", "has been silent for 4.0 s"],
   [{ source: null, behindMs: 5000 }, "degraded", "follows no member, and has not kept up for 5.0 s"],
-  [{ entriesBehind: 2500, behindMs: 5000 }, "degraded", "is 2,500 entries behind, and has not kept up for 5.0 s"],
+  [
+    { entriesBehind: 2500, behindMs: 5000 },
+    "degraded",
+    "is 2,500 entries behind, and has not kept up for 5.0 s (replication lag)",
+  ],
   [
     { isFetching: true, behindMs: 9000 },
     "healthy",

@@ -16,7 +16,7 @@ test("a leader with a slow log is told to hand over to the fastest voter, and a 
   const seen = diagnoseMembers([writing(1, each(1500)), writing(2, each(8)), writing(3)]);
   assert.equal(seen.health, "degraded");
   assert.deepEqual(titles(seen), [
-    "The log of m1, the leader, takes 1.5 s for each write; the other members take 2.0 ms: its disk is slow.",
+    "The WAL of m1, the leader, takes 1.5 s for each write; the other members take 2.0 ms: its disk is slow.",
   ]);
   assert.deepEqual(seen.findings[0]!.commands, ["move-leader a3 --endpoints=http://m1:2379"]);
   assert.equal(
@@ -27,7 +27,7 @@ test("a leader with a slow log is told to hand over to the fastest voter, and a 
 
 test("a slow disk is found without others to compare with, and when all are slow", () => {
   assert.deepEqual(titles(diagnoseMembers([writing(1, each(500))])), [
-    "The log of m1 takes 500 ms for each write: its disk is slow.",
+    "The WAL of m1 takes 500 ms for each write: its disk is slow.",
   ]);
   const { findings } = diagnoseMembers([1, 2, 3].map((n) => writing(n, each(700))));
   assert.deepEqual(
@@ -80,7 +80,7 @@ test("the database has wider limits than the log, and a member has one finding f
 test("a log that hangs takes the margin, and the cluster is down if the others are no majority", () => {
   const hanging = writing(3, { pendingMs: 7000 });
   assert.deepEqual(titles(diagnoseMembers([writing(1), writing(2), hanging])), [
-    "The log of m3 has been waiting for its disk for 7.0 s.",
+    "The WAL of m3 has been waiting for its disk for 7.0 s.",
     "The cluster has no safety margin: without m3, 2 of 3 voting members keep up, and 2 are needed.",
   ]);
   assert.deepEqual(kinds(diagnoseMembers([writing(1), writing(2), hanging, writing(4), writing(5)])), ["disk-hangs"]);

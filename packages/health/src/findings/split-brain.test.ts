@@ -85,6 +85,6 @@ test("a caller's word is a claim, for which nothing is to be run on this side", 
   assert.deepEqual([findings.length, findings[0]!.clusterCommand, quorum.reachable], [1, undefined, 1]);
   assert.match(
     sentencesOf(findings[0]!),
-    /may be split: a caller .* claims .* run "quorate cluster replace http:\/\/m1:2380" there/,
+    /Possible split brain: a caller .* claims .* run "quorate cluster replace http:\/\/m1:2380" there/,
   );
 });
