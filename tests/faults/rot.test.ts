@@ -133,7 +133,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
       await cluster.untilHealthy();
       await touch(await cluster.leader());
       await assertMended(cluster, member);
-      assert.match(logOf(member), /cannot go on with its database/);
+      assert.match(logOf(member), /cannot continue with its database/);
     }),
   );
 

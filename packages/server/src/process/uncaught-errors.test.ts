@@ -7,9 +7,9 @@ test("a broken invariant, even in a promise, is logged and reported, and then ex
     const { parentPort } = require("node:worker_threads");
     (async () => {
       const { assert } = await import(${JSON.stringify(import.meta.resolve("@quorate/platform"))});
-      const { endOnUncaught } = await import(${JSON.stringify(import.meta.resolve("./uncaught-errors.ts"))});
+      const { exitOnUncaught } = await import(${JSON.stringify(import.meta.resolve("./uncaught-errors.ts"))});
       const log = { log: (level, message) => parentPort.postMessage([level, message]) };
-      endOnUncaught(log, (error) => parentPort.postMessage(["told", error.message]));
+      exitOnUncaught(log, (error) => parentPort.postMessage(["told", error.message]));
       assert(1 > 2, "1 > 2");
     })();`;
   const thread = new Worker(program, { eval: true });

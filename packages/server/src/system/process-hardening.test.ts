@@ -10,7 +10,7 @@ const MODULE = JSON.stringify(join(import.meta.dirname, "process-hardening.ts"))
 function run(script: string, nodeOptions: readonly string[] = []): string {
   const source = `
     import inspector from "node:inspector";
-    import { limitExposure } from ${MODULE};
+    import { hardenProcess } from ${MODULE};
     const print = (level) => (message, fields) => console.log(level, message.slice(0, 24), new URL(fields.address).hostname);
     const log = { warn: print("warn"), error: print("error") };
     ${script}`;
@@ -26,7 +26,7 @@ test("a debugger that SIGUSR1 opened before we could listen for the signal is cl
   const printed = run(
     `process.kill(process.pid, "SIGUSR1");
      while (inspector.url() === undefined);
-     limitExposure(log);
+     hardenProcess(log);
      console.log(inspector.url());
      const signalled = new Promise((resolve) => process.on("SIGUSR1", resolve));
      process.kill(process.pid, "SIGUSR1");
@@ -38,13 +38,13 @@ test("a debugger that SIGUSR1 opened before we could listen for the signal is cl
 });
 
 test("a debugger opened by --inspect stays open on loopback and is closed on other addresses", () => {
-  const script = "limitExposure(log); console.log(inspector.url() === undefined); process.exit()";
+  const script = "hardenProcess(log); console.log(inspector.url() === undefined); process.exit()";
   assert.equal(run(script, ["--inspect=127.0.0.1:0"]), "warn Node's debugger is open; 127.0.0.1\nfalse\n");
   assert.equal(run(script, ["--inspect=0.0.0.0:0"]), "error closing Node's debugger, 0.0.0.0\ntrue\n");
 });
 
 test("core dumps and reports are left without memory and environment", { skip: process.platform !== "linux" }, () => {
-  const script = `limitExposure(log);
+  const script = `hardenProcess(log);
     const { readFileSync } = process.getBuiltinModule("node:fs");
     console.log(readFileSync("/proc/self/coredump_filter", "latin1").trim());
     console.log("environmentVariables" in process.report.getReport());`;

@@ -4,11 +4,11 @@ import { test } from "node:test";
 
 /** A script that makes many functions hot, so that V8's background threads are compiling when the flags change. */
 const BUSY = `
-  const { workAlone } = await import(${JSON.stringify(import.meta.resolve("./v8-thread-flags.ts"))});
+  const { disableV8HelperThreads } = await import(${JSON.stringify(import.meta.resolve("./v8-thread-flags.ts"))});
   const body = "let s = 0;" + "for (let i = 0; i < 20; i++) s += o.a * i + o.b;".repeat(30) + "return s";
   const functions = Array.from({ length: 40 }, (_, n) => new Function("o", body + "+" + n));
   for (let round = 0; round < Number(process.argv[1]); round++) for (const each of functions) each({ a: 1, b: 2 });
-  workAlone();
+  disableV8HelperThreads();
   for (let round = 0; round < 100; round++) for (const each of functions) each({ a: 1, b: 2 });
   console.log("alive");
 `;
