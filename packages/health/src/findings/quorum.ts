@@ -42,7 +42,8 @@ export function observerPartitionFindings(reachedByPeers: readonly ReportedMembe
 /**
  * Matches errors which prove that the member is not at its address: nothing listens there, or something else responded.
  */
-const ABSENCE = /ECONNREFUSED|connection refused|EHOSTUNREACH|ENOTFOUND|is answered by member|and nothing of use/;
+const ABSENCE =
+  /ECONNREFUSED|connection refused|EHOSTUNREACH|ENOTFOUND|is answered by member|and (an unusable body|nothing of use)/;
 const TIMEOUT = /no answer within|timed out|ETIMEDOUT/;
 
 /**
