@@ -73,7 +73,7 @@ function hex(text: string): string {
 }
 
 // covers: AP-11 (etcd#14358, etcd#14648)
-test("a store over the rows of another is the same store", () => {
+test("a store loaded from another store's rows has the same state", () => {
   const { tables, store } = enabled();
   store.addUser("u", passwordHash, undefined);
   store.addRole("r");
@@ -89,7 +89,7 @@ test("a store over the rows of another is the same store", () => {
   assert.equal(read(again, "u", "c"), "PermissionDenied");
 });
 
-test("the revision begins at 1 and moves with every change, but not with enabling, no-ops and refusals", () => {
+test("the auth revision starts at 1 and increases with every change, but not with enabling, no-ops or rejections", () => {
   const tables = new FakeTables();
   const store = opened(tables);
   assert.equal(store.revision, 1);
@@ -124,7 +124,7 @@ test("the revision begins at 1 and moves with every change, but not with enablin
 });
 
 // covers: AU-06 (etcd#10907, etcd#15619)
-test("changes are refused as in etcd, with the same one of two reasons", () => {
+test("changes are rejected as in etcd, with the same error when two apply", () => {
   const { store } = enabled();
   store.addUser("u", passwordHash, undefined);
   store.addUser("cn", null, { noPassword: true });
@@ -170,7 +170,7 @@ test("a user with an empty hash can not log in", () => {
   assert.equal(store.passwordOf("u"), "AuthFailed");
 });
 
-test("a name of any length is accepted from the log, as etcd's members accept it", () => {
+test("a name of any length is accepted from the Raft log, as etcd accepts it", () => {
   const { store, tables } = enabled();
   const long = "n".repeat(5000);
   assert.equal(store.addUser(long, passwordHash, undefined), null);
@@ -194,7 +194,7 @@ test("auth cannot be enabled without root, nor while root is no administrator", 
   assert.equal(store.deleteUser("root"), null, "while auth is off root is a user like others");
 });
 
-test("while auth is off everything is allowed; while it is on, in this order: a name, its revision, its permissions", () => {
+test("with auth off everything is allowed; with auth on, the user, the auth revision and the permissions are checked in that order", () => {
   const { store } = enabled();
   store.addUser("u", passwordHash, undefined);
   const { revision } = store;
@@ -239,7 +239,7 @@ test("a user may see itself, and the roles it holds", () => {
   assert.equal(store.authorizeRoleGet({ user: "root", revision: null }, "s"), null);
 });
 
-test("a role that is deleted is taken from everybody; one that comes back under its name is another", () => {
+test("a deleted role is revoked from all users, and a new role with its name is unrelated", () => {
   const { store } = enabled();
   store.addUser("u", passwordHash, undefined);
   store.addRole("r");
@@ -253,14 +253,14 @@ test("a role that is deleted is taken from everybody; one that comes back under 
   assert.equal(read(store, "u", "a"), "PermissionDenied");
 });
 
-test("a permission on the same range replaces the first of its key, and is a second one behind another", () => {
+test("a grant on the same range updates the first permission with its key, and otherwise adds a duplicate", () => {
   const { store } = enabled();
   store.addRole("r");
   store.grantPermission("r", permission("b"));
   store.grantPermission("r", permission("a", "c", PermissionType.READ));
   store.grantPermission("r", permission("a", "b", PermissionType.READ));
   store.grantPermission("r", permission("a", "c", PermissionType.WRITE));
-  // It is not the first of its key any more, so etcd does not find it.
+  // The permission is no longer the first with its key, so etcd does not find it.
   store.grantPermission("r", permission("a", "b", PermissionType.WRITE));
   const shown = store.permissionsOfRole("r")!.map((each) => `${each.key}-${each.rangeEnd} ${each.permType}`);
   assert.deepEqual(shown, ["a-c 1", "a-b 0", "a-b 1", "b- 2"]);
@@ -305,7 +305,7 @@ test("a password is only checked for a user who has one, and while auth is on", 
   assert.equal(store.checkLogin("root"), "AuthNotEnabled");
 });
 
-test("a role that many users have is taken from all at once, and from their records at a pace", () => {
+test("deleting a role of many users revokes access immediately, and updates their records within the work budget", () => {
   const { store, tables } = enabled();
   store.addRole("r");
   store.grantPermission("r", permission("k"));

@@ -1,7 +1,7 @@
 /**
- * Compares what the store allows with a model so short that one can see that it is right: a role's permissions are lists of
- * single keys. All keys of up to three bytes over a small alphabet stand for all keys there are. Every end of a permission is
- * among them, the key right behind a single one, and a key behind all others.
+ * Compares the store's authorization with an obviously correct model, in which a role's permissions are lists of single
+ * keys. All keys of up to three bytes over a small alphabet represent the whole key space. They include every range
+ * end, the key right after each single key, and a key after all others.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

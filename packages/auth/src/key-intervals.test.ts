@@ -4,8 +4,8 @@ import fc from "fast-check";
 import { GrantTree, Intervals, type KeyRange, type Span } from "./key-intervals.ts";
 
 /**
- * Grants in the order of roles and permissions, `*` for no end; then the ranges that etcd 3.7.1 allowed their owner, and
- * refused.
+ * Each case has the grants in order of roles and permissions (`*` for an open end), then the ranges that etcd 3.7.1
+ * allowed and denied.
  */
 const etcdAnswers: readonly (readonly [grants: string, allowed: string, refused: string])[] = [
   ["agc- dge- e- f-h fd- g- e-", "g-fhf f-e g-e g-f gda-f", "eda-d fbe-bc e-c gb-afg hgd-f g-c h-a"],
@@ -30,7 +30,7 @@ function covers(intervals: Intervals, { key, rangeEnd }: KeyRange): boolean {
   return intervals.covers(both, 0, key.length, key.length, both.length);
 }
 
-test("ranges that contain no key are allowed and refused as in etcd", () => {
+test("empty and inverted ranges are allowed and denied as in etcd", () => {
   for (const [grants, allowed, rejected] of etcdAnswers) {
     const intervals = new Intervals(grants.split(" ").map(rangeOf));
     for (const asked of allowed.split(" ")) assert.ok(covers(intervals, rangeOf(asked)), `${asked} with ${grants}`);

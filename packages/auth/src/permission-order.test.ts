@@ -12,7 +12,7 @@ function orderAfter(count: number): string {
   return list.map(({ key, grant }) => `${key}${grant}`).join(" ");
 }
 
-test("permissions stand as etcd 3.7.1 keeps them, many of one key too", () => {
+test("permissions are in the same order as in etcd 3.7.1, even many with one key", () => {
   assert.equal(orderAfter(12), "a0 a1 a2 a3 a5 a9 a11 b6 b7 b8 c4 c10");
   assert.equal(orderAfter(20), "a3 a16 a2 a0 a5 a9 a11 a14 a12 a13 a1 b6 b7 b8 b17 b18 b19 c4 c10 c15");
   assert.equal(
@@ -21,7 +21,7 @@ test("permissions stand as etcd 3.7.1 keeps them, many of one key too", () => {
   );
 });
 
-test("however many there are, they are in the order of keys and none is lost", () => {
+test("any number of permissions is sorted by key, and none is lost", () => {
   for (let count = 0; count < 70; count++) {
     const order = orderAfter(count)
       .split(" ")

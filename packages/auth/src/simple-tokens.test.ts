@@ -104,7 +104,7 @@ test("a token that is not used for its TTL is invalid, before and after `expire`
   assert.deepEqual(resolving(tokens, token), [null]);
 });
 
-test("every use of a token begins its TTL anew", () => {
+test("every use of a token restarts its TTL", () => {
   const { clock, tokens } = setUp();
   const token = logIn(tokens);
   for (let i = 0; i < 10; i++) {
@@ -118,7 +118,7 @@ test("every use of a token begins its TTL anew", () => {
   assert.equal(tokens.known(token)?.user, "alice");
 });
 
-test("the use of a token is noted once a second: its TTL begins at the end of the second in which it was used", () => {
+test("token use is recorded once a second, so the TTL starts at the end of the second of use", () => {
   const { clock, tokens } = setUp();
   const token = logIn(tokens);
   assert.equal(tokens.known(token)?.user, "alice");
@@ -149,7 +149,7 @@ test("tokens of a dropped user are invalid; those of others live on (covers: AU-
   assert.equal(tokens.known(bob), undefined);
 });
 
-test("a log-in without letters, of a member that signs its tokens, makes no token anybody could guess", () => {
+test("a login without a nonce, from a member that signs its tokens, creates no guessable token", () => {
   const { tokens } = setUp();
   tokens.loggedIn({ user: "root", nonce: "", revision: 5, index: 41 });
   assert.equal(tokens.known(".41"), undefined);
@@ -158,7 +158,7 @@ test("a log-in without letters, of a member that signs its tokens, makes no toke
   assert.deepEqual(heard, [null]);
 });
 
-test("a token that is ahead of this member waits until the log-in, one entry after its index, is applied", () => {
+test("a token that is ahead of this member waits until its login, one entry after its index, is applied", () => {
   const { tokens } = setUp({ appliedIndex: 40 });
   const token = "pKkUBnAhcyoGDQGS.42";
   const heard = resolving(tokens, token);
@@ -179,7 +179,7 @@ test("a token that turns out to be forged when its index is applied is invalid",
   assert.deepEqual(heard, [null]);
 });
 
-test("calls that wait for an index are answered after five seconds, in the order they came", () => {
+test("calls that wait for an index time out after five seconds, in arrival order", () => {
   const { clock, tokens } = setUp({ appliedIndex: 40 });
   const first = resolving(tokens, "AAAAAAAAAAAAAAAA.1000");
   clock.nowMs += 3000;
@@ -198,7 +198,7 @@ test("a call does not wait for an index that could not be reached in time", () =
   assert.deepEqual(resolving(tokens, "AAAAAAAAAAAAAAAA.2000039"), []);
 });
 
-test("1,024 calls may wait; then the connection with the most gives up the one that has waited longest", () => {
+test("1,024 calls may wait; then the oldest call of the connection with the most is rejected", () => {
   const { tokens } = setUp({ appliedIndex: 40 });
   const known = logIn(tokens, { index: 40 });
   const heard: string[] = [];
@@ -220,7 +220,7 @@ test("1,024 calls may wait; then the connection with the most gives up the one t
   assert.deepEqual(resolving(tokens, "AAAAAAAAAAAAAAAA.60"), []);
 });
 
-test("a token finds a place among those of a thousand strangers with a connection each", () => {
+test("a real token can still wait among a thousand forged tokens on separate connections", () => {
   const { tokens } = setUp({ appliedIndex: 40 });
   const heard: string[] = [];
   for (let i = 0; i < 2000; i++) tokens.resolve("AAAAAAAAAAAAAAAA.50", () => {}, i);
@@ -229,7 +229,7 @@ test("a token finds a place among those of a thousand strangers with a connectio
   assert.deepEqual(heard, []);
 });
 
-test("when there is no room left, the tokens that were unused the longest are dropped", () => {
+test("at the limit, the least recently used tokens are evicted", () => {
   const { clock, tokens } = setUp({ tokensMax: 160 });
   const all: string[] = [];
   for (let i = 0; i < 160; i++) {
@@ -246,7 +246,7 @@ test("when there is no room left, the tokens that were unused the longest are dr
   assert.equal(tokens.known(all[11]!)?.user, "alice");
 });
 
-test("a user who logs in again and again loses the tokens unused the longest, and other users lose none", () => {
+test("a user who logs in repeatedly evicts only that user's least recently used tokens", () => {
   const { clock, tokens } = setUp({ tokensMax: 160, tokensPerUserMax: 32 });
   const idle = Array.from({ length: 5 }, (_, index) => logIn(tokens, { user: "bob", index }));
   const all: string[] = [];
@@ -261,7 +261,7 @@ test("a user who logs in again and again loses the tokens unused the longest, an
   for (const token of idle) assert.equal(tokens.known(token)?.user, "bob");
 });
 
-test("tokens that have ended, in whatever way, do not count for their user", () => {
+test("expired, revoked and evicted tokens do not count against their user's limit", () => {
   const ends: ((clock: FakeClock, tokens: SimpleTokens) => void)[] = [
     (_, tokens) => tokens.dropUser("alice"),
     (_, tokens) => tokens.dropAll(),
@@ -280,7 +280,7 @@ test("tokens that have ended, in whatever way, do not count for their user", () 
   }
 });
 
-test("for any history, a token stands for its user exactly as long as a plain list of log-ins says", () => {
+test("for any history, a token is valid exactly as long as in a plain list of logins", () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant("login" as const), user: fc.constantFrom("a", "b", "c") }),
     fc.record({ kind: fc.constant("use" as const), which: fc.nat(20) }),
@@ -326,7 +326,7 @@ test("for any history, a token stands for its user exactly as long as a plain li
   );
 });
 
-test("with no kind of token nothing is issued and every token is invalid", () => {
+test("without a token provider, nothing is issued and every token is invalid", () => {
   const tokens = new NoTokens();
   const heard: unknown[] = [];
   tokens.loggedIn();

@@ -1,7 +1,6 @@
 /**
- * Compares the rows that the store writes with those of a model that sorts and encodes everything anew at each change.
- * Members, etcd's among them, compare their tables by a hash, so a row that was changed in part must be the same as one
- * written as a whole.
+ * Compares the store's rows with those of a model that re-sorts and re-encodes everything on each change. Members,
+ * including etcd members, compare their tables by hash, so a spliced row must equal a fully re-encoded row.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -175,7 +174,7 @@ const someStep: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-test("after any changes the rows are as if everything was encoded anew, even if the store was opened again in between", () => {
+test("after any changes the rows equal a full re-encoding, even if the store was reopened in between", () => {
   const steps = fc.array(someStep, { minLength: 1, maxLength: 160, size: "max" });
   const property = fc.property(steps, steps, (before, after) => {
     const tables = new FakeTables();

@@ -1,4 +1,4 @@
-/** What is said about a cluster, and how grave it is. */
+/** Tests of the findings about a cluster and their severity. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Diagnosis, diagnose } from "./diagnosis.ts";
@@ -7,7 +7,7 @@ import type { Link } from "./report.ts";
 import { corruptionIn, entriesBehind, type ReportedMember, reportText, type SelfReport } from "./report.ts";
 import { cluster, DAY_MS, diagnoseMembers, kinds, member, NOW_MS, silent, titles } from "./testing/reports.ts";
 
-test("nothing is found in three members that follow one of them", () => {
+test("three healthy members with one leader have no findings", () => {
   assert.deepEqual(diagnoseMembers([member(1), member(2), member(3)]), {
     health: "healthy",
     findings: [],
@@ -17,7 +17,7 @@ test("nothing is found in three members that follow one of them", () => {
   assert.equal(diagnoseMembers([member(1)]).leadership, "m1 leads alone; the cluster survives no failure.");
 });
 
-test("a silent member degrades the cluster, and the finding says how many more it survives", () => {
+test("an unreachable member degrades the cluster, and the finding states the remaining fault tolerance", () => {
   const three = diagnoseMembers([member(1), member(2), silent(3)]);
   assert.equal(three.health, "degraded");
   assert.deepEqual(titles(three), ["m3 at m3:2379 does not answer: connection refused."]);
@@ -26,7 +26,7 @@ test("a silent member degrades the cluster, and the finding says how many more i
   assert.match(five.findings[0]!.advice!, /survives 1 more failure\./);
 });
 
-test("a silent leader is one that the others may be about to replace", () => {
+test("the finding for an unreachable leader says that the others may elect a new one", () => {
   const gone = diagnoseMembers([silent(1), member(2), member(3)]);
   assert.deepEqual([gone.health, gone.leadership], ["degraded", ""]);
   assert.match(gone.findings[0]!.advice!, /writes wait until they have elected another/);
@@ -45,7 +45,7 @@ test("without a quorum the cluster is down, even if members name a leader", () =
   assert.match(led.findings[0]!.advice!, /cannot be reached from here/);
 });
 
-test("findings name the command of quorate cluster that mends them, if it can work", () => {
+test("findings name the quorate cluster command that fixes them, if it can work", () => {
   const named = ({ findings }: Diagnosis) => findings.map(({ clusterCommand }) => clusterCommand);
   assert.deepEqual(named(diagnoseMembers([member(1), member(2), silent(3)])), ["replace m3"]);
   for (const name of ["m2", "-y", "it's; rm"]) {
@@ -98,7 +98,7 @@ test("an alarm is a finding, with its member and the commands that help", () => 
   assert.match(odd.findings[0]!.commands![2]!, /^member add NAME /, "a shell would not take the name as one word");
 });
 
-test("a learner has no vote and makes nothing worse", () => {
+test("a learner does not count for the quorum and does not degrade the cluster", () => {
   const seen = diagnoseMembers([member(1), member(2), member(3), member(4, {}, { isLearner: true })]);
   assert.deepEqual([seen.health, kinds(seen), seen.quorum.voters], ["healthy", ["learner"], 3]);
   assert.deepEqual(seen.findings[0]!.commands, ["member promote a4"]);
@@ -133,7 +133,7 @@ test("a nearly full database says whether defragmenting would help", () => {
   assert.deepEqual(kinds(diagnoseMembers([member(1, { databaseBytes: 79, databaseBytesInUse: 79 })])), []);
 });
 
-test("members that refuse to tell us anything do not make the cluster down", () => {
+test("members that deny access to their status do not make the cluster down", () => {
   const refusing = (n: number): ReportedMember => silent(n, { kind: "refusing", problem: "certificate required" });
   const unsure = diagnoseMembers([member(1), refusing(2), refusing(3)]);
   assert.deepEqual([unsure.health, kinds(unsure)], ["unknown", ["not-admitted", "not-admitted", "not-admitted"]]);
@@ -142,7 +142,7 @@ test("members that refuse to tell us anything do not make the cluster down", () 
   assert.equal(diagnoseMembers([silent(1), silent(2), refusing(3)]).health, "down");
 });
 
-test("members that have applied the same and are at different revisions have gone apart", () => {
+test("members with the same applied index and different revisions have diverged", () => {
   const at = (n: number, revision: number, appliedIndex = 10): ReportedMember => member(n, { revision, appliedIndex });
   const seen = diagnoseMembers([at(1, 7), at(2, 7), at(3, 6)]);
   assert.deepEqual([seen.health, kinds(seen)], ["down", ["different-data"]]);
@@ -155,7 +155,7 @@ test("members that have applied the same and are at different revisions have gon
   );
 });
 
-test("certificates near their end are pointed out, those that end together in one finding", () => {
+test("expiring certificates are reported, in one finding if they expire together", () => {
   const certificates = [
     { shownTo: "clients", untilMs: NOW_MS + 5.5 * DAY_MS },
     { shownTo: "members", untilMs: NOW_MS - 1 },
@@ -174,7 +174,7 @@ test("certificates near their end are pointed out, those that end together in on
   );
 });
 
-test("a member is behind by what it lacks of the earlier report, and an etcd member by what the leader knows", () => {
+test("replication lag is measured against the earlier report, and for an etcd member from the leader's progress", () => {
   const followers = [{ id: "a3", matchedIndex: 60, isActive: true }];
   const etcd = member(3, {}, { kind: "foreign", report: null, etcdVersion: "3.6.0" });
   const report = cluster([member(1, { committedIndex: 500, followers }), member(2, { appliedIndex: 90 }), etcd]);
@@ -184,7 +184,7 @@ test("a member is behind by what it lacks of the earlier report, and an etcd mem
   );
 });
 
-test("a member that stays slow, or far behind, is pointed out", () => {
+test("a member that stays slow or keeps lagging is reported", () => {
   const slow = (n: number): ReportedMember => member(n, {}, { roundTripMs: 700 });
   const earlier = cluster([member(1), slow(2), slow(3)]);
   assert.deepEqual(titles(diagnoseMembers([member(1), slow(2), member(3)], {}, { earlier })), ["m2 answers slowly."]);
@@ -196,13 +196,13 @@ test("a member that stays slow, or far behind, is pointed out", () => {
   assert.deepEqual(kinds(diagnose(busy, NOW_MS)), [], "one look tells nothing");
 });
 
-test("what else is known counts as well, and the gravest comes first", () => {
+test("the caller's own findings are included, and the most severe finding comes first", () => {
   const other = { kind: "silent-endpoint", severity: "degraded", title: "x" } as const;
   const seen = diagnoseMembers([member(1), member(2)], {}, { others: [other] });
   assert.deepEqual([seen.health, kinds(seen)], ["degraded", ["silent-endpoint", "even-voters"]]);
 });
 
-test("a member that tells of damage in its database degrades the cluster", () => {
+test("a member that reports a corrupt database degrades the cluster", () => {
   const reported = (text: string): Partial<SelfReport> => ({
     damage: corruptionIn(`etcdserver: this member's ${text}`)!,
   });
@@ -219,7 +219,7 @@ test("a member that tells of damage in its database degrades the cluster", () =>
   assert.equal(corruptionIn("etcdserver: no leader"), undefined);
 });
 
-test("a certificate counts from 30 days before its end, and the advice fits who renews it", () => {
+test("a certificate is reported from 30 days before it expires, with advice for its kind of renewal", () => {
   const expiring = (days: number, renewer: "member" | "auto-tls" | "operator" | "authority") =>
     diagnoseMembers([member(1, { certificates: [{ shownTo: "clients", untilMs: NOW_MS + days * DAY_MS, renewer }] })])
       .findings;
@@ -241,7 +241,7 @@ test("a certificate that is not yet valid is a finding", () => {
   assert.equal(findings[0]!.clusterCommand, "certificates");
 });
 
-test("memory, descriptors and connections count from four fifths of their limits on", () => {
+test("memory, file descriptors and connections are reported from 80% of their limits", () => {
   const using = (used: number): Partial<SelfReport> => ({
     memory: { used: used * 1e7, limit: 1e9, limitedBy: "container" },
     descriptors: { used, limit: 100 },
@@ -255,12 +255,12 @@ test("memory, descriptors and connections count from four fifths of their limits
   assert.deepEqual(kinds(diagnoseMembers([member(1, { connections: { used: 9, limit: 10 } })])), ["connections"]);
 });
 
-test("a member that does not sync is a note", () => {
+test("a member that runs without fsync is a note", () => {
   const seen = diagnoseMembers([member(1, { isUnsynced: true })]);
   assert.deepEqual([seen.health, titles(seen)], ["healthy", ["m1 runs with --unsafe-no-fsync."]]);
 });
 
-test("what is for root is left out of a report for others, wherever it stands", () => {
+test("forRoot fields are omitted from reports for other users, at any depth", () => {
   const report = cluster([member(1, { later: [{ count: 1, forRoot: { user: "alice" } }] } as Partial<SelfReport>)]);
   assert.match(reportText(report, true), /alice/);
   assert.match(reportText(report, false), /"later":\[\{"count":1\}\]/);

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Change, type MemberState, planOf, removesLastKnownVoter } from "./membership-plan.ts";
 
-/** A letter for each of a, b, c …: L leads, v votes, d votes and is down, l learns and has caught up, s learns and has not started. */
+/**
+ * Builds members a, b, c … from one letter each: L leader, v voter, d voter that is down, l caught-up learner, s
+ * unstarted learner.
+ */
 function seats(word: string): MemberState[] {
   return [...word].map((letter, i) => {
     const name = "abcdefg"[i]!;
@@ -19,7 +22,7 @@ function reported(word: string, comes: string, goes: string, more: Partial<Chang
   return [...steps.map(({ text }) => text), ...(refusal === null ? [] : [refusal])];
 }
 
-test("a voter that is down goes when its successor has caught up, and before that one votes", () => {
+test("a dead voter is removed after its replacement has caught up, and before the replacement is promoted", () => {
   assert.deepEqual(reported("Ldv", "x", "b"), [
     "add x as a learner, which has no vote",
     "wait until x has caught up",
@@ -28,7 +31,7 @@ test("a voter that is down goes when its successor has caught up, and before tha
   ]);
 });
 
-test("a leader that goes keeps its vote until the successor has one, and hands over first", () => {
+test("a leaving leader stays a voter until its replacement is promoted, and transfers leadership first", () => {
   assert.deepEqual(reported("Lvv", "x", "a").slice(2), [
     "give x its vote: after this step 4 of 4 voters answer, and 3 are needed",
     "hand leadership from a to b",
@@ -36,13 +39,13 @@ test("a leader that goes keeps its vote until the successor has one, and hands o
   ]);
 });
 
-test("a member goes first if its successor needs its address, or if the cluster takes no learner beside it", () => {
+test("a member is removed first if its replacement needs its address, or if the cluster cannot add a learner while it is down", () => {
   assert.match(reported("Ldv", "b", "b")[0]!, /^remove b/);
   assert.match(reported("Ldv", "x", "b", { removesFirst: true })[0]!, /^remove b/);
   assert.match(reported("Lvv", "x", "b", { removesFirst: true })[0]!, /^add x/);
 });
 
-test("a step that leaves no majority is refused, with its arithmetic", () => {
+test("a step that would lose the quorum is rejected, with the voter counts", () => {
   assert.deepEqual(reported("Lvvdd", "", "b"), [
     "remove b: after this step 2 of 4 voters answer, and 3 are needed: refused",
   ]);
@@ -50,13 +53,13 @@ test("a step that leaves no majority is refused, with its arithmetic", () => {
   assert.deepEqual(reported("vdd", "x", "b"), ["now 1 of 3 voters answers, and 2 are needed: nothing can be changed"]);
 });
 
-test("a change goes on from where it was interrupted, and one that is made has no steps", () => {
+test("an interrupted change resumes, and a completed change has no steps", () => {
   assert.equal(reported("Ldvs", "d", "b")[0], "wait until d has caught up");
   assert.match(reported("Lvl", "c", "z")[0]!, /^give c its vote/);
   assert.deepEqual(reported("Lvv", "c", "z"), []);
 });
 
-test("for every cluster of up to five and every change: a majority answers after each step, and in the end it is as wished", () => {
+test("for every cluster of up to five members and every change, each step keeps a quorum and the plan reaches its goal", () => {
   let words = ["L"];
   let made = 0;
   for (let size = 1; size <= 5; size++, words = words.flatMap((word) => [..."vdl"].map((each) => word + each))) {
@@ -90,7 +93,7 @@ test("for every cluster of up to five and every change: a majority answers after
   assert.ok(made > 5000);
 });
 
-test("clients need time only before the last running voter that they know goes", () => {
+test("clients need time only before the last running voter that they know is removed", () => {
   const isLast = (now: string, before: string): boolean =>
     removesLastKnownVoter({ kind: "remove", member: seats(now)[0]! }, seats(now), seats(before));
   assert.ok(isLast("vL", "L"));

@@ -5,7 +5,7 @@ import { KeySet } from "./lease.ts";
 const someKeys = ["b", "\xff\0", "a", "a\0"].map((text) => Buffer.from(text, "latin1"));
 
 for (const count of [0, 1, 2, 4]) {
-  test(`${count} keys are held once each, and ascend by their bytes`, () => {
+  test(`${count} keys are stored once each, sorted by their bytes`, () => {
     const set = new KeySet();
     const keys = someKeys.slice(0, count);
     for (const key of [...keys, ...keys]) set.add(key);

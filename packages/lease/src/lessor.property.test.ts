@@ -1,4 +1,4 @@
-/** Compares the lessor with a simple model that keeps plain objects and looks at all of them every time. */
+/** Compares the lessor with a simple model that keeps plain objects and scans all of them every time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";

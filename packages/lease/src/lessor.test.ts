@@ -46,7 +46,7 @@ class Waiter {
   }
 }
 
-test("a grant raises a TTL below the least one, zero and negatives included", () => {
+test("a grant raises a TTL below the minimum, including zero and negative TTLs", () => {
   const { lessor } = setUp();
   assert.equal(lessor.grant(1n, 0), 2);
   assert.equal(lessor.grant(2n, -5), 2);
@@ -71,7 +71,7 @@ test("a grant checks id 0, then the TTL, then whether the id is taken", () => {
   );
 });
 
-test("the largest TTL counts down and neither fires at once nor never", () => {
+test("the maximum TTL counts down without overflow", () => {
   // covers: LE-10 (etcd#9399)
   const { clock, lessor } = setUp();
   lessor.promote(0);
@@ -82,7 +82,7 @@ test("the largest TTL counts down and neither fires at once nor never", () => {
   assert.deepEqual(lessor.expired(), [1n]);
 });
 
-test("ids are all of int64, and negative ones survive a restart", () => {
+test("IDs cover all of int64, and negative IDs survive a restart", () => {
   // covers: LE-09 (etcd#13676)
   const { clock, table, lessor } = setUp();
   const ids = [1n, -1n, 2n ** 63n - 1n, -(2n ** 63n), 0x123456789abcdefn];
@@ -98,7 +98,7 @@ test("ids are all of int64, and negative ones survive a restart", () => {
   });
 });
 
-test("a damaged lease record is refused with its key", () => {
+test("a corrupt lease record is rejected with its key", () => {
   const { lessor } = setUp();
   const load = (key: string, value: string): void =>
     lessor.load((visit) => visit(Buffer.from(key, "hex"), Buffer.from(value, "hex")));
@@ -110,7 +110,7 @@ test("a damaged lease record is refused with its key", () => {
   assert.equal(lessor.timeToLive(1n)?.grantedTtlSeconds, 10);
 });
 
-test("loading raises TTLs to the least one and forgets what the table does not hold", () => {
+test("loading raises TTLs to the minimum and drops leases that are not in the table", () => {
   const { clock, table, lessor } = setUp();
   lessor.grant(1n, 3);
   const stricter = new Lessor({ clock, table: new MapTable(), minTtlSeconds: 5 });
@@ -171,7 +171,7 @@ test("attach and detach are idempotent and ignore unknown leases", () => {
   assert.deepEqual(lessor.keys(1n), []);
 });
 
-test("the keys of a lease are found by their order, long ones and all bytes too", () => {
+test("a lease's keys can be searched in order, including long keys and all byte values", () => {
   const { lessor } = setUp();
   assert.equal(lessor.ascendingKeys(9n), null);
   lessor.grant(9n, 10);
@@ -205,7 +205,7 @@ test("a stopped clock expires nothing", () => {
   assert.equal(lessor.renew(1n), 2);
 });
 
-test("a member that does not lead expires, renews and checkpoints nothing", () => {
+test("a follower expires, renews and checkpoints nothing", () => {
   // covers: LE-06 (etcd#14087), LE-15 (etcd#11731)
   const { clock, lessor } = setUp({ checkpointIntervalMs: 1000 });
   lessor.grant(1n, 10);
@@ -219,7 +219,7 @@ test("a member that does not lead expires, renews and checkpoints nothing", () =
   assert.deepEqual(lessor.timeToLive(1n), { id: 1n, grantedTtlSeconds: 10, remainingSeconds: null });
 });
 
-test("a renewal starts the TTL over, however often and whatever the heap still says", () => {
+test("every renewal restarts the TTL, whatever deadline the heap still has", () => {
   const { clock, lessor } = setUp();
   lessor.promote(0);
   lessor.grant(1n, 10);
@@ -316,7 +316,7 @@ test("promotion gives every lease its full TTL plus the extension", () => {
   assert.deepEqual(lessor.expired(), [1n]);
 });
 
-test("a renewal right after a promotion leaves the extension, for the last leader may still be renewing", () => {
+test("a renewal right after a promotion keeps the extension, because the old leader may still be renewing", () => {
   const { clock, lessor } = setUp();
   lessor.grant(1n, 10);
   lessor.promote(60_000);
@@ -348,14 +348,14 @@ test("promotion spreads a thousand leases so that about 750 a second expire, non
   assert.equal(total, count);
 });
 
-test("the clocks of very many leases are started in slices, spread, and none is early", () => {
+test("the timers of very many leases are started in slices and spread out, and none expires early", () => {
   const { clock, lessor } = setUp();
   const count = 10_000;
   for (let id = 1; id <= count; id++) lessor.grant(BigInt(id), id % 10 === 0 ? 10 : 60);
   lessor.promote(2000);
   assert.equal(lessor.startClocks(), true);
   const last = BigInt(count - 1);
-  // The clock of this one is not started yet.
+  // This lease's timer has not been started yet.
   assert.equal(lessor.timeToLive(last)?.remainingSeconds, 62);
   assert.equal(lessor.isOverdue(last), false);
   const startMs = clock.nowMs;
@@ -380,7 +380,7 @@ test("the clocks of very many leases are started in slices, spread, and none is 
   assert.deepEqual([total, lessor.count], [count, 0]);
 });
 
-test("a leader deposed while it starts clocks starts no more of them", () => {
+test("a leader deposed while it starts lease timers starts no more of them", () => {
   const { clock, lessor } = setUp();
   for (let id = 1; id <= 5000; id++) lessor.grant(BigInt(id), 10);
   lessor.promote(0);
@@ -507,7 +507,7 @@ test("without checkpointing a renewal ignores an old checkpoint and gets the ful
   assert.equal(lessor.timeToLive(1n)?.remainingSeconds, 3600);
 });
 
-test("checkpoints go on after a change of leader, a lost proposal and a renewal, and skip what needs none", () => {
+test("checkpoints continue after a leader change, a lost proposal and a renewal, and skip leases that need none", () => {
   // covers: LE-06
   const { clock, lessor } = setUp({ checkpointIntervalMs: 300_000 });
   lessor.grant(1n, 1000);
@@ -554,7 +554,7 @@ test("a renewal clears a checkpoint that is proposed and not applied yet", () =>
   assert.equal(lessor.renew(1n), 10);
 });
 
-test("an entry clears no checkpoint that was proposed after it, and one that is lost holds nothing up", () => {
+test("a clearing entry does not clear a later checkpoint, and a lost one blocks nothing", () => {
   const { clock, lessor } = setUp({ checkpointIntervalMs: 5000 });
   lessor.promote(0);
   lessor.grant(1n, 10);

@@ -44,14 +44,14 @@ test("an id or a number inside a name is left alone", () => {
   }
 });
 
-test("what is not a member is refused by name", () => {
+test("JSON that is not a member is rejected as MalformedMember", () => {
   const table = ["", "{", "[]", "null", "7", '{"peerURLs":[]}', '{"id":"1"}', '{"id":1.5}', '{"id":1e3}', '{"id":-1}'];
   for (const text of [...table, '{"id":18446744073709551616}', '{"id":{"id":1}}']) {
     assert.throws(() => decodeMember(text), MalformedMember, text);
   }
 });
 
-test("each change has etcd's form in the log", () => {
+test("each change has etcd's encoding in the Raft log", () => {
   const table: [MembershipChange, type: number, context: string][] = [
     [{ kind: "add", member }, 0, '{"id":18446744073709551615,"peerURLs":["http://a:1"]}'],
     [
@@ -116,7 +116,7 @@ function cluster(word: string): MemberConnectivity[] {
 }
 
 // covers: MB-09 (etcd#21667)
-test("a voter is added if a majority is there with the new one counted as down", () => {
+test("a voter can be added if a quorum remains with the new voter counted as down", () => {
   const table: [string, ReturnType<typeof checkAdd>][] = [
     ["S", null],
     ["u", "NotEnoughStartedMembers"],
@@ -158,7 +158,7 @@ test("a learner is added if most voters are connected, started or not", () => {
   for (const [word, refusal] of table) assert.equal(checkAdd(cluster(word), true), refusal, word);
 });
 
-test("a member is removed if a majority of the others is there", () => {
+test("a member can be removed if a quorum of the remaining voters is available", () => {
   const table: [string, id: bigint, ReturnType<typeof checkRemove>][] = [
     ["S", 1n, "NotEnoughStartedMembers"],
     ["SS", 1n, null],
@@ -186,7 +186,7 @@ test("a member is removed if a majority of the others is there", () => {
   for (const [word, id, refusal] of table) assert.equal(checkRemove(cluster(word), id), refusal, `${word} - ${id}`);
 });
 
-test("a learner is promoted if a majority has started, itself among them", () => {
+test("a learner can be promoted if a quorum has started, counting the learner", () => {
   const table: [string, ReturnType<typeof checkPromote>][] = [
     ["SL", null],
     ["SdL", null],
@@ -208,6 +208,6 @@ test("a learner is ready with nine tenths of the leader's log and a live connect
   assert.equal(checkReady({ ...ready, match: 0 }), "LearnerNotReady");
   assert.equal(checkReady({ ...ready, match: null }), "MemberNotFound");
   assert.equal(checkReady({ ...ready, isConnected: false }), "LearnerNotReady");
-  // A voter passes, and is refused when the change is applied.
+  // A voter passes this check, and is rejected when the change is applied.
   assert.equal(checkReady({ ...ready, isLearner: false, isConnected: false }), null);
 });

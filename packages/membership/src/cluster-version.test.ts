@@ -12,7 +12,7 @@ import {
   parseVersion,
 } from "./cluster-version.ts";
 
-test("a version is major, minor, patch and what may follow", () => {
+test("a version is major, minor and patch, with an optional suffix", () => {
   assert.deepEqual(parseVersion("3.7.1"), { major: 3, minor: 7 });
   assert.deepEqual(parseVersion("3.10.0-alpha.0+git"), { major: 3, minor: 10 });
   for (const text of ["", "3", "3.7", "v3.7.0", "3.7.x", "3.7.0 ", "not_decided", "3.-7.0"]) {
@@ -71,7 +71,7 @@ test("a downgrade's target is given with or without its patch", () => {
   for (const text of ["", "3", "v3.6", "3.6.", "3.6.x", "next"]) assert.equal(parseDowngradeTarget(text), null, text);
 });
 
-test("a cluster version is not lowered unless a downgrade is under way", () => {
+test("a cluster version is not lowered unless a downgrade is in progress", () => {
   const version = fc.tuple(fc.integer({ min: 2, max: 4 }), fc.nat({ max: 12 })).map(([a, b]) => `${a}.${b}.0`);
   fc.assert(
     fc.property(version, fc.array(fc.option(version), { maxLength: 5 }), (current, servers) => {
@@ -83,14 +83,14 @@ test("a cluster version is not lowered unless a downgrade is under way", () => {
   );
 });
 
-test("a server older than its cluster is told so, whatever its patch", () => {
+test("a server older than its cluster version gets an error, whatever its patch level", () => {
   assert.ok(isOlderThanCluster("3.6.14", "3.7.0"));
   assert.ok(!isOlderThanCluster("3.7.0-rc.1", "3.7.0"));
   assert.ok(!isOlderThanCluster("3.10.0", "3.9.0"));
   assert.equal(clusterVersionText({ major: 3, minor: 10 }), "3.10.0");
 });
 
-test("a member joins a cluster of its version or an older one, or the one that comes down to it", () => {
+test("a member can join a cluster of its own or an older version, or one that is downgrading to its version", () => {
   const table: [clusterVersions: (string | null)[], downgrade: boolean, may: boolean][] = [
     [["3.7.0"], false, true],
     [["3.0.0", null], false, true],

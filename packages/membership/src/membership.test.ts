@@ -32,7 +32,7 @@ test("a downgrade is stored in etcd's form, survives a load, and ends", () => {
   assert.equal(membership.downgradeTarget, null);
 });
 
-test("a stored text that is not a downgrade is refused", () => {
+test("a malformed stored downgrade is rejected", () => {
   for (const text of [
     "",
     "{}",
@@ -62,7 +62,7 @@ test("the order of peer URLs and of members does not change an id", () => {
   assert.equal(clusterIdOf([2n, 1n]), clusterIdOf([1n, 2n]));
 });
 
-test("a member added at run time has an id of its URLs and the second", () => {
+test("a member added at run time gets an ID from its URLs and the Unix second", () => {
   const urls = ["http://10.0.0.8:2379", "http://10.0.0.1:2379"];
   // SHA-1 of "http://10.0.0.1:2379http://10.0.0.8:23791700000000".
   assert.equal(idText(addedMemberIdOf(urls, 1_700_000_000.9)), "f5638052622b9e50");
@@ -81,7 +81,7 @@ function populated(): { membership: Membership; tables: FakeTables } {
 }
 
 // covers: MB-02, MB-06, MB-17
-test("a change is refused when it is applied, by the same rules on every member", () => {
+test("a change is validated when it is applied, by the same rules on every member", () => {
   const { membership } = populated();
   const table: [MembershipChange, ChangeRefusal | null, maxLearners?: number][] = [
     [{ kind: "add", member: voter(4n) }, null],
@@ -153,7 +153,7 @@ test("new peer URLs leave a learner a learner, with its name and client URLs", (
   });
 });
 
-test("a promotion changes nothing but the vote", () => {
+test("a promotion changes only the learner flag", () => {
   const { membership } = populated();
   membership.setAttributes(3n, "three", ["http://c:1"]);
   membership.apply({ kind: "promote", id: 3n });
@@ -226,7 +226,7 @@ test("after any changes memory holds what a new load reads, and the invariants h
   );
 });
 
-test("the last voter cannot be removed, because raft has no configuration without voters", () => {
+test("the last voter cannot be removed, because Raft allows no configuration without voters", () => {
   const membership = new Membership(7n, new FakeTables());
   const member = { id: 1n, peerUrls: ["http://a:1"], isLearner: false, name: "", clientUrls: [] };
   membership.add(member);

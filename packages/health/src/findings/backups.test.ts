@@ -20,7 +20,7 @@ const last = (hours: number): Partial<BackupsReport> => ({
   last: { name: `b${hours}`, timeMs: 0, revision: 1, ageMs: hours * HOUR_MS },
 });
 
-test("nothing is said of backups that nobody has asked for", () => {
+test("there are no backup findings if backups are not configured", () => {
   assert.equal(backupsText(members()), "");
 });
 
@@ -30,7 +30,7 @@ test("the last good backup is the youngest that any member knows of", () => {
   assert.deepEqual(kinds(diagnoseMembers(all)), []);
 });
 
-test("backups are overdue after two intervals, with what keeps each member", () => {
+test("backups are overdue after two intervals, with each member's reason", () => {
   assert.deepEqual(kinds(diagnoseMembers(members(last(2)))), []);
   const { health, findings } = diagnoseMembers(
     members({ ...last(3), workingMs: HOUR_MS }, { obstacle: "it is behind" }),
@@ -47,7 +47,7 @@ test("a first backup that never comes is overdue too", () => {
   assert.deepEqual(kinds(diagnoseMembers(members({ watchedMs: 3 * HOUR_MS }))), ["backup-overdue"]);
 });
 
-test("a failure is named with its cause, and degrades the cluster until another member has stood in", () => {
+test("a failed backup is reported with its cause, and degrades the cluster until another member has made one", () => {
   const failed = { ...last(1), failure: { cause: "ENOSPC", ageMs: 1000 } };
   const { health, findings } = diagnoseMembers(members(failed));
   assert.deepEqual([health, findings[0]!.title], ["degraded", "m1 cannot back up to /b: ENOSPC."]);
@@ -70,14 +70,14 @@ test("backups that may be another cluster's are counted once, by the latest list
   assert.deepEqual(kinds(diagnoseMembers(members({ kept: { ...kept, isShared: true } }))), ["backups-shared"]);
 });
 
-test("a backup that lacks memory is not put down to its destination", () => {
+test("a backup that fails for lack of memory is not blamed on its destination", () => {
   const { findings } = diagnoseMembers(
     members({ failure: { cause: "not enough memory: it needs about 90 MiB", ageMs: 0 } }),
   );
   assert.match(findings[0]!.advice!, /^Give the members more memory/);
 });
 
-test("a restored cluster that makes no backups gets its predecessor's flags, until a member makes some", () => {
+test("a restored cluster without backups is shown its predecessor's flags, until a member makes backups", () => {
   const restored = member(1, { predecessorBackups: { to: "/my backups", every: "15m", keep: "24h,30d" } });
   const [stopped] = diagnoseMembers([restored]).findings;
   assert.equal(stopped!.kind, "backups-stopped");

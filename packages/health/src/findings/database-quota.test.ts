@@ -11,7 +11,7 @@ function holding(n: number, space: Partial<SpaceReport>): ReportedMember {
   return member(n, { databaseBytes: 150, databaseBytesInUse: 150, space: { ...empty, ...space } });
 }
 
-test("each limit counts by itself, and neither one that is none nor a history that makes room is a finding", () => {
+test("each limit is checked separately; no limit and an automatically compacted history cause no finding", () => {
   const kindsAt = (space: Partial<SpaceReport>): string[] => kinds(diagnoseMembers([holding(1, space)]));
   assert.deepEqual(kindsAt({ liveBytes: 79, historyBytes: 79 }), []);
   assert.deepEqual(kindsAt({ liveBytes: 80, historyBytes: 80 }), ["database-nearly-full", "history-nearly-full"]);
@@ -20,7 +20,7 @@ test("each limit counts by itself, and neither one that is none nor a history th
   assert.deepEqual(kinds(diagnoseMembers([member(1, { quotaBytes: -1 })])), [], "nor at a member with one limit");
 });
 
-test("the fullest member stands for all, and names the prefix and the command that frees it", () => {
+test("only the fullest member is reported, with its largest prefix and the command that frees it", () => {
   const forRoot = { live: { prefix: "app/logs/", isKey: false, bytes: 60 } };
   const seen = diagnoseMembers(
     [100, 90, 100].map((quotaBytes, i) => holding(i + 1, { liveBytes: 80, quotaBytes, forRoot })),
@@ -42,7 +42,7 @@ test("a command has no prefix that a shell or the command would misread, and no 
   }
 });
 
-test("the alarm says which limit was reached, or that there is room", () => {
+test("the NOSPACE finding names the limit that was reached, or says that space is free", () => {
   const forRoot = { history: { prefix: "counter", isKey: true, bytes: 101 } };
   const [full, ...others] = diagnoseMembers([holding(1, { historyBytes: 101, forRoot })], ALARM).findings;
   assert.match(full!.advice!, /history takes 101 % of its limit, 100 % of that in the key "counter"/);

@@ -19,7 +19,7 @@ function on(volume: Partial<VolumeReport>, historyBytes = 0): ReportedMember {
   return member(1, { space, volumes: [{ holds: "data", ...roomy, ...volume }] });
 }
 
-test("a volume is nearly full with less room than a tenth of it, or than 1 GiB", () => {
+test("a volume is nearly full with less than a tenth of its size free, capped at 1 GiB", () => {
   const kindsAt = (totalBytes: number, roomBytes: number): string[] =>
     kinds(diagnoseMembers([on({ totalBytes, roomBytes })]));
   assert.deepEqual([kindsAt(200e6, 21e6), kindsAt(1e12, 1.1e9)], [[], []]);

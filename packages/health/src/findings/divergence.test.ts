@@ -14,6 +14,6 @@ test("a member that any other reports as diverged is named, and nothing advises 
   }
 });
 
-test("the finding ends when that member is no longer listed", () => {
+test("the divergence finding clears when that member is no longer listed", () => {
   assert.deepEqual(kinds(diagnoseMembers([member(1, { divergedPeers: ["a9"] }), member(2), member(3)])), []);
 });

@@ -17,7 +17,7 @@ function seeing(n: number, listed: readonly SeenObserver[]): ReportedMember {
   return member(n, { observers: { connectedCount: listed.filter(({ line }) => line === "open").length, listed } });
 }
 
-/** Three members, each of which has its own view of the observers, or else the first. */
+/** Returns three members, each with its own view of the observers, or else with the first view. */
 function views(...all: readonly (readonly SeenObserver[])[]): ReportedMember[] {
   return [1, 2, 3].map((n) => seeing(n, all[n - 1] ?? all[0]!));
 }
@@ -57,19 +57,19 @@ for (const [state, health, title] of [
   });
 }
 
-test("an observer that starts, or is behind for a moment, is no finding", () => {
+test("an observer that is starting or lags briefly causes no finding", () => {
   assert.deepEqual(
     kinds(diagnoseMembers(views([seen(1, { source: null }), seen(2, { entriesBehind: 9000, behindMs: 900 })]))),
     [],
   );
 });
 
-test("an observer is not blamed for members that are down or have no lines for it", () => {
+test("an observer is not blamed for members that are down or do not support observers", () => {
   const listed = [seen(1, { unreached: ["a2", "a3"] })];
   assert.deepEqual(kinds(diagnoseMembers([seeing(1, listed), member(2), silent(3)])), ["unreachable"]);
 });
 
-test("the latest word of an observer counts, at whichever member", () => {
+test("an observer's most recent report counts, whichever member received it", () => {
   const conditions = (...all: Partial<SeenObserver>[]): string[] =>
     observersOf(cluster(views(...all.map((each) => [seen(1, each)])))).map(({ condition }) => condition);
   assert.deepEqual(conditions({ line: "broken", silentMs: 0 }, { silentMs: 200 }), ["well"]);
@@ -78,14 +78,14 @@ test("the latest word of an observer counts, at whichever member", () => {
   assert.deepEqual(conditions({ line: "closed", silentMs: 60_000 }, { line: "broken", silentMs: 5000 }), ["gone"]);
 });
 
-test("many observers with one trouble share a finding", () => {
+test("many observers with the same problem share one finding", () => {
   const listed = Array.from({ length: 40 }, (_, i) => seen(i + 1, { silentMs: 5000 }));
   assert.deepEqual(titles(diagnoseMembers(views(listed))), [
     "40 observers are silent: o1 at o1:2379, o2 at o2:2379, o3 at o3:2379 and 37 more.",
   ]);
 });
 
-test("a report with the most observers and the longest names fits on the peer port, and keeps those in trouble", () => {
+test("a report with the most observers and the longest names fits the peer port's limit, and keeps the unhealthy observers", () => {
   for (const name of ["observer", "\u0001".repeat(4000), "語".repeat(1300)]) {
     const listed = [...Array.from({ length: 511 }, (_, i) => seen(i, { name })), seen(999, { silentMs: 5000 })];
     const report = forPeerPort(seeing(1, listed).report!);
@@ -97,7 +97,7 @@ test("a report with the most observers and the longest names fits on the peer po
   }
 });
 
-test("an observer that is cut off finds that of itself, and advises no rescue", () => {
+test("a partitioned observer reports its own partition, and advises no rescue", () => {
   const report = own({ source: null, behindMs: 20_000 });
   const [found, ...more] = ownObserverFindings(report, NOW_MS);
   assert.match(found!.title, /^The observer o1 .* follows no member, .* does not reach m1 \(connection refused\), m2 /);
@@ -110,7 +110,7 @@ test("an observer that is cut off finds that of itself, and advises no rescue", 
   assert.ok(diagnosis.findings.every(({ clusterCommand }) => clusterCommand === undefined));
 });
 
-test("members that only the asked observer does not reach count for the quorum, and nobody is told to replace them", () => {
+test("members that only the queried observer cannot reach count for the quorum, with no advice to replace them", () => {
   const seenWith = (clockAheadMs?: number) => {
     const links = ["a1", "a3"].map((id) => ({
       id,
@@ -124,12 +124,12 @@ test("members that only the asked observer does not reach count for the quorum, 
   assert.equal(seenWith().health, "unknown");
 });
 
-test("among members of etcd, which tell nothing at their peer ports, a learner that observes says who leads", () => {
+test("among etcd members, which send no reports on their peer ports, an observing learner's view of the leader counts", () => {
   const etcd = member(1, {}, { kind: "foreign", report: null, etcdVersion: "3.7.1" });
   assert.deepEqual(kinds(diagnoseMembers([etcd, member(2, { isObserver: true }, { isLearner: true })])), []);
 });
 
-test("a learner that observes is neither told to be promoted nor promoted by a plan", () => {
+test("an observing learner gets no advice to be promoted, and no plan promotes it", () => {
   const observer = member(4, { isObserver: true, leader: null, term: 1, version: "9" }, { isLearner: true });
   const members = [member(1), member(2), member(3), observer];
   assert.deepEqual(kinds(diagnoseMembers(members)), []);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Link, ReportedMember } from "../report.ts";
 import { diagnoseMembers, kinds, member, titles } from "../testing/reports.ts";
 
-/** Members 1 to `count`, with what each has found out about each other. */
+/** Returns members 1 to `count`, each with its probe results for the others. */
 function linked(count: number, linkOf: (from: number, to: number) => Partial<Link>): ReportedMember[] {
   const all = Array.from({ length: count }, (_, i) => i + 1);
   return all.map((from) => {
@@ -17,7 +17,7 @@ function withClocks(...clocksMs: number[]): string[] {
   return diagnoseMembers(members).findings.flatMap(({ kind, title }) => (kind === "clock" ? title : []));
 }
 
-test("the clock that differs from the majority's is named, whoever has measured", () => {
+test("the clock that differs from the majority is reported, whichever member measured it", () => {
   assert.deepEqual(withClocks(0, 400, 1000), []);
   assert.deepEqual(withClocks(-300_000, 0, 0), ["The clock of m1 is 5 min behind the other members'."]);
   assert.deepEqual(withClocks(0, 0, 2500), ["The clock of m3 is 2.5 s ahead of the other members'."]);
@@ -28,7 +28,7 @@ test("without a majority of clocks that agree, the two farthest apart are named"
   assert.deepEqual(withClocks(0, 5000, 10_000), ["The clock of m3 is 10.0 s ahead of that of m1."]);
 });
 
-test("round trips are held against the election timeout, and the advice has flags that suit them", () => {
+test("round trips are compared with the election timeout, and the advice has suitable flags", () => {
   const far = (ms: number) => diagnoseMembers(linked(3, (from, to) => ({ roundTripMs: from + to === 5 ? ms : 1 })));
   assert.deepEqual(kinds(far(100)), []);
   assert.deepEqual([far(150).health, kinds(far(150))], ["healthy", ["round-trip"]]);
@@ -44,7 +44,7 @@ test("round trips are held against the election timeout, and the advice has flag
   );
 });
 
-test("two members that both cannot reach the other are cut off, which takes the margin if one of them leads", () => {
+test("two members that cannot reach each other are a network partition, which costs the safety margin if one is the leader", () => {
   const cut = (isCut: (from: number, to: number) => boolean) =>
     kinds(diagnoseMembers(linked(3, (from, to) => ({ isCut: isCut(from, to) }))));
   assert.deepEqual(

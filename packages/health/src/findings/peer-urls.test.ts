@@ -12,7 +12,7 @@ test("a member that advertises another peer URL than the list has makes the clus
   assert.deepEqual(findings[0]!.commands, ["member update a2 --peer-urls=http://new:2380"]);
 });
 
-test("an address for a listed name is no finding while the others reach that name", () => {
+test("advertising an IP address for a listed DNS name is no finding while the other members reach that name", () => {
   const moved = member(2, { peerUrls: ["http://10.0.0.2:2380"] });
   const prober = member(1, { links: [{ id: "a2", isCut: false, clockAheadMs: 0 }] });
   assert.deepEqual(kinds(diagnoseMembers([prober, moved, member(3)])), []);

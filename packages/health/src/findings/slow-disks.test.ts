@@ -12,7 +12,7 @@ function writing(n: number, log: Partial<WriteTimes> = {}, database: Partial<Wri
   return member(n, { writes: { log: { ...fast, ...log }, database: { ...fast, ...database } } });
 }
 
-test("a leader with a slow log is told to hand over to the fastest voter, and a follower to be replaced", () => {
+test("a slow WAL leads to advice to transfer leadership to the fastest voter, or to replace a follower", () => {
   const seen = diagnoseMembers([writing(1, each(1500)), writing(2, each(8)), writing(3)]);
   assert.equal(seen.health, "degraded");
   assert.deepEqual(titles(seen), [
@@ -36,7 +36,7 @@ test("a slow disk is found without others to compare with, and when all are slow
   );
 });
 
-test("a disk that is only noticeable degrades the cluster if the others are ten times as fast", () => {
+test("a moderately slow disk degrades the cluster if the other members' disks are ten times as fast", () => {
   assert.equal(diagnoseMembers([writing(1), writing(2), writing(3, each(100))]).health, "degraded");
   const alike = diagnoseMembers([writing(1, each(20)), writing(2, each(20)), writing(3, each(100))]);
   assert.deepEqual([alike.health, kinds(alike)], ["healthy", ["slow-disk"]]);
@@ -69,7 +69,7 @@ test("an idle member is judged by its last writes, and after an hour that is a n
   assert.deepEqual([idle(600_000).health, idle(3_600_000).health], ["degraded", "healthy"]);
 });
 
-test("the database has wider limits than the log, and a member has one finding for both", () => {
+test("the database has higher latency thresholds than the WAL, and a member has one finding for both", () => {
   assert.deepEqual(kinds(diagnoseMembers([writing(1, {}, each(900))])), []);
   assert.match(
     titles(diagnoseMembers([writing(1, each(100), each(12_000))])).join(),
@@ -77,7 +77,7 @@ test("the database has wider limits than the log, and a member has one finding f
   );
 });
 
-test("a log that hangs takes the margin, and the cluster is down if the others are no majority", () => {
+test("a hanging WAL costs the safety margin, and the cluster is down if the other voters are not a quorum", () => {
   const hanging = writing(3, { pendingMs: 7000 });
   assert.deepEqual(titles(diagnoseMembers([writing(1), writing(2), hanging])), [
     "The WAL of m3 has been waiting for its disk for 7.0 s.",

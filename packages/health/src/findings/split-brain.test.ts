@@ -19,7 +19,7 @@ function seeing(other: ForeignCluster, third: ReportedMember = REFUSING): Return
   return diagnoseMembers([member(1, { foreignClusters: [other] }), member(2, { foreignClusters: [other] }), third]);
 }
 
-test("a lone cluster at a member's address is one finding, which advises replacing the member and no certificate", () => {
+test("a single-member cluster at a member's address is one finding, which advises replacing the member, not a certificate", () => {
   for (const third of [REFUSING, silent(3), silent(3, { kind: "foreign" })]) {
     const diagnosis = seeing(LONE, third);
     assert.deepEqual([kinds(diagnosis), diagnosis.quorum.reachable], [["split"], 2]);
@@ -40,7 +40,7 @@ test("one command is advised only where the reinstalled machine can have a crede
   assert.doesNotMatch(adviceWith({ certificates }), /rejoin/);
 });
 
-test("quarantined writes are one finding, which names the directory if a member tells it", () => {
+test("quarantined writes are one finding, which names the directory if a member reports it", () => {
   const rescue = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: 2 };
   const ends = { upTo: { term: 0, index: 0 }, lastEntry: { term: 2, index: 9 } };
   const record = { cause: "split", clusterId: "b", peerUrl: M3, revision: 5, rescue, ...ends } as const;
@@ -56,7 +56,7 @@ test("quarantined writes are one finding, which names the directory if a member 
   assert.equal(textWith({ ...record, leftAtMs: 2000 }).split("\n").length, 2);
 });
 
-test("nothing advises ending a cluster that has other members, or that a restore has made", () => {
+test("no finding advises dissolving a cluster that has other members or came from a restore", () => {
   assert.equal(seeing({ ...LONE, memberCount: 5 }).findings[0]!.clusterCommand, "replace m3 --with ADDRESS");
   const [restored] = seeing({ ...LONE, lineage: "successor" }).findings;
   assert.equal(restored!.clusterCommand, undefined);
@@ -79,7 +79,7 @@ test("a member whose peers all answer as one larger cluster is not advised to re
   );
 });
 
-test("a caller's word is a claim, for which nothing is to be run on this side", () => {
+test("a foreign caller's report is worded as a claim, with no command to run on this side", () => {
   const caller = { ...LONE, isCaller: true, memberCount: 3, peerUrl: "http://x:2380", claimedUrl: "http://m1:2380" };
   const { findings, quorum } = diagnoseMembers([member(1, { foreignClusters: [caller] })]);
   assert.deepEqual([findings.length, findings[0]!.clusterCommand, quorum.reachable], [1, undefined, 1]);

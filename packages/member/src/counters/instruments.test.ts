@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SampledTimes } from "./instruments.ts";
 
-test("one in 64 is timed and stands for those that follow, and each is counted once it has ended", () => {
+test("one operation in 64 is timed on behalf of those that follow, and each is counted when it ends", () => {
   let nowMs = 0;
   let readings = 0;
   const monotonicMs = (): number => {

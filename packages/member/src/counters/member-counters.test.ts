@@ -20,7 +20,7 @@ function countOf({ counts }: Histogram): number {
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
-test("operations are counted by what they are and how they end", async () => {
+test("applied operations are counted by type and success", async () => {
   const simulated = await SimulatedMember.serving();
   const { counters } = simulated.member;
   const before = new Set(counters.applied.operations.map(({ name }) => name));
@@ -34,13 +34,13 @@ test("operations are counted by what they are and how they end", async () => {
   const applied = counters.applied.operations.filter(({ name }) => !before.has(name));
   assert.deepEqual(
     applied.map(({ name, isSuccess, seconds }) => `${name} ${isSuccess} ${countOf(seconds)}`),
-    // A lease that is not there; to compact once more does no harm.
+    // One put fails for an unknown lease; the repeated compaction is harmless.
     ["Put false 1", "Put true 2", "Compaction true 2"],
   );
   assert.equal(simulated.member.state.store.counts.putBytes, 2 * (KEY.length + VALUE.length));
 });
 
-test("leases are counted as they are granted and revoked, with the time they live", async () => {
+test("granted and revoked leases are counted, with their TTLs", async () => {
   const simulated = await SimulatedMember.serving();
   const { counters } = simulated.member;
   simulated.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 5n, TTL: 60 });
@@ -50,7 +50,7 @@ test("leases are counted as they are granted and revoked, with the time they liv
   assert.deepEqual([counters.leasesGranted, counters.leasesRevoked, counters.leaseTtlSeconds.sum], [1, 1, 60]);
 });
 
-test("ranges are timed, and those of a revision that is gone are counted as refused", async () => {
+test("ranges are timed, and reads of a compacted revision are counted as rejected", async () => {
   const simulated = await SimulatedMember.serving();
   const { counters } = simulated.member;
   for (const range of [{}, {}, { rangeEnd: Buffer.from([0]) }, { revision: 99 }]) {
@@ -61,7 +61,7 @@ test("ranges are timed, and those of a revision that is gone are counted as refu
   assert.deepEqual([...timed, counters.rangesRefused], [2, 1, 1]);
 });
 
-test("what goes over all keys is timed: compactions, hashes, defragmentations", async () => {
+test("compactions, hashes and defragmentations are timed", async () => {
   const simulated = await SimulatedMember.serving();
   const { counters } = simulated.member;
   const { store } = simulated.member.state;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RecentWriteLatencies } from "./recent-write-latencies.ts";
 
-test("the last five writes are kept, stalls for five minutes, and the write under way is timed", () => {
+test("the last five writes are kept, stalls are kept for five minutes, and the write in progress is timed", () => {
   let nowMs = 1000;
   const writes = new RecentWriteLatencies({ monotonicMs: () => nowMs });
   assert.deepEqual(writes.times(null), { lastMs: [], idleMs: 0, pendingMs: 0, stallsMs: [] });

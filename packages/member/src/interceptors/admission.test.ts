@@ -1,4 +1,4 @@
-/** What a learner serves, what a client may call itself, and what `hasleader` asks for. */
+/** Tests of admission: what a learner serves, client API versions, and the `hasleader` metadata. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -48,7 +48,7 @@ async function withLearner(): Promise<{ cluster: SimulatedCluster; learner: Clus
   return { cluster, learner };
 }
 
-test("a learner answers its status and local reads, and nothing else", async () => {
+test("a learner serves Status and serializable reads, and nothing else", async () => {
   const { cluster, learner } = await withLearner();
   const served = [
     learner.send(RANGE, RangeRequest, { ...a, serializable: true }),
@@ -73,13 +73,13 @@ test("a learner answers its status and local reads, and nothing else", async () 
   assert.deepEqual([isLearner, leader, errors], [true, cluster.leader.id, []]);
 });
 
-test("a malformed range is refused by a learner as by any member", async () => {
+test("a learner rejects a malformed range like any other member", async () => {
   const { learner } = await withLearner();
   const call = learner.sendBytes(RANGE, Buffer.from([0xff]));
   assert.equal(call.status!.code, 13);
 });
 
-test("a stream that a learner refused hears nothing more, whatever is sent", async () => {
+test("a stream rejected by a learner ignores all further messages", async () => {
   const { learner } = await withLearner();
   const stream = learner.openStream(WATCH);
   stream.call.status = null;
@@ -100,7 +100,7 @@ test("a promoted learner serves everything", async () => {
   assert.equal(call.status!.code, 0);
 });
 
-test("at a member that is cut off, calls that ask for a leader are refused at once and others wait", async () => {
+test("on a partitioned member, calls that require a leader are rejected immediately and other calls wait", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   assert.equal(follower.send(RANGE, RangeRequest, { ...a, serializable: true }, asking(RANGE)).status!.code, 0);
@@ -116,7 +116,7 @@ test("at a member that is cut off, calls that ask for a leader are refused at on
   assert.equal(follower.openStream(WATCH).call.status, null);
 });
 
-test("a client whose version is no text is refused, unary and stream, on the leader and elsewhere", async () => {
+test("a client version that is not UTF-8 is rejected for unary calls and streams, on leader and followers", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const invalid = { code: 3, message: "etcdserver: invalid client api version" };
   const metadata = { "client-api-version": "3.\xff" };
@@ -128,7 +128,7 @@ test("a client whose version is no text is refused, unary and stream, on the lea
 });
 
 // covers: WT-18
-test("streams that ask for a leader end when there has been none for three election timeouts, others never", async () => {
+test("only streams that require a leader fail after three election timeouts without one", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const watch = follower.openStream(WATCH, asking(WATCH));
@@ -148,7 +148,7 @@ test("streams that ask for a leader end when there has been none for three elect
   assert.equal(follower.member.state.hub.watcherCount, 1);
 });
 
-test("a stream outlives a shorter time without a leader, however often", async () => {
+test("a stream survives any number of shorter periods without a leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const watch = follower.openStream(WATCH, asking(WATCH));
@@ -163,7 +163,7 @@ test("a stream outlives a shorter time without a leader, however often", async (
   assert.equal(watch.call.status, null);
 });
 
-test("the leader monitor rests while no stream requires a leader", async () => {
+test("the leader monitor's timer is off while no stream requires a leader", async () => {
   const cluster = await SimulatedCluster.serving(1);
   cluster.advance(1000);
   const before = cluster.platform.timerCount;
@@ -176,7 +176,7 @@ test("the leader monitor rests while no stream requires a leader", async () => {
   assert.equal(cluster.platform.timerCount, before);
 });
 
-test("locks and elections are refused by a learner and without a leader as every call is", async () => {
+test("locks and elections are rejected by a learner and without a leader, like every other call", async () => {
   const { learner } = await withLearner();
   const locking = learner.send("/v3lockpb.Lock/Lock", LockRequest, { name: a.key });
   const observing = learner.send("/v3electionpb.Election/Observe", LeaderRequest, { name: a.key });
@@ -194,7 +194,7 @@ test("locks and elections are refused by a learner and without a leader as every
   assert.deepEqual(late.status, NO_LEADER);
 });
 
-test("a version of the client's API that is not text is refused by leader and learner", async () => {
+test("a client API version that is not UTF-8 is rejected by leader and learner", async () => {
   const { cluster, learner } = await withLearner();
   const asking = (path: string, bytes: number[]): FakeCall =>
     new FakeCall(path, { "client-api-version": Buffer.from(bytes).toString("latin1") });
@@ -230,7 +230,7 @@ class Counted {
   }
 }
 
-test("calls are counted by type and by the version their client tells, unknown if it tells none", () => {
+test("calls are counted by type and client API version, or as unknown without a version", () => {
   const counted = new Counted();
   for (const version of ["3.7.1", "3.7.1", "3.6.0", "", undefined, undefined])
     assert.ok(counted.call("unary", version));
@@ -244,7 +244,7 @@ test("calls are counted by type and by the version their client tells, unknown i
   });
 });
 
-test("a version that is not UTF-8 is refused and not counted", () => {
+test("a version that is not UTF-8 is rejected and not counted", () => {
   const counted = new Counted();
   const wire = (text: string): string => Buffer.from(text).toString("latin1");
   assert.ok(counted.call("unary", wire("drei·sieben")));

@@ -1,5 +1,6 @@
 /**
- * Which callers the gate lets through, for every method that a member serves. Clients with made-up tokens can make a member keep only so much.
+ * Tests of which callers the auth interceptor admits, for every method, and of the limits on the memory that clients
+ * with forged tokens can use.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -32,7 +33,7 @@ const put = { requestPut: { key: key("b") } };
 const putOther = { requestPut: { key: key("x") } };
 const deepPutOther = { requestTxn: { failure: [putOther] } };
 
-/** Method, request as JSON, and what each caller is told. Lease 1 holds "b", lease 2 holds "x". */
+/** The method, the request as JSON, and each caller's expected error. Lease 1 holds "b", lease 2 holds "x". */
 const CASES: readonly [string, string, object, Expected][] = [
   ["KV/Range", "RangeRequest", { key: key("b") }, WHO_MAY_KEYS],
   ["KV/Range", "RangeRequest", { key: key("b"), serializable: true }, WHO_MAY_KEYS],
@@ -58,7 +59,7 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["KV/Txn", "TxnRequest", { success: [{ requestPut: { key: key("b"), lease: 2n } }] }, ROOT_ONLY],
   // Touches no key.
   ["KV/Txn", "TxnRequest", {}, NO_STRANGER],
-  // Only reads: answered without an entry.
+  // Read-only, so it is served without a Raft log entry.
   ["KV/Txn", "TxnRequest", { success: [{ requestRange: { key: key("b") } }] }, WHO_MAY_KEYS],
   ["KV/Txn", "TxnRequest", { failure: [{ requestRange: { key: key("x") } }] }, ROOT_ONLY],
   ["KV/Txn", "TxnRequest", { compare: [{ key: key("x") }] }, ROOT_ONLY],
@@ -124,7 +125,7 @@ const CASES: readonly [string, string, object, Expected][] = [
 interface Bench {
   readonly simulated: SimulatedMember;
   readonly users: AuthClient;
-  /** By user. */
+  /** The token of each user. */
   readonly tokens: Readonly<Record<"none" | "u" | "root", string>>;
 }
 
@@ -148,7 +149,7 @@ async function guarded(): Promise<Bench> {
   return { simulated, users, tokens };
 }
 
-/** The message of the auth error that the call ended with; "" if it ended otherwise. */
+/** Returns the message of the call's auth error; "" if the call had no auth error. */
 function objectionTo(
   simulated: SimulatedMember,
   path: string,
@@ -175,7 +176,7 @@ function objectionTo(
 }
 
 // covers: AU-11 (etcd#21549), SA-20, MV-01
-test("every method lets exactly those callers in that the table names", async () => {
+test("every method admits exactly the callers that the method table allows", async () => {
   const tried = new Set<string>();
   for (const [method, typeName, request, expected] of CASES) {
     const path = method.startsWith("/") ? method : `/etcdserverpb.${method}`;
@@ -199,7 +200,7 @@ test("every method lets exactly those callers in that the table names", async ()
 });
 
 // covers: SA-20
-test("a caller without credentials makes no entry of the log, no read round, and learns nothing of the quota", async () => {
+test("an unauthenticated caller causes no log entry and no ReadIndex round, and learns nothing about the quota", async () => {
   const { simulated } = await guarded();
   const { commitIndex } = simulated.member.consensus;
   const large = { key: key("b"), value: Buffer.alloc(3 * 1024 * 1024) };
@@ -233,7 +234,7 @@ test("a method without a row in the table cannot be served", async () => {
   );
 });
 
-test("while auth is off nobody needs anything, and tokens are not looked at", async () => {
+test("while auth is off no credentials are needed, and tokens are ignored", async () => {
   for (const [method, typeName, request] of CASES) {
     const path = `/etcdserverpb.${method}`;
     const simulated = await SimulatedMember.serving();
@@ -265,7 +266,7 @@ test("a watch is allowed exactly where a range of the same key and end is", asyn
     const caller = { user: "none", revision: null };
     const said = auth.authorize(caller, Access.Read, bytes, 0, from.length, from.length, bytes.length);
     assert.equal(read, said === null ? PASSES : DENIED);
-    // An empty range can't be watched, and is refused for that reason.
+    // An empty range cannot be watched, and is rejected for that reason.
     assert.ok(watched === read || watched === "mvcc: watcher range is empty", `${watched} is not ${read}`);
   });
   fc.assert(property, { numRuns: 100 });
@@ -275,7 +276,7 @@ const PUT = "/etcdserverpb.KV/Put";
 const WATCH = "/etcdserverpb.Watch/Watch";
 const RENEWALS = "/etcdserverpb.Lease/LeaseKeepAlive";
 const MIB = 1024 * 1024;
-/** A made-up token that could belong to a log-in whose entry has not arrived yet, so its check takes a while. */
+/** A forged token that could belong to a login not yet applied here, so its check has to wait. */
 const MADE_UP = "aaaaaaaaaaaaaaaa.1000000";
 const big = { key: Buffer.from("k"), value: Buffer.alloc(MIB) };
 const small = { key: Buffer.from("k") };
@@ -288,10 +289,10 @@ async function withAuth(): Promise<{ simulated: SimulatedMember; token: string }
   return { simulated, token: users.token! };
 }
 
-/** The connection by which strangers come. */
+/** The connection used by the calls with forged tokens. */
 const STRANGERS = new FakeCall("").connection;
 
-/** A call with a made-up token. */
+/** Returns a call with a forged token. */
 function strangersCall(path: string): FakeCall {
   const call = callWith(path, MADE_UP);
   Object.defineProperty(call, "connection", { value: STRANGERS });
@@ -305,7 +306,7 @@ function putBy(simulated: SimulatedMember, token: string, request: Init<PutReque
   return call;
 }
 
-test("16 MiB wait for their callers, of all calls together; the next call is one too many, and known callers go on", async () => {
+test("at most 16 MiB of requests wait for token resolution; the next is rejected, and known callers are unaffected", async () => {
   const { simulated, token } = await withAuth();
   const waiting = Array.from({ length: 15 }, () => putBy(simulated, MADE_UP));
   for (const call of waiting) assert.equal(call.status, null);
@@ -326,7 +327,7 @@ test("16 MiB wait for their callers, of all calls together; the next call is one
   for (let i = 0; i < 15; i++) assert.equal(putBy(simulated, MADE_UP).status, null, "nor do those that were told");
 });
 
-test("streams share the room, and one that ends gives its part back", async () => {
+test("streams share the request buffer, and a closed stream frees its part", async () => {
   const { simulated } = await withAuth();
   const key = Buffer.alloc(MIB);
   const watch = (): FakeCall => {
@@ -350,7 +351,7 @@ test("a stream whose token is being checked is paused, and all its messages are 
   assert.deepEqual([stream.call.isOpen, stream.call.messages.length], [true, 5000]);
 });
 
-test("a caller whose token can't even wait to be checked is told of too many requests, not of a bad token", async () => {
+test("a token that cannot be queued for checking gives too many requests, not invalid token", async () => {
   const { simulated, token } = await withAuth();
   const waiting = Array.from({ length: 1023 }, () => simulated.send(PUT, PutRequest, small, strangersCall(PUT)));
   const stream = simulated.openStream(RENEWALS, strangersCall(RENEWALS));
@@ -361,7 +362,7 @@ test("a caller whose token can't even wait to be checked is told of too many req
   assert.equal(putBy(simulated, token, small).status!.code, 0);
 });
 
-test("a user whose log-in has not arrived here yet finds room among strangers, who lose theirs", async () => {
+test("a user whose login is not applied here yet evicts calls with forged tokens from a full buffer", async () => {
   const { simulated, token } = await withAuth();
   const strangers = Array.from({ length: 1100 }, (_, i) => {
     return simulated.send(PUT, PutRequest, i < 15 ? big : small, strangersCall(PUT));
@@ -372,7 +373,7 @@ test("a user whose log-in has not arrived here yet finds room among strangers, w
   assert.equal(putBy(simulated, token, small).status!.code, 0);
 });
 
-test("the owner of a waiting call is told of its end, and owns it again afterwards", () => {
+test("the owner of a buffered call is notified of its cancellation, and is restored after the wait", () => {
   const requestBuffer = new RequestBuffer();
   const call = new FakeCall(WATCH);
   const heard: string[] = [];

@@ -1,4 +1,4 @@
-/** Streams that stay open while rights change: watches and RangeStream. */
+/** Tests of watches and RangeStreams that stay open while permissions change. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, PermissionType } from "@quorate/api";
@@ -15,7 +15,7 @@ const DENIED = ERRORS.PermissionDenied.message;
 const INVALID = ERRORS.InvalidAuthToken.message;
 const A = { key: Buffer.from("a"), rangeEnd: Buffer.from("b") };
 
-/** Each change, and the error with which it ends ann's streams of the range A; undefined if they go on. */
+/** Each auth change, and the error with which it fails ann's streams of range A; undefined if they continue. */
 const CHANGES: Readonly<Record<string, readonly [(root: AuthClient) => unknown, string | undefined]>> = {
   "another user is added": [(root) => root.add("bob"), undefined],
   "authentication is switched off": [
@@ -94,7 +94,7 @@ function shown(member: SimulatedMember, root: AuthClient, stream: FakeStream): s
 for (const [name, [change, error]] of Object.entries(CHANGES)) {
   const fate = error === undefined ? "goes on" : "ends";
 
-  test(`a watch that requires its rights ${fate} when ${name}`, async () => {
+  test(`a watch with hasrights ${fate} when ${name}`, async () => {
     const [member, root] = await withAnn();
     root.enable();
     const stream = watch(member, new FakeCall(WATCH, { token: root.logIn("ann"), [REQUIRE_PERMISSIONS]: "true" }));
@@ -105,7 +105,7 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
     assert.equal(member.member.permissionRecheck.count, 0);
   });
 
-  test(`a slow RangeStream that requires its rights ${fate} when ${name}`, async () => {
+  test(`a slow RangeStream with hasrights ${fate} when ${name}`, async () => {
     const [member, root] = await withAnn();
     root.enable();
     const keyCount = 40;
@@ -127,7 +127,7 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
   });
 }
 
-test("a member that rechecks all watches cancels only the watchers that have lost their rights; by default none is", async () => {
+test("a member that rechecks all watches cancels only the watchers that lost permission; by default none is cancelled", async () => {
   for (const reviewsWatches of [true, false]) {
     const [member, root] = await withAnn({ reviewsWatches });
     root.enable();
@@ -137,7 +137,7 @@ test("a member that rechecks all watches cancels only the watchers that have los
   }
 });
 
-test("when authentication is switched on, an open watch goes on only by its certificate, whatever the user's password", async () => {
+test("when auth is enabled, an open watch continues only if it has a client certificate, whatever the user's password", async () => {
   const [member, root] = await withAnn({ trustsCertificateNames: true });
   const streams = [{}, { token: "made.1" }, {}].map((metadata) =>
     watch(member, new FakeCall(WATCH, { ...metadata, [REQUIRE_PERMISSIONS]: "true" })),

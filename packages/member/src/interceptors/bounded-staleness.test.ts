@@ -1,4 +1,4 @@
-/** Reads and watches that say how old their answers may be, at followers and observers of whole clusters. */
+/** Tests of bounded staleness for reads and watches, on followers and observers of simulated clusters. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { AGE, ERRORS, MAX_AGE, MIN_REVISION, PermissionType, StatusCode } from "@quorate/api";
@@ -57,7 +57,7 @@ function assertBehind(call: FakeCall, why: RegExp): void {
 }
 
 for (const kind of ["follower", "observer"] as const) {
-  test(`a cut-off ${kind} answers within the bound, then refuses, and answers again when it is back`, async () => {
+  test(`a partitioned ${kind} serves reads within the bound, then rejects them, and serves again after reconnecting`, async () => {
     const { cluster, machine, put } = await served(kind);
     put("1");
     const first = read(machine, { [MAX_AGE]: "0" });
@@ -92,7 +92,7 @@ for (const kind of ["follower", "observer"] as const) {
     assert.equal(valueIn(again), "2");
   });
 
-  test(`a watch on a cut-off ${kind} ends when its bound has passed, and one without a bound stays`, async () => {
+  test(`a watch on a partitioned ${kind} fails when its bound is exceeded, and a watch without a bound stays open`, async () => {
     const { cluster, machine } = await served(kind);
     const [tight, loose, free] = [TWO_SECONDS, { [MAX_AGE]: "1m" }, {}].map((each) => watch(machine, each).call);
     cluster.advance(10_000);
@@ -107,7 +107,7 @@ for (const kind of ["follower", "observer"] as const) {
   });
 }
 
-test("a steady flow of reads costs about one round per bound, and only the first one waits", async () => {
+test("a steady flow of reads costs about one ReadIndex round per bound, and only the first read waits", async () => {
   const { cluster, machine } = await served();
   for (let i = 0; i < 300; i++) {
     const call = read(machine, TWO_SECONDS);
@@ -118,7 +118,7 @@ test("a steady flow of reads costs about one round per bound, and only the first
   assert.equal(machine.member.consensus.readRounds.count, 10);
 });
 
-test("a revision is waited for, and one that the cluster does not have is refused after one round", async () => {
+test("a read waits for its minimum revision, and a future revision is rejected after one ReadIndex round", async () => {
   const { cluster, machine, put } = await served();
   cluster.partition(machine);
   const revision = put("1");
@@ -132,7 +132,7 @@ test("a revision is waited for, and one that the cluster does not have is refuse
   assert.deepEqual(future.status, { code: StatusCode.OutOfRange, message: ERRORS.FutureRevision.message });
 });
 
-test("a lone voter has no age, and knows a future revision at once", async () => {
+test("a sole voter has zero staleness, and rejects a future revision immediately", async () => {
   const { leader } = await SimulatedCluster.serving(1);
   assert.equal(read(leader, { [MAX_AGE]: "0s" }).headers[AGE], "0s");
   assert.equal(read(leader, { [MIN_REVISION]: "2" }).status?.code, StatusCode.OutOfRange);
@@ -151,7 +151,7 @@ test("a machine that was suspended does not trust its monotonic clock", async (t
   assert.equal(call.headers[AGE], "0s");
 });
 
-test("streams of ranges and transactions that read are bounded, and writes are not", async () => {
+test("bounds apply to RangeStream and read-only transactions, but not to writes", async () => {
   const { cluster, machine } = await served();
   cluster.partition(machine);
   const stream = "/etcdserverpb.KV/RangeStream";
@@ -166,7 +166,7 @@ test("streams of ranges and transactions that read are bounded, and writes are n
   assert.equal(write.status, null);
 });
 
-test("what is no bound is refused with what to write", async () => {
+test("a malformed bound is rejected with the expected format", async () => {
   const { cluster, machine } = await served();
   const refusal = (metadata: Metadata) => {
     const [call, { call: stream }] = [read(machine, metadata), watch(machine, metadata)];
@@ -183,7 +183,7 @@ test("what is no bound is refused with what to write", async () => {
   assert.equal(valueIn(typed), "");
 });
 
-test("who may not read a key does not get to wait, and a token that ends during the wait does not count", async () => {
+test("a caller without read permission may not wait, and a token revoked during the wait is rejected", async () => {
   const { cluster, machine } = await served();
   const on = (each: ClusterMachine) =>
     new AuthClient({ send: each.send.bind(each), settle: () => cluster.advance(100) });
@@ -204,7 +204,7 @@ test("who may not read a key does not get to wait, and a token that ends during 
   assert.ok(stream.received(WatchResponse)[0]!.canceled);
 });
 
-test("a watch from now on begins behind its revision, and later messages keep their order", async () => {
+test("a watch without a start revision starts after the minimum revision, and later messages keep their order", async () => {
   const { cluster, machine, put } = await served();
   cluster.partition(machine);
   const revision = put("1");
@@ -223,7 +223,7 @@ test("a watch from now on begins behind its revision, and later messages keep th
   ]);
 });
 
-test("a thousand watches share their rounds, and outlast an election and clients that do not read", async () => {
+test("a thousand watches share ReadIndex rounds, and survive an election and clients that do not read", async () => {
   const { cluster, machine, put } = await served();
   const calls = Array.from({ length: 1000 }, () => watch(machine, { [MAX_AGE]: "4s" }).call);
   for (const call of calls) call.isReading = false;
@@ -240,7 +240,7 @@ test("a thousand watches share their rounds, and outlast an election and clients
   assert.equal(machine.member.consensus.readRounds.count, count);
 });
 
-test("the copies of waiting requests have a limit, and a member that stops ends the waits", async () => {
+test("buffered requests have a size limit, and a stopping member fails the waiting calls", async () => {
   const { cluster, machine } = await served();
   cluster.partition(machine);
   const large = { key: Buffer.alloc(1_000_000, "k"), serializable: true };

@@ -1,4 +1,4 @@
-/** Calls and health checks that require a leader, while there is none. The election timeout is 1000 ms. */
+/** Tests of calls and health checks that require a leader while there is none. The election timeout is 1000 ms. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -32,7 +32,7 @@ function read(machine: ClusterMachine, call: FakeCall = asking(RANGE)): FakeCall
   return machine.send(RANGE, RangeRequest, { key, serializable: true }, call);
 }
 
-/** A follower that has just lost its leader, and finds no other. */
+/** Returns a partitioned follower that has just lost its leader. */
 async function cutOff(): Promise<{ cluster: SimulatedCluster; follower: ClusterMachine }> {
   const cluster = await SimulatedCluster.serving(3);
   const follower = cluster.followers[0]!;
@@ -49,7 +49,7 @@ function killLeader(cluster: SimulatedCluster): void {
   cluster.settle();
 }
 
-test("calls and streams that come during a failover are served by the next leader, in their order", async () => {
+test("calls and streams that arrive during a failover are served in order under the next leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { followers } = cluster;
   killLeader(cluster);
@@ -94,7 +94,7 @@ test("an observer lets calls wait out a failover, too", async () => {
   assert.deepEqual(call.status, { code: 0, message: "" });
 });
 
-test("health checks wait out a failover, also one whose read the old leader never answered", async () => {
+test("health checks wait out a failover, even if the old leader never answered their read", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const condition = memberStatusOf(cluster.followers[0]!.member, { render: () => "", checked: () => {} });
   const heard: unknown[] = [];
@@ -106,7 +106,7 @@ test("health checks wait out a failover, also one whose read the old leader neve
   assert.deepEqual(heard, [true, null]);
 });
 
-test("two election timeouts after the loss of the leader all that waits fails, and later calls fail at once", async () => {
+test("two election timeouts after losing the leader, all waiting calls fail, and later calls fail immediately", async () => {
   const { cluster, follower } = await cutOff();
   const early = read(follower);
   cluster.advance(1800);
@@ -124,7 +124,7 @@ test("two election timeouts after the loss of the leader all that waits fails, a
   }
 });
 
-test("a call hears of the missing leader while half of its time is left", async () => {
+test("a call fails with no leader while half of the time to its deadline is left", async () => {
   const { cluster, follower } = await cutOff();
   const deadlineMs = follower.member.options.clock.monotonicMs() + 1000;
   const call = read(follower, Object.assign(asking(RANGE), { deadlineMs }));
@@ -145,7 +145,7 @@ test("a write that was cancelled while it waited is never made", async () => {
   assert.equal(follower.member.state.store.revision, revision);
 });
 
-test("the number of waiting calls has a limit, and cancelled calls give their places up", async () => {
+test("the number of waiting calls is limited, and cancelled calls free their slots", async () => {
   const { cluster, follower } = await cutOff();
   const calls = Array.from({ length: LEADER_WAITS_MAX }, () => read(follower));
   assert.ok(calls.every(({ isOpen }) => isOpen));

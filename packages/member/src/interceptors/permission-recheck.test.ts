@@ -4,7 +4,7 @@ import type { WorkBudget } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { PermissionRecheck, type RecheckedStream } from "./permission-recheck.ts";
 
-/** A stream with so many ranges to judge. */
+/** A fake stream with a given number of ranges to recheck. */
 class Stream implements RecheckedStream {
   isHeld = false;
   reviewedCount = 0;
@@ -39,7 +39,7 @@ function scene(counts: readonly number[]): { world: ManualPlatform; review: Perm
   return { world, review, streams };
 }
 
-test("everything is held at once, and reviewed over several turns", () => {
+test("all streams are held immediately, and rechecked over several turns", () => {
   const { world, review, streams } = scene([600, 600, 3000, 1]);
   review.changed();
   const held: number[] = [];
@@ -52,7 +52,7 @@ test("everything is held at once, and reviewed over several turns", () => {
   );
 });
 
-test("when rights change in every turn, all streams still get their turns alike", () => {
+test("when permissions change in every turn, all streams are still rechecked equally often", () => {
   const { world, review, streams } = scene(Array.from({ length: 10 }, () => 500));
   for (let i = 0; i < 50; i++) {
     review.changed();
@@ -62,13 +62,13 @@ test("when rights change in every turn, all streams still get their turns alike"
   assert.deepEqual([...counts], [10]);
 });
 
-test("a stream that ends during its review is forgotten, and the others are reviewed", () => {
+test("a stream that closes during its recheck is dropped, and the others are rechecked", () => {
   const { world, review, streams } = scene([1500, 1, 1]);
   review.changed();
   world.runTurn();
   review.remove(streams[0]!);
   while (world.runTurn()) {
-    // Until everything is reviewed.
+    // Run until all streams are rechecked.
   }
   assert.deepEqual(
     streams.map(({ isHeld }) => isHeld),

@@ -1,4 +1,7 @@
-/** The reads of all clients together have a limit in each turn of the loop, whatever they ask and however soon they give up. */
+/**
+ * Tests that all clients' reads share one time budget per event-loop turn, for any kind of read and however early they
+ * are cancelled.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -38,7 +41,7 @@ function callOn(connection: ServerPeer, path = RANGE): FakeCall {
   return call;
 }
 
-test("a client that gives up its reads early keeps no other client waiting for them", async () => {
+test("reads that a client cancels early do not delay other clients", async () => {
   const simulated = await withSlowReads();
   const { counts } = simulated.member.state.store;
   const before = counts.ranges;
@@ -57,7 +60,7 @@ test("a client that gives up its reads early keeps no other client waiting for t
   assert.equal(counts.ranges - before, 3, "nothing is read for calls that have ended");
 });
 
-test("every read that takes time waits when a turn has none left, and is answered in a later one", async () => {
+test("every expensive read is queued when a turn's time budget is used up, and served in a later turn", async () => {
   const simulated = await withSlowReads();
   const { member } = simulated;
   const reads: [string, () => FakeCall][] = [

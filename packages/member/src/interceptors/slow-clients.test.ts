@@ -1,6 +1,6 @@
 /**
- * Clients that stop reading for a while and then go on, as on a suspended machine, in a starved container or with storage that
- * stalls. The client and the server are joined by a wire that the tests can stop.
+ * Tests of clients that stop reading for a while and then resume, as on a suspended machine, in a starved container or
+ * with stalled storage. The client and the server are connected by a fake connection that the tests can pause.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -33,7 +33,7 @@ async function connected(): Promise<{ simulated: SimulatedMember } & Joined> {
   return { simulated, ...joined(simulated.platform, simulated.methods) };
 }
 
-/** Lets the client's machine take nothing for a long time, and runs `meanwhile` during it. */
+/** Stops the client from receiving for a long time, and runs `meanwhile` during the pause. */
 function sleeping({ simulated, wires }: { simulated: SimulatedMember } & Joined, meanwhile: () => void): void {
   const [, far] = wires[0]!;
   far.isStalled = true;
@@ -49,7 +49,7 @@ function put(simulated: SimulatedMember, key: string, valueBytes: number): void 
   simulated.settle();
 }
 
-test("watches whose client sleeps get every event, in order, and none is ended", async () => {
+test("watches of a suspended client get every event in order, and none is cancelled", async () => {
   const scene = await connected();
   const { simulated, client } = scene;
   const watches = Array.from({ length: 120 }, () => new Reader());
@@ -73,7 +73,7 @@ test("watches whose client sleeps get every event, in order, and none is ended",
   assert.equal(scene.wires.length, 1, "on the same connection");
 });
 
-test("a snapshot whose client sleeps in the middle arrives whole", async () => {
+test("a snapshot arrives intact although its client is suspended in the middle", async () => {
   const scene = await connected();
   const { simulated, client } = scene;
   for (let i = 0; i < 100; i++) put(simulated, `k${i}`, 50_000);

@@ -16,7 +16,7 @@ function listedAt({ member }: ClusterMachine) {
   return observerReportOf(member).observers!.listed;
 }
 
-test("a member reports whom an observer follows, and which members it does not reach", async () => {
+test("a member reports an observer's source, and which members the observer cannot reach", async () => {
   const { cluster, observer } = await observed();
   const [lost, other] = cluster.followers as [ClusterMachine, ClusterMachine];
   observer.unreached.add(lost);
@@ -28,7 +28,7 @@ test("a member reports whom an observer follows, and which members it does not r
   );
 });
 
-test("an observer that is cut off knows for how long, and members remember it until it is back", async () => {
+test("a partitioned observer reports its lag, and members remember it until it reconnects", async () => {
   const { cluster, observer } = await observed();
   cluster.partition(observer);
   cluster.advance(15_000);
@@ -45,7 +45,7 @@ test("an observer that is cut off knows for how long, and members remember it un
   );
 });
 
-test("an observer that stops in order says goodbye to every member", async () => {
+test("an observer announces a clean shutdown to every member", async () => {
   const { cluster, observer } = await observed();
   observer.member.prepareStop(0, () => observer.member.stop(() => {}));
   cluster.advance(100);
@@ -55,7 +55,7 @@ test("an observer that stops in order says goodbye to every member", async () =>
   );
 });
 
-test("departures are remembered for an hour, up to a number, and until one of that name and address comes", () => {
+test("disconnected observers are remembered for an hour, up to a limit, or until the same name and address reconnects", () => {
   const departures = new DisconnectedObservers(2);
   const helloOf = (id: bigint, name: string) => ObserverHello.decode(ObserverHello.encode({ id, name }));
   for (const id of [1n, 2n, 3n]) {

@@ -1,4 +1,4 @@
-/** Observers beside whole members, on lines in memory. */
+/** Tests of observers with simulated members, over in-memory replication streams. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -31,7 +31,7 @@ import { containsPosition, positionOf } from "./divergence-check.ts";
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
 const KEY = Buffer.from("k");
-/** The log forgets its entries soon, so that whoever lags needs a database. */
+/** Options that compact the Raft log quickly, so that a lagging observer needs a database transfer. */
 const FORGETFUL = { snapshotCatchupEntries: 2, snapshotCount: 2 };
 
 async function observed(settings = {}, memberCount = 3) {
@@ -63,7 +63,7 @@ function watch(cluster: SimulatedCluster, machine: ClusterMachine) {
     stream.received(WatchResponse).flatMap(({ events }) => events.map(({ kv }) => Buffer.from(kv!.value).toString()));
 }
 
-test("an observer takes writes, leases and linearizable reads, and no member counts it", async () => {
+test("an observer serves writes, leases and linearizable reads, and is in no member's configuration", async () => {
   const { cluster, observer } = await observed();
   const events = watch(cluster, observer);
   assert.equal(put(cluster, observer, "1").header?.memberId, observer.id);
@@ -84,7 +84,7 @@ test("an observer takes writes, leases and linearizable reads, and no member cou
   );
 });
 
-test("observers spread over the followers, and leave one that has become the leader", async () => {
+test("observers spread over the followers, and switch away from a source that becomes the leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const observers = [];
   for (let i = 0; i < 8; i++) observers.push(await cluster.observe(`o${i}`));
@@ -97,7 +97,7 @@ test("observers spread over the followers, and leave one that has become the lea
   assert.ok(observers.every((each) => cluster.followers.includes(sourceOf(cluster, each))));
 });
 
-test("a member never names its old leader for a term that it has only just entered", async () => {
+test("a member never reports its old leader for a term that it has just entered", async () => {
   const { cluster, observer } = await observed();
   const [follower, candidate] = cluster.followers as [ClusterMachine, ClusterMachine];
   const { term } = observer.member.consensus;
@@ -110,11 +110,11 @@ test("a member never names its old leader for a term that it has only just enter
   assert.equal(observer.member.consensus.term, term);
 });
 
-test("a linearizable read waits for the source, and then for another one, but never shows what is old", async () => {
+test("a linearizable read waits for the source, then for another source, and never returns stale data", async () => {
   const { cluster, observer } = await observed();
   const events = watch(cluster, observer);
   const source = sourceOf(cluster, observer);
-  // The source goes on hearing heartbeats, so nothing but its lag tells against it.
+  // The source still receives heartbeats, so only its replication lag disqualifies it.
   cluster.isLost = ({ to, entries }) => to === source.id && entries.length > 0;
   put(cluster, cluster.leader, "new");
   const read = observer.send(RANGE, RangeRequest, { key: KEY });
@@ -135,7 +135,7 @@ test("an observer that cannot reach the leader writes and reads through a follow
   assert.equal(get(cluster, observer), "through");
 });
 
-test("a write that is lost with its leader takes effect once under the next", async () => {
+test("a write lost in a leader failure is applied exactly once under the next leader", async () => {
   const { cluster, observer } = await observed();
   cluster.partition(cluster.leader);
   const call = observer.send(PUT, PutRequest, { key: KEY, value: KEY });
@@ -144,7 +144,7 @@ test("a write that is lost with its leader takes effect once under the next", as
   assert.equal(cluster.call(observer, RANGE, RangeRequest, { key: KEY }, RangeResponse).kvs[0]?.version, 1);
 });
 
-test("an observer that is cut off serves what it has, refuses the rest, and catches up by a database", async () => {
+test("a partitioned observer serves its local data, rejects other requests, and catches up by a database transfer", async () => {
   const { cluster, observer } = await observed(FORGETFUL);
   const events = watch(cluster, observer);
   put(cluster, observer, "0");
@@ -165,7 +165,7 @@ test("an observer that is cut off serves what it has, refuses the rest, and catc
   assert.deepEqual(events(), ["0", ...values]);
 });
 
-test("an observer asks one member after the other for a database, the leader too", async () => {
+test("an observer tries each member in turn as a database donor, including the leader", async () => {
   const cluster = await SimulatedCluster.serving(3, FORGETFUL, { snapshotHoldMs: 0 });
   for (let i = 0; i < 20; i++) put(cluster, cluster.leader, `${i}`);
   cluster.advance(1000);
@@ -183,7 +183,7 @@ for (const [name, snapshotHoldMs, observerCount] of [
   ["while the member gives a newer one to another", 30_000, 2],
 ] as const) {
   // covers: SN-05
-  test(`an observer that reads a database ${name} needs no second one`, async () => {
+  test(`an observer that loads a database ${name} needs no second transfer`, async () => {
     const cluster = await SimulatedCluster.serving(1, FORGETFUL, { snapshotHoldMs });
     const write = (ms: number): void => {
       for (let i = 0; i < ms / 100; i++) {
@@ -223,7 +223,7 @@ test("an observer stays with a source whose entries take seconds to arrive", asy
   assert.equal(sources.size, 1);
 });
 
-test("an observer knows that it is behind while its only member's standing waits behind entries", async () => {
+test("an observer reports lag while its only member's status is queued after entries", async () => {
   const { cluster, observer } = await observed({}, 1);
   cluster.partition(observer);
   cluster.advance(11_000);
@@ -238,7 +238,7 @@ test("an observer knows that it is behind while its only member's standing waits
   assert.deepEqual([upstream.entriesBehind, upstream.behindMs], [0, 0]);
 });
 
-test("observers that were started at once from copies of one directory get each its own answer", async () => {
+test("observers started together from copies of one data directory each get their own response", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const copies = [await cluster.observe("o1"), await cluster.observe("o1")];
   cluster.advance(300);
@@ -265,7 +265,7 @@ test("an observer that has lost all members tries the seeds as they change", asy
   put(cluster, observer, "found");
 });
 
-test("a member sends an observer that stores nothing no more than a window, and goes on writing", async () => {
+test("a member sends at most one window to an observer that stores nothing, and keeps accepting writes", async () => {
   const { cluster, observer } = await observed({}, 1);
   const { member } = cluster.leader;
   const before = member.consensus.appliedIndex;
@@ -299,7 +299,7 @@ test("an observer follows the cluster through the replacement of every member", 
   assert.equal(sourceOf(cluster, observer), second);
 });
 
-test("the members' quota holds for writes through an observer, and the observer's own does not", async () => {
+test("the members' quota applies to writes through an observer, and the observer's own quota does not", async () => {
   const cluster = await SimulatedCluster.serving(3, { quotaBytes: 300_000 });
   const observer = await cluster.observe("o1", { quotaBytes: 1000 });
   cluster.advance(300);
@@ -316,7 +316,7 @@ test("the members' quota holds for writes through an observer, and the observer'
   assert.deepEqual(alarms(), []);
 });
 
-test("an observer with another limit of learners than the cluster's takes no entry, and names the flag", async () => {
+test("an observer with a different learner limit than the cluster accepts no entry, and names the flag", async () => {
   const cluster = await SimulatedCluster.serving(3, { maxLearners: 3 });
   const observer = await cluster.observe("o1", { maxLearners: 1 });
   cluster.advance(3000);
@@ -329,7 +329,7 @@ for (const [name, putCount] of [
   ["as many entries", 5],
   ["more entries", 9],
 ] as const) {
-  test(`an observer takes nothing from a cluster that was begun again under the same id and has ${name}`, async () => {
+  test(`an observer accepts nothing from a cluster that was re-created with the same ID and has ${name}`, async () => {
     const { cluster, observer } = await observed({}, 1);
     for (let i = 0; i < 5; i++) put(cluster, cluster.leader, "old");
     const again = await SimulatedCluster.serving(1);
@@ -350,7 +350,7 @@ for (const [name, putCount] of [
   });
 }
 
-test("an observer that is ahead of a cluster that was begun again finds that out through a follower", async () => {
+test("an observer that is ahead of a re-created cluster detects that through a follower", async () => {
   const { cluster, observer } = await observed();
   cluster.leader.member.consensus.transferLeadership(cluster.followers[0]!.id);
   cluster.advance(300);
@@ -369,7 +369,7 @@ test("an observer that is ahead of a cluster that was begun again finds that out
   assert.equal((observer.failure as { kind?: string } | null)?.kind, "ObserverDiverged");
 });
 
-test("a history with more new revisions than new entries does not lead through an observer's position", async () => {
+test("a history with more new revisions than new entries does not contain an observer's position", async () => {
   const { cluster, observer } = await observed({}, 1);
   put(cluster, observer, "1");
   const historyOf = ({ resources: deps, member }: ClusterMachine) => ({
@@ -385,7 +385,7 @@ test("a history with more new revisions than new entries does not lead through a
   assert.ok(!containsPosition(raised, position));
 });
 
-test("a learner that was started as an observer serves what other learners refuse", async () => {
+test("a learner started as an observer serves the requests that other learners reject", async () => {
   const cluster = await SimulatedCluster.serving(1, { observes: true });
   cluster.advance(6000);
   const request = { peerURLs: [peerUrlOf("m2")], isLearner: true };

@@ -4,7 +4,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import fc from "fast-check";
 import { FairQueue } from "./fair-queue.ts";
 
-/** Always draws the last place. */
+/** A fake random source that always picks the last index. */
 const LAST = { below: (bound: number) => bound - 1 };
 
 function queueOf(max: number, maxPerOwner: number): FairQueue<string> {
@@ -17,7 +17,7 @@ function drained(queue: FairQueue<string>): string[] {
   return items;
 }
 
-test("queues take turns, each in the order its items came", () => {
+test("queues are served round-robin, each in FIFO order", () => {
   const queue = queueOf(100, 100);
   for (const item of ["a1", "a2", "a3", "b1", "c1", "c2"]) queue.add(item[0]!, item);
   queue.add(null, "null");
@@ -26,7 +26,7 @@ test("queues take turns, each in the order its items came", () => {
   assert.deepEqual(drained(queue), ["b1", "c1", "null", "a2", "d1", "c2", "a3"]);
 });
 
-test("in a full queue a newcomer takes the place of one drawn by lot", () => {
+test("in a full queue, a new item evicts a randomly chosen item", () => {
   const queue = queueOf(100, 3);
   for (const item of ["a1", "a2", "a3"]) assert.equal(queue.add("a", item), null);
   assert.equal(queue.add("a", "a4"), "a3");
@@ -35,7 +35,7 @@ test("in a full queue a newcomer takes the place of one drawn by lot", () => {
   assert.deepEqual(drained(queue).slice(0, 5), ["a1", "b1", "null", "a2", "null"]);
 });
 
-test("when all places are taken the longest queue gives one up, and no owner loses the only one", () => {
+test("at the total limit, an item of the longest queue is evicted, and no owner loses its only item", () => {
   const queue = queueOf(4, 3);
   for (const item of ["a1", "a2", "b1", "c1"]) assert.equal(queue.add(item[0]!, item), null);
   assert.equal(queue.add("d", "d1"), "a2");
@@ -44,13 +44,13 @@ test("when all places are taken the longest queue gives one up, and no owner los
   assert.deepEqual(drained(queue), ["a1", "b1", "c1", "d1"]);
 });
 
-test("an item gets its turn sooner or later, however its owner's queue is flooded", () => {
+test("an item is eventually served, however its owner's queue is flooded", () => {
   const random = new SeededRandom(7);
   const queue = new FairQueue<string>({ max: 4096, maxPerOwner: 64, random, sourceOf: () => null });
   let served = 0;
   for (let i = 0; i < 100; i++) {
     queue.add("bob", "right");
-    // Ten guesses for each that is checked.
+    // Ten bogus logins arrive for each one that is served.
     for (let turn = 0; turn < 64; turn++) {
       for (let guess = 0; guess < 10; guess++) queue.add("bob", "guess");
       if (queue.next() === "right") served++;
@@ -59,7 +59,7 @@ test("an item gets its turn sooner or later, however its owner's queue is floode
   assert.ok(served >= 3, `${served} of 100`);
 });
 
-test("the only item of a source keeps its place, however many come from another", () => {
+test("a source's only item is not evicted, however many items another source adds", () => {
   const sourceOf = (item: string): string => item[0]!;
   const queue = new FairQueue<string>({ max: 4096, maxPerOwner: 4, random: new SeededRandom(3), sourceOf });
   for (const item of ["x1", "y1", "a1", "y2"]) queue.add("bob", item);
@@ -77,13 +77,13 @@ test("neither many names on one connection nor many connections for one name kee
   assert.ok(served.includes("alice's right"), "behind 60 connections, each with a turn");
 });
 
-test("without a lot, the newest of whoever has the most leaves", () => {
+test("without a random source, the newest item of the heaviest client is evicted", () => {
   const queue = new FairQueue<string>({ max: 4, sourceOf: () => null });
   for (const item of ["a1", "a2", "a3", "b1"]) queue.add(item[0]!, item);
   assert.deepEqual([queue.add("a", "a4"), queue.add("c", "c1"), queue.add("b", "b2")], ["a4", "a3", "b2"]);
 });
 
-test("for any history, what was added was served, displaced, removed, or waits, once, within the limits", () => {
+test("for any history, each added item is served, evicted, removed or still queued, exactly once and within the limits", () => {
   const owner = fc.constantFrom("a", "b", "c", null);
   const step = fc.oneof(
     { weight: 4, arbitrary: fc.record({ kind: fc.constant("add" as const), owner }) },

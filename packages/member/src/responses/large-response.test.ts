@@ -1,5 +1,6 @@
 /**
- * Reads of more keys than fit into one slice: other clients are served in between, and the answer is the same. Lists of more leases and keys than fit into one slice.
+ * Tests of reads and lists that span several time slices: other clients are served in between, and the response is
+ * unchanged.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -70,7 +71,7 @@ function decoded(call: FakeCall): RangeResponse {
   return RangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length);
 }
 
-test("a huge read lets other clients through, and does not see what they write meanwhile", async () => {
+test("a huge read does not block other clients, and does not see their concurrent writes", async () => {
   const simulated = await withMany();
   const { store, backend } = simulated.member.state;
   const { revision } = store;
@@ -93,7 +94,7 @@ test("a huge read lets other clients through, and does not see what they write m
   );
 });
 
-test("a transaction over very many keys lets other clients through too, and reads them at one revision", async () => {
+test("a transaction over very many keys does not block other clients, and reads at one revision", async () => {
   const simulated = await withMany();
   const compare = { ...ALL, target: 1, result: 1, createRevision: 0 };
   const { counts } = simulated.member.state.store;
@@ -118,7 +119,7 @@ test("a transaction over very many keys lets other clients through too, and read
   ]);
 });
 
-test("the previous values that a deletion or a transaction returns are sent in pieces too", async () => {
+test("the previous values of a deletion or transaction are also sent in chunks", async () => {
   const simulated = await withMany();
   const half = { key: keyOf(0), rangeEnd: keyOf(SLICE_KEYS + 10), prevKv: true };
   const deletion = simulated.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, half);
@@ -143,7 +144,7 @@ test("the previous values that a deletion or a transaction returns are sent in p
   assert.equal(simulated.member.state.store.pendingCompactions, 0, "nothing is held any more");
 });
 
-test("a stream whose next key is far away lets others through", async () => {
+test("a RangeStream whose next key is far away does not block other clients", async () => {
   const simulated = await withMany();
   const { store, backend } = simulated.member.state;
   store.deleteRange({ key: keyOf(20), rangeEnd: keyOf(KEYS - 20), prevKv: false });
@@ -157,7 +158,7 @@ test("a stream whose next key is far away lets others through", async () => {
   assert.equal(kvs.length, 40);
 });
 
-test("a stream of very many keys takes turns with other clients", async () => {
+test("a RangeStream of very many keys shares the event loop with other clients", async () => {
   const simulated = await withMany();
   const call = simulated.send("/etcdserverpb.KV/RangeStream", RangeRequest, ALL);
   assert.ok(turnsBeside(simulated, call) >= KEYS / 1000 / 2);
@@ -167,7 +168,7 @@ test("a stream of very many keys takes turns with other clients", async () => {
   assert.deepEqual(keys, keys.toSorted());
 });
 
-test("a client that goes away in the middle of a long read lets go of its revision", async () => {
+test("a long read unpins its revision when the client disconnects", async () => {
   const simulated = await withMany();
   const call = simulated.send(RANGE, RangeRequest, ALL);
   simulated.platform.runTurn();
@@ -179,7 +180,7 @@ test("a client that goes away in the middle of a long read lets go of its revisi
   assert.equal(simulated.member.state.store.pendingCompactions, 0);
 });
 
-test("a long read that is abandoned for a stop, or for too many others, tells its client why", async () => {
+test("a long read aborted by shutdown or load shedding returns the reason", async () => {
   const simulated = await withMany();
   const { longReads, state } = simulated.member;
   for (const [reason, error] of [
@@ -193,7 +194,7 @@ test("a long read that is abandoned for a stop, or for too many others, tells it
   }
 });
 
-test("a long read is refused if permissions have changed before its end", async () => {
+test("a long read fails if permissions change before it completes", async () => {
   const simulated = await withMany();
   const users = new AuthClient(simulated);
   users.enable();
@@ -203,7 +204,7 @@ test("a long read is refused if permissions have changed before its end", async 
   for (const call of calls) assert.match(call.status!.message, /revision of auth store is old/);
 });
 
-test("an answer that no message can hold is refused as etcd does, as soon as that is known", async () => {
+test("a response above the message size limit fails as in etcd, as soon as its size is known", async () => {
   const simulated = await SimulatedMember.serving();
   const call = new FakeCall(RANGE);
   let measured = 0;
@@ -230,7 +231,7 @@ test("an answer that no message can hold is refused as etcd does, as soon as tha
 const COUNT = LIST_ITEMS_PER_SLICE * 3 + 1;
 const TIME_TO_LIVE = "/etcdserverpb.Lease/LeaseTimeToLive";
 
-/** Runs turns until a request that goes through the log is applied and its long list has begun. */
+/** Runs event-loop turns until a proposed request is applied and its long list has started. */
 function untilApplied({ member, platform: world, disk }: SimulatedMember): void {
   for (let turns = 0; member.longReads.count === 0; turns++) {
     assert.ok(turns < 100, "the list is too long for one turn");
@@ -257,7 +258,7 @@ test("the keys of a lease are listed in slices, however many there are", async (
   for (let i = 0; i < COUNT; i++) assert.ok(listed.has(`\xff${i}`));
 });
 
-test("a list of several pieces has each thing once", async () => {
+test("a list of several chunks contains each item once", async () => {
   const simulated = await SimulatedMember.serving();
   const { lessor } = simulated.member.state;
   const due = Array.from({ length: COUNT }, (_, i) => `${i}`.padStart(100, "0"));
@@ -297,7 +298,7 @@ test("long lists of a lease's keys, and of leases, are denied to a user who may 
   assert.deepEqual(told(), [ERRORS.PermissionDenied.message, ERRORS.PermissionDenied.message]);
 });
 
-test("a list whose client goes away is dropped, and holds no memory", async () => {
+test("a list is dropped and its memory freed when the client disconnects", async () => {
   const simulated = await withLongLease();
   const call = simulated.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 7n, keys: true });
   simulated.runTurns();
@@ -319,7 +320,7 @@ test("leases are listed in slices too", async () => {
   assert.equal(new Set(leases.map(({ ID }) => ID)).size, COUNT);
 });
 
-test("users, and what a role allows, are listed in slices and in order", async () => {
+test("users and a role's permissions are listed in slices and in order", async () => {
   const simulated = await SimulatedMember.serving();
   const { auth } = simulated.member.state;
   const names = Array.from({ length: COUNT }, (_, i) => `\u{1f600}${i}`);
@@ -352,7 +353,7 @@ for (const [how, path, schema, request] of [
     { key: Buffer.from("k"), rangeEnd: Buffer.from("l") },
   ],
 ] as const) {
-  test(`the keys of a lease are all listed or none, though ${how} takes them away meanwhile`, async () => {
+  test(`a lease's keys are listed completely or not at all, although ${how} removes them meanwhile`, async () => {
     const simulated = new SimulatedMember({ seed: 1, settings: { maxTxnOps: COUNT } });
     await simulated.boot({ applyBudget: 2000 });
     simulated.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 1000 });

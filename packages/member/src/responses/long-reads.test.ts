@@ -8,7 +8,7 @@ class CountedRead implements LongRead {
   readonly caller: FakeCall | null;
   isWanted = true;
   heldBytes = 0;
-  /** Slices that are left to do. */
+  /** The number of time slices that remain. */
   left: number;
   readonly #name: string;
   readonly #heard: string[];
@@ -35,7 +35,7 @@ function withReads(): { world: ManualPlatform; reads: LongReads; heard: string[]
   return { world, reads: new LongReads(world, () => {}), heard: [] };
 }
 
-test("long reads take turns, one slice in each turn of the loop", () => {
+test("long reads run round-robin, one slice per event-loop turn", () => {
   const { world, reads, heard } = withReads();
   for (const [name, slices] of [
     ["a", 3],
@@ -49,7 +49,7 @@ test("long reads take turns, one slice in each turn of the loop", () => {
   assert.equal(reads.count, 0);
 });
 
-test("a read whose client has gone is dropped in its turn", () => {
+test("a cancelled read is dropped when it is next scheduled", () => {
   const { world, reads, heard } = withReads();
   const gone = new CountedRead("gone", 100, heard);
   reads.add(gone);
@@ -57,12 +57,12 @@ test("a read whose client has gone is dropped in its turn", () => {
   world.runTurn();
   gone.isWanted = false;
   while (world.runTurn()) {
-    // Until all are over.
+    // Run until all reads have finished.
   }
   assert.deepEqual(heard, ["gone", "other", "gone gone", "other"]);
 });
 
-test("a read that needs more memory than is left is refused, and the others go on", () => {
+test("a read that exceeds the memory limit is rejected, and the other reads continue", () => {
   const { world, reads, heard } = withReads();
   const greedy = new CountedRead("greedy", 100, heard);
   const modest = new CountedRead("modest", 3, heard);
@@ -75,7 +75,7 @@ test("a read that needs more memory than is left is refused, and the others go o
     return true;
   };
   while (world.runTurn()) {
-    // Until all are over.
+    // Run until all reads have finished.
   }
   assert.deepEqual(heard, ["modest", "modest", "greedy tooMuch", "modest"]);
   const again = new CountedRead("again", 1, heard);
@@ -85,7 +85,7 @@ test("a read that needs more memory than is left is refused, and the others go o
   assert.equal(heard.at(-1), "again", "what was held is free again");
 });
 
-test("one read too many is refused at once, and none goes on after the end", () => {
+test("a read beyond the limit is rejected immediately, and no read continues after stop", () => {
   const { world, reads, heard } = withReads();
   for (let i = 0; i < 1000; i++) reads.add(new CountedRead("one of many", 2, heard));
   reads.add(new CountedRead("one too many", 2, heard));
@@ -99,7 +99,7 @@ test("one read too many is refused at once, and none goes on after the end", () 
   assert.deepEqual([heard.length, heard.at(-1)], [1002, "late stopped"]);
 });
 
-test("reads whose clients have gone take neither a place nor a turn from others", () => {
+test("cancelled reads take neither a slot nor a time slice from other reads", () => {
   const { world, reads, heard } = withReads();
   const gone = Array.from({ length: 1000 }, () => new CountedRead("gone", 2, heard));
   for (const read of gone) reads.add(read);
@@ -126,7 +126,7 @@ function callBy(user: string): FakeCall {
   return call;
 }
 
-test("one user has all places while nobody else wants one, and then makes room, however many connections it has", () => {
+test("one user may use all slots until another user needs one, however many connections it has", () => {
   const { world, reads, heard } = withReads();
   for (let i = 0; i < 1500; i++) reads.add(new CountedRead("a", 100, heard, callBy("alice")));
   assert.deepEqual([reads.count, heard.length], [1000, 500]);
@@ -142,7 +142,7 @@ test("one user has all places while nobody else wants one, and then makes room, 
   );
 });
 
-test("whoever holds the most memory makes room for others' reads", () => {
+test("the client that uses the most memory loses a read in favor of other clients", () => {
   const { world, reads, heard } = withReads();
   const held = Array.from({ length: 5 }, () => new CountedRead("a", 100, heard, callBy("alice")));
   for (const read of held) {

@@ -46,7 +46,7 @@ class Scene {
   }
 }
 
-test("the requests of all clients together get a millisecond of a turn, and those that come later wait for the next", () => {
+test("all clients' requests share one millisecond per turn, and later requests wait for the next turn", () => {
   const scene = new Scene();
   for (let i = 1; i <= 7; i++) scene.ask(`a${i}`);
   assert.equal(scene.done.join(" "), "a1 a2");
@@ -60,7 +60,7 @@ test("the requests of all clients together get a millisecond of a turn, and thos
   assert.deepEqual(scene.done, ["a9"], "at once again");
 });
 
-test("the longer a turn's other work takes, the more time waiting requests get in it, up to a limit", () => {
+test("queued requests get more time in a turn with more other work, up to a limit", () => {
   const scene = new Scene();
   for (let i = 1; i <= 200; i++) scene.ask(`a${i}`);
   const servedBeside = (otherMs: number): number => {
@@ -85,7 +85,7 @@ test("time in which other processes have the CPU does not count", () => {
   assert.equal(scene.next().split(" ").length, 12);
 });
 
-test("a client with hundreds of requests waiting keeps nobody else waiting for them", () => {
+test("a client with hundreds of queued requests does not delay other clients", () => {
   const scene = new Scene();
   for (let i = 1; i <= 500; i++) scene.ask(`a${i}`);
   scene.ask("b1");
@@ -98,21 +98,21 @@ test("a client with hundreds of requests waiting keeps nobody else waiting for t
   assert.equal(scene.next(), "c2 a6");
 });
 
-test("a call that ends while it waits costs no time, and nothing is kept of it", () => {
+test("a call cancelled while queued costs no time and retains no memory", () => {
   const scene = new Scene();
   scene.ask("b1");
   scene.ask("b2");
   const calls = Array.from({ length: 1000 }, (_, i) => scene.ask(`a${i}`, 30_000));
   scene.ask("a last", 30_000);
   for (const call of calls) call.cancel();
-  // There would be no room for it beside them.
+  // This request would not fit if the cancelled requests were still counted.
   const large = scene.ask("b large", 40 * 1024 * 1024);
   assert.equal(large.isOpen, true);
   assert.equal(scene.next(), "a last b large");
   assert.equal(scene.turns.clientCount, 0);
 });
 
-test("a client that lets very much wait is refused, and leaves room to others", () => {
+test("a client that queues too many bytes is rejected, which leaves capacity for others", () => {
   const scene = new Scene();
   scene.ask("x1");
   scene.ask("x2");
@@ -122,7 +122,7 @@ test("a client that lets very much wait is refused, and leaves room to others", 
   assert.equal(scene.ask("b1", 1024 * 1024).isOpen, true);
 });
 
-test("requests that wait when the member stops are told so", () => {
+test("queued requests fail when the member stops", () => {
   const scene = new Scene();
   const calls = ["a1", "a2", "a3", "b1"].map((name) => scene.ask(name));
   scene.turns.stop();

@@ -20,7 +20,7 @@ function ask(member: SimulatedMember, path: string, bytes: Uint8Array, token: st
   return call;
 }
 
-test("a key's versions are listed newest first, with its deletion, and a request that cannot be answered gets an error", async () => {
+test("a key's versions are listed newest first, including its deletion, and an invalid request gets an error", async () => {
   const member = await SimulatedMember.serving();
   for (let i = 0; i < 2; i++) member.send(PUT, PutRequest, { key });
   member.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key });

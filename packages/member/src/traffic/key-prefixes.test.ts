@@ -5,7 +5,7 @@ import { Prefixes } from "./key-prefixes.ts";
 
 const bytes = (text: string): Buffer => Buffer.from(text, "latin1");
 
-test("a key counts under its first two folders, unless the second is an id", () => {
+test("a key is counted under its first two path segments, unless the second is an ID", () => {
   const prefixes = new Prefixes();
   const table = {
     "/registry/pods/default/web-0": "/registry/pods/*",
@@ -29,7 +29,7 @@ test("a key counts under its first two folders, unless the second is an id", () 
   }
 });
 
-test("a range counts under what all its keys begin with, on each of its pages", () => {
+test("a range is counted under the common prefix of its keys, on every page", () => {
   const prefixes = new Prefixes();
   const labelOf = (key: string, rangeEnd: Uint8Array): string => prefixes.ofRange(bytes(key), rangeEnd).label;
   assert.equal(labelOf("app/", prefixEnd(bytes("app/"))), "app/*");

@@ -35,7 +35,7 @@ function clientAt(address: string, program: string, token?: string): FakeCall {
   return origin;
 }
 
-/** A member whose calls are observed as the server observes them. */
+/** Starts a member with traffic accounting hooked in as the server does. */
 async function observed() {
   const member = new SimulatedMember();
   const clock = member.platform;
@@ -69,7 +69,7 @@ async function observed() {
   return { member, traffic, ask, row };
 }
 
-test("calls are counted with their bytes, and with the keys that they change and go through", async () => {
+test("calls are counted with their bytes, and with the keys that they change and scan", async () => {
   const { ask, row, traffic } = await observed();
   const app = clientAt("10.0.0.7", "app.js");
   ask(app, "/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 100 });
@@ -100,7 +100,7 @@ test("calls are counted with their bytes, and with the keys that they change and
   assert.deepEqual(clients, [["10.0.0.7", "app.js", 10]]);
 });
 
-test("a watch counts while it lasts, under the prefix of each watcher, and takes no time", async () => {
+test("an open watch is counted under each watcher's prefix, without its duration", async () => {
   const { member, ask, row } = await observed();
   const [reader, writer] = [clientAt("10.0.0.1", "reader"), clientAt("10.0.0.2", "writer")];
   const creates = [{ createRequest: below("big/") }, { createRequest: below("small/") }];
@@ -134,7 +134,7 @@ test("users who share a connection are told apart, and a lock counts for the use
   );
 });
 
-/** Tells of a whole unary call, without a member. */
+/** Reports a complete unary call to the traffic accounting, without a member. */
 function countCalls(traffic: Traffic, from: FakeCall, path: string, request: Uint8Array, sentBytes = 30): void {
   const fields = { path, usage: undefined, openedMs: 0, receivedBytes: request.length, sentBytes, trace: undefined };
   const call: ObservedCall = Object.assign(from, fields);
@@ -142,7 +142,7 @@ function countCalls(traffic: Traffic, from: FakeCall, path: string, request: Uin
   traffic.ended(call, 0, 0.1);
 }
 
-test("whoever stands out in any figure outlasts a flood of clients and prefixes, and no call is lost", () => {
+test("the heaviest client by any figure survives a flood of clients and prefixes, and no call is lost", () => {
   let nowMs = 0;
   const traffic = new Traffic({ monotonicMs: () => nowMs });
   const [reader, poller] = [clientAt("10.0.0.1", "reader"), clientAt("10.0.0.2", "poller")];
@@ -173,7 +173,7 @@ test("whoever stands out in any figure outlasts a flood of clients and prefixes,
   assert.deepEqual([clients[1]!.calls, clients.at(-1)!.program, prefixes.at(-1)!.prefix], [1750, OTHERS, OTHERS]);
 });
 
-test("a request that is cut short counts without a prefix, and a program's name stays one line of text", () => {
+test("a truncated request is counted without a prefix, and a program name stays a single line", () => {
   const traffic = new Traffic({ monotonicMs: () => 0 });
   const client = clientAt("10.0.0.1", `\x1b[2J${"x".repeat(1000)}`);
   const whole = PutRequest.encode({ key: bytes(`app/${"k".repeat(200)}`) });
@@ -189,7 +189,7 @@ test("a request that is cut short counts without a prefix, and a program's name 
   assert.equal(clients[0]!.program, `\\x1b[2J${"x".repeat(76)}`);
 });
 
-test("a client that reads 12 MB without pause is greedy until it stops; one large list and a backup are not", () => {
+test("a client that keeps reading 12 MB is a heavy hitter until it stops; one large list and a backup are not", () => {
   const traffic = new Traffic({ monotonicMs: () => 0 });
   const [greedy, lister, backup] = ["greedy.py", "lister", "backup"].map((name) => clientAt("10.0.0.1", name));
   const list = RangeRequest.encode(below("app/"));

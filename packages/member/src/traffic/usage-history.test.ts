@@ -6,7 +6,7 @@ import { BUCKET_MS, KEPT_MS, UsageHistory } from "./usage-history.ts";
 const HOUR_MS = 3_600_000;
 const callBy = (program: string): Usage => ({ ...Usage.zero(), program, method: "Put", calls: 1 });
 
-test("the record is exact for minutes, right to the hour for two days, and does not grow after that", () => {
+test("the usage history is exact for minutes, accurate to the hour for two days, and then stops growing", () => {
   const record = new UsageHistory(0);
   let nowMs = 0;
   let bucketsMost = 0;
@@ -32,7 +32,7 @@ test("the record is exact for minutes, right to the hour for two days, and does 
   assert.equal(record.last(1000 * HOUR_MS, nowMs).fromMs, nowMs - knownMs);
 });
 
-test("a member knows nothing from before its start, and knows that nobody called while it was idle", () => {
+test("the usage history starts at the member's start, and covers idle periods", () => {
   const record = new UsageHistory(1000);
   record.closeBucket(9000);
   record.add([callBy("late")]);

@@ -1,4 +1,4 @@
-/** Users and tokens among several members: what each knows of the others' log-ins, and when. */
+/** Tests of users and tokens in a cluster: when each member learns of a login on another member. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -20,13 +20,13 @@ const RANGE = "/etcdserverpb.KV/Range";
 const PUT = "/etcdserverpb.KV/Put";
 const k = Buffer.from("k");
 
-/** The Auth service of one machine of a cluster. */
+/** Returns a client for the Auth service of one machine of a cluster. */
 function usersOf(cluster: SimulatedCluster, machine: ClusterMachine, token: string | null = null): AuthClient {
   const send: ClusterMachine["send"] = (path, type, request, call) => machine.send(path, type, request, call);
   return new AuthClient({ send, settle: () => cluster.settle() }, token);
 }
 
-/** With user u, who may read k, and root's token. */
+/** Starts a cluster with auth enabled and a user u who may read k. Also returns root's token. */
 async function guarded(size: number, settings: Partial<MachineSettings> = {}): Promise<[SimulatedCluster, AuthClient]> {
   const cluster = await SimulatedCluster.serving(size, settings);
   const users = usersOf(cluster, cluster.leader);
@@ -44,7 +44,7 @@ function read(cluster: SimulatedCluster, machine: ClusterMachine, token: string,
 }
 
 // covers: AU-02
-test("a token is good on every member, whichever it was asked from", async () => {
+test("a token is valid on every member, whichever member issued it", async () => {
   const [cluster] = await guarded(3);
   for (const machine of cluster.machines) {
     const token = usersOf(cluster, machine).logIn("u");
@@ -52,7 +52,7 @@ test("a token is good on every member, whichever it was asked from", async () =>
   }
 });
 
-test("a member that has not heard of the log-in waits until it has", async () => {
+test("a member that has not applied a login yet waits for it before it checks the token", async () => {
   const [cluster, users] = await guarded(3);
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
@@ -64,7 +64,7 @@ test("a member that has not heard of the log-in waits until it has", async () =>
   assert.equal(call.status!.message, "");
 });
 
-test("what was changed while a linearizable read waited for its round counts", async () => {
+test("auth changes made while a linearizable read waits for ReadIndex apply to that read", async () => {
   const [cluster, users] = await guarded(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const token = users.logIn("u");
@@ -78,7 +78,7 @@ test("what was changed while a linearizable read waited for its round counts", a
 });
 
 // covers: SN-13 (etcd#13206), AP-02, AP-11
-test("a snapshot brings the users of its moment, and ends tokens of those it left out", async () => {
+test("a snapshot installs its users, and invalidates the tokens of users that it lacks", async () => {
   const [cluster, users] = await guarded(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
   const [follower] = cluster.followers as [ClusterMachine];
   const token = users.logIn("u");
@@ -104,7 +104,7 @@ test("a snapshot brings the users of its moment, and ends tokens of those it lef
 });
 
 // covers: MB-14 (etcd#20874)
-test("a promotion that a follower passes on is done for an administrator, and for nobody else", async () => {
+test("a promotion forwarded by a follower succeeds only for an administrator", async () => {
   const [cluster, users] = await guarded(2, { strictReconfigCheck: false });
   const [follower] = cluster.followers as [ClusterMachine];
   const add = "/etcdserverpb.Cluster/MemberAdd";
@@ -121,7 +121,7 @@ test("a promotion that a follower passes on is done for an administrator, and fo
     return call.status?.message ?? "waits";
   };
   assert.equal(promote(follower, users.logIn("u")), ERRORS.PermissionDenied.message);
-  // What the follower did not ask, the leader does.
+  // The leader checks the permission itself, even if the follower did not.
   for (const token of [null, "bad", users.logIn("u")]) {
     let outcome = "";
     cluster.leader.requests!.promote(id, token, (each) => {

@@ -1,4 +1,7 @@
-/** Tests of log-ins, and of what becomes of tokens and secrets. interceptors/auth-interceptor.test.ts tests who may call what. */
+/**
+ * Tests of logins, token lifetime and password handling. interceptors/auth-interceptor.test.ts tests who may call which
+ * method.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -51,7 +54,7 @@ const PUT = "/etcdserverpb.KV/Put";
 const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 const a = Buffer.from("a");
 
-/** With user u, who may read and write `a`. */
+/** Starts a member with a user u who may read and write `a`. */
 async function withUser(
   options: Partial<MemberOptions> = {},
 ): Promise<{ simulated: SimulatedMember; users: AuthClient }> {
@@ -65,7 +68,7 @@ async function withUser(
   return { simulated, users };
 }
 
-/** "" if the call ended well. */
+/** Returns the call's error message, or "" if it succeeded. */
 function outcomeOf<Request extends object>(
   simulated: SimulatedMember,
   path: string,
@@ -81,7 +84,7 @@ function outcomeOf<Request extends object>(
 const read = (simulated: SimulatedMember, token: string | null): string =>
   outcomeOf(simulated, RANGE, RangeRequest, { key: a }, callWith(RANGE, token));
 
-test("who may log in: not while auth is off, not with a wrong password, not without one", async () => {
+test("login fails while auth is off, with a wrong password, and without a password", async () => {
   const { simulated, users } = await withUser();
   const options = { noPassword: true };
   users.call("UserAdd", AuthUserAddRequest, { name: "cn", options, password: "secret" }, AuthUserAddResponse);
@@ -99,7 +102,7 @@ test("who may log in: not while auth is off, not with a wrong password, not with
 });
 
 // covers: AU-08, SA-12
-test("no password is ever in the log, on disk or in a log line", async () => {
+test("no plaintext password reaches the WAL, the database or the log output", async () => {
   const lines: string[] = [];
   const write = (level: string, message: string, fields?: object): void => {
     lines.push(
@@ -113,7 +116,7 @@ test("no password is ever in the log, on disk or in a log line", async () => {
     warn: (message: string, fields?: object) => write("warn", message, fields),
     error: (message: string, fields?: object) => write("error", message, fields),
   };
-  // A "hash" that does not show the password.
+  // A fake hash that does not contain the password.
   const passwords: MemberOptions["passwords"] = {
     ...plainPasswords,
     hash: (password, call, done) => plainPasswords.hash([...password].reverse().join(""), call, done),
@@ -143,7 +146,7 @@ test("no password is ever in the log, on disk or in a log line", async () => {
   }
 });
 
-/** All that a member that has ended has left: its log, and the tables that tell of users. */
+/** Returns what a stopped member has stored: its WAL and the auth tables. */
 function filesOf(simulated: SimulatedMember): Buffer[] {
   const directory = simulated.settings.walDirectory;
   const files = simulated.disk.readDirectory(directory).map((name) => {
@@ -158,7 +161,7 @@ function filesOf(simulated: SimulatedMember): Buffer[] {
 }
 
 // covers: SA-08
-test("an empty password opens nothing: neither as it is, nor as NULs, of which bcrypt's hash is the same", async () => {
+test("login fails with an empty password, and with a password of NULs, which has the same bcrypt hash", async () => {
   const hashed: string[] = [];
   const passwords: MemberOptions["passwords"] = {
     ...plainPasswords,
@@ -166,7 +169,7 @@ test("an empty password opens nothing: neither as it is, nor as NULs, of which b
       hashed.push(password);
       plainPasswords.hash(password, call, done);
     },
-    // As bcrypt would have it.
+    // Accept the password, as bcrypt would.
     verify: (_check, done) => done("right"),
   };
   const { users } = await withUser({ passwords });
@@ -178,7 +181,7 @@ test("an empty password opens nothing: neither as it is, nor as NULs, of which b
   users.logIn("u", "\0x");
 });
 
-test("a huge name or password is cut before it is kept, checked and logged", async () => {
+test("a huge name or password is truncated before it is stored, verified or logged", async () => {
   const logged: unknown[] = [];
   const checked: number[] = [];
   const log = { ...silentLog, warn: (_message: string, fields?: LogFields) => logged.push(Object(fields).user) };
@@ -201,7 +204,7 @@ test("a huge name or password is cut before it is kept, checked and logged", asy
   assert.throws(() => users.logIn("u".repeat(1025), "u".repeat(1024)), rejection);
 });
 
-test("a refused log-in costs one check, whether or not there is such a user; an empty password costs none", async () => {
+test("a failed login costs one password check whether or not the user exists; an empty password costs none", async () => {
   const checked: string[] = [];
   const passwords: MemberOptions["passwords"] = {
     ...plainPasswords,
@@ -220,7 +223,7 @@ test("a refused log-in costs one check, whether or not there is such a user; an 
   assert.deepEqual(checked, ["u", "nobody"]);
 });
 
-test("a client's own hash is taken if it sends no password; without either nobody can log in", async () => {
+test("a client-supplied hash is used if no password is sent; with neither, the user cannot log in", async () => {
   const { users } = await withUser();
   const change = (request: object): unknown =>
     users.call("UserChangePassword", AuthUserChangePasswordRequest, request as never, AuthUserChangePasswordResponse);
@@ -231,7 +234,7 @@ test("a client's own hash is taken if it sends no password; without either nobod
   assert.throws(() => change({ name: "u", hashedPassword: "not base64" }), { message: ERRORS.NoPasswordUser.message });
 });
 
-test("tokens end with the user, with its password, and with auth; other changes leave them", async () => {
+test("deleting the user, changing the password or disabling auth revokes tokens; other changes do not", async () => {
   const { simulated, users } = await withUser();
   let token = users.logIn("u");
   users.add("other");
@@ -248,7 +251,7 @@ test("tokens end with the user, with its password, and with auth; other changes 
   assert.equal(read(simulated, roots), "");
 });
 
-test("a token may be called token or authorization, Bearer or not; the first counts", async () => {
+test("a token is accepted in the metadata token or authorization, with or without Bearer; token has priority", async () => {
   const { simulated, users } = await withUser();
   const token = users.logIn("u");
   for (const [metadata, expected] of [
@@ -266,7 +269,7 @@ test("a token may be called token or authorization, Bearer or not; the first cou
 });
 
 // covers: AU-09
-test("a certificate's name is the user if so configured, unless a token is there or a gateway passes the call on", async () => {
+test("a certificate's CommonName is the user if so configured, unless the call has a token or comes from a gateway", async () => {
   const { simulated, users } = await withUser({ trustsCertificateNames: true });
   const token = users.logIn("u");
   const call = (metadata: Record<string, string>, commonName: string | null): FakeCall => {
@@ -290,7 +293,7 @@ test("a certificate's name is the user if so configured, unless a token is there
   assert.equal(outcomeOf(other, RANGE, RangeRequest, { key: a }, call({}, "root")), ERRORS.UserEmpty.message);
 });
 
-/** Passwords that are right, but not before the test says so. */
+/** A password hasher that accepts passwords, but only when the test releases the result. */
 class SlowPasswords {
   readonly #waiting: (() => void)[] = [];
   asked = 0;
@@ -308,7 +311,7 @@ class SlowPasswords {
 }
 
 // covers: AU-01, AU-07
-test("a password that was checked at another auth revision is checked again", async () => {
+test("a password is verified again if the auth revision changed during the check", async () => {
   const slow = new SlowPasswords();
   const { simulated, users } = await withUserNow(slow);
   const call = simulated.send(AUTHENTICATE, AuthenticateRequest, { name: "u", password: "u" });
@@ -334,7 +337,7 @@ test("a password that was checked at another auth revision is checked again", as
   assert.equal(late.status!.message, ERRORS.AuthFailed.message);
 });
 
-/** Root logs in before the passwords get slow. */
+/** Root logs in before password checks become slow. */
 async function withUserNow(slow: SlowPasswords): Promise<{ simulated: SimulatedMember; users: AuthClient }> {
   let isSlow = false;
   const passwords: MemberOptions["passwords"] = {
@@ -346,7 +349,7 @@ async function withUserNow(slow: SlowPasswords): Promise<{ simulated: SimulatedM
   return made;
 }
 
-test("a caller is told why its password was not hashed, and nothing is done for one that has gone", async () => {
+test("a hashing failure is returned to the caller, and nothing is proposed for a cancelled call", async () => {
   let failure: PasswordFailure = "TooManyRequests";
   let begun: (() => void) | null = null;
   const passwords: PasswordHasher = {
@@ -371,7 +374,7 @@ test("a caller is told why its password was not hashed, and nothing is done for 
   assert.deepEqual(users.call("UserList", AuthUserListRequest, {}, AuthUserListResponse).users, ["root", "u"]);
 });
 
-test("questions are answered with what there is", async () => {
+test("auth queries return the current users and roles", async () => {
   const { users, simulated } = await withUser();
   const status = users.call("AuthStatus", AuthStatusRequest, {}, AuthStatusResponse);
   assert.equal(status.enabled, true);
@@ -385,7 +388,7 @@ test("questions are answered with what there is", async () => {
   );
 });
 
-test("names that fit no table are refused before they are in the log", async () => {
+test("names too long for the tables are rejected before they are proposed", async () => {
   const { simulated, users } = await withUser();
   const { commitIndex } = simulated.member.consensus;
   const name = "é".repeat(513);
@@ -395,7 +398,7 @@ test("names that fit no table are refused before they are in the log", async () 
   users.add("é".repeat(512));
 });
 
-/** Tokens that take their time while they are slow. */
+/** A token provider that can be switched to resolve tokens asynchronously. */
 class SlowTokens extends SimpleTokens {
   readonly #waiting: (() => void)[] = [];
   isSlow = false;
@@ -412,7 +415,7 @@ class SlowTokens extends SimpleTokens {
     this.#waiting.push(() => super.resolve(token, done));
   }
 
-  /** Everybody is told, and it stays slow. */
+  /** Resolves all pending lookups. Later lookups are still asynchronous. */
   answer(): void {
     this.isSlow = false;
     for (const each of this.#waiting.splice(0)) each();
@@ -426,7 +429,7 @@ async function withSlowTokens(): Promise<{ simulated: SimulatedMember; users: Au
   return { ...(await withUser({ tokens: slow })), slow };
 }
 
-test("a request whose token cannot be told at once waits for it, with its bytes", async () => {
+test("a request whose token needs an asynchronous lookup waits, and keeps its bytes", async () => {
   const { simulated, users, slow } = await withSlowTokens();
   const token = users.logIn("u");
   slow.isSlow = true;
@@ -446,7 +449,7 @@ test("a request whose token cannot be told at once waits for it, with its bytes"
   assert.equal(RangeResponse.decode(call.messages[0]!).kvs[0]!.value.toString(), "kept");
 });
 
-test("messages of a stream wait behind one whose token cannot be told at once, in order", async () => {
+test("stream messages are queued in order while a token is being resolved", async () => {
   const { simulated, users, slow } = await withSlowTokens();
   const token = users.logIn("u");
   const path = "/etcdserverpb.Watch/Watch";
@@ -487,7 +490,7 @@ test("messages of a stream wait behind one whose token cannot be told at once, i
 
 // covers: AU-03 (etcd#14547, etcd#14995)
 // covers: WT-12 (etcd#11758)
-test("a token that ends while a stream goes on refuses what is asked from then on, not what was begun", async () => {
+test("a token that expires mid-stream fails later requests, but not those already started", async () => {
   const { simulated, users } = await withUser();
   const token = users.logIn("u");
   const path = "/etcdserverpb.Watch/Watch";
@@ -505,7 +508,7 @@ test("a token that ends while a stream goes on refuses what is asked from then o
   assert.equal(stream.received(WatchResponse)[0]!.events.length, 1);
 });
 
-/** Tokens of the revision at which they were first used, as signed ones are of the one at which they were issued. */
+/** Tokens tied to the auth revision of their first use, as signed tokens are tied to the revision of their issue. */
 class DatedTokens extends SimpleTokens {
   readonly #identities = new Map<string, Identity>();
   revision = 0;
@@ -520,7 +523,7 @@ class DatedTokens extends SimpleTokens {
 }
 
 // covers: AU-01, AU-03
-test("a token of an older auth revision is good for what needs no key, and for administrators' work", async () => {
+test("a token of an older auth revision is valid for requests without keys and for administration", async () => {
   const tokens = new DatedTokens({ clock: { monotonicMs: () => 0 }, random: new SeededRandom(1), ttlMs: 1000 });
   tokens.revision = 1000;
   const { simulated, users } = await withUser({ tokens });
@@ -562,11 +565,11 @@ test("a token of an older auth revision is good for what needs no key, and for a
   keepAlive.send(LeaseKeepAliveRequest, { ID: 7n });
   simulated.settle();
   assert.equal(keepAlive.call.status!.message, old);
-  // Administrators change users whatever the revision of their token, or they could not make two changes in a row.
+  // The token's revision is ignored for administration; otherwise an administrator could not make two changes in a row.
   assert.equal(users.call("UserGet", AuthUserGetRequest, { name: "u" }, AuthUserGetResponse).roles.length, 1);
 });
 
-test("a range that is being streamed ends when permissions change before its client has taken it all", async () => {
+test("a RangeStream fails if permissions change before the client has read all of it", async () => {
   const { simulated, users } = await withUser();
   for (let i = 0; i < 200; i++) {
     const put = { key: Buffer.from(`a${i}`), value: Buffer.alloc(8192) };
@@ -585,7 +588,7 @@ test("a range that is being streamed ends when permissions change before its cli
   }
 });
 
-test("the keys of a lease are shown as permissions are when it is known which, and not if these changed meanwhile", async () => {
+test("a lease's keys are authorized when they are listed, and the call fails if permissions changed meanwhile", async () => {
   const { simulated, users } = await withUser();
   const path = "/etcdserverpb.Lease/LeaseTimeToLive";
   const grant = "/etcdserverpb.Lease/LeaseGrant";
@@ -609,7 +612,7 @@ test("the keys of a lease are shown as permissions are when it is known which, a
 });
 
 // covers: LE-08 (etcd#9695)
-test("with auth on an expired lease goes all the same, with keys that only root may write", async () => {
+test("with auth on, an expired lease is still revoked, even with keys that only root may write", async () => {
   const { simulated, users } = await withUser();
   const grant = "/etcdserverpb.Lease/LeaseGrant";
   assert.equal(outcomeOf(simulated, grant, LeaseGrantRequest, { ID: 7n, TTL: 2 }, callWith(grant, users.token)), "");
@@ -621,7 +624,7 @@ test("with auth on an expired lease goes all the same, with keys that only root 
 
 // covers: AU-02, AP-11
 // covers: AP-10 (etcd#11652)
-test("users outlive a crash; tokens do not have to", async () => {
+test("users survive a crash; tokens need not", async () => {
   const { simulated, users } = await withUser();
   const { revision } = simulated.member.state.auth;
   simulated.crash();

@@ -5,7 +5,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { BCRYPT_INPUT_BYTES, decoyHash, isEmptyForBcrypt, truncatedForBcrypt } from "./passwords.ts";
 
-test("what bcrypt sees of a password is kept, however long its characters are, and not much more", () => {
+test("truncation keeps all password bytes that bcrypt uses, for any character width, and little more", () => {
   for (const character of ["a", "é", "漢", "😀", "a😀"]) {
     const password = character.repeat(100_000);
     const seen = truncatedForBcrypt(password);
@@ -16,7 +16,7 @@ test("what bcrypt sees of a password is kept, however long its characters are, a
   assert.equal(truncatedForBcrypt("short"), "short");
 });
 
-test("of a huge password nothing stays alive with what is kept of it", async () => {
+test("a truncated password does not keep the huge original in memory", async () => {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const usedBytes = (): number => {
@@ -27,7 +27,7 @@ test("of a huge password nothing stays alive with what is kept of it", async () 
   const before = usedBytes();
   const kept = Array.from({ length: 32 }, () => truncatedForBcrypt(Buffer.alloc(1024 * 1024, "x").toString()));
   let grownBytes = usedBytes() - before;
-  // Other threads give the memory back, in their own time.
+  // Background threads free the memory asynchronously.
   const deadline = performance.now() + 60_000;
   while (grownBytes > 8 * 1024 * 1024 && performance.now() < deadline) {
     await setTimeout(10);
@@ -37,7 +37,7 @@ test("of a huge password nothing stays alive with what is kept of it", async () 
 });
 
 // covers: SA-08
-test("a password of NULs alone, as far as bcrypt looks, is the empty one", () => {
+test("a password whose bcrypt input is only NULs counts as empty", () => {
   for (const password of ["", "\0", "\0".repeat(71), "\0".repeat(72), `${"\0".repeat(72)}x`, "\0".repeat(1000)]) {
     assert.equal(isEmptyForBcrypt(password), true);
   }
@@ -55,7 +55,7 @@ function costsOf(hashKinds: ReadonlyMap<string, number>, rootsHash: Uint8Array |
   );
 }
 
-test("made-up names cost what users cost, in the same proportions, and always the same", () => {
+test("decoy hashes have the same cost distribution as real users, and are stable for each name", () => {
   const kinds = new Map([
     ["$2a$12$", 30],
     ["$2a$10$", 10],
@@ -67,6 +67,6 @@ test("made-up names cost what users cost, in the same proportions, and always th
   assert.notDeepEqual(costsOf(kinds, Buffer.from("$2a$10$other")), costs, "nobody can foresee it");
 });
 
-test("without any password there is nothing to stand for", () => {
+test("the decoy hash is empty if no user has a password", () => {
   assert.deepEqual([...new Set(costsOf(new Map(), null))], [""]);
 });

@@ -1,4 +1,4 @@
-/** Changes of the membership, with etcd's checks and error texts. */
+/** Tests of membership changes, with etcd's checks and error messages. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -28,7 +28,7 @@ const UPDATE = "/etcdserverpb.Cluster/MemberUpdate";
 const NOT_STARTED = "2: etcdserver: re-configuration failed due to not enough started members";
 const UNHEALTHY = "14: etcdserver: unhealthy cluster";
 
-/** A cluster whose members have been connected for long enough to count. */
+/** Starts a cluster whose members have been connected long enough to count as healthy. */
 async function healthy(count: number, settings: Partial<MachineSettings> = {}): Promise<SimulatedCluster> {
   const cluster = await SimulatedCluster.serving(count, settings);
   cluster.advance(6000);
@@ -60,7 +60,7 @@ function refusal(run: () => unknown): string {
   return "done";
 }
 
-/** A learner that runs and has the whole log. */
+/** Adds a running learner that has caught up. */
 async function withLearner(cluster: SimulatedCluster): Promise<ClusterMachine> {
   add(cluster, cluster.leader, [peerUrlOf("m4")], true);
   const learner = await cluster.join("m4");
@@ -68,7 +68,7 @@ async function withLearner(cluster: SimulatedCluster): Promise<ClusterMachine> {
   return learner;
 }
 
-test("a member is added by any member: its id is of its URLs and the second, the list is whole and sorted", async () => {
+test("any member can add a member: the ID derives from its URLs and the time, and the returned list is complete and sorted", async () => {
   const cluster = await healthy(3);
   const follower = cluster.followers[0]!;
   const urls = ["http://b:1 ", "HTTP://a:1"];
@@ -95,7 +95,7 @@ test("a member is added by any member: its id is of its URLs and the second, the
 });
 
 // covers: MB-17 (etcd#20051, etcd#9174)
-test("malformed URLs are refused before anything else", async () => {
+test("malformed URLs are rejected before any other check", async () => {
   const cluster = await healthy(1);
   const machine = cluster.leader;
   const bad: string[][] = [[], ["localhost:1"], ["http://a"], ["http://a:1/x"], ["ftp://a:1"], ["http://a:1", ""]];
@@ -113,7 +113,7 @@ test("malformed URLs are refused before anything else", async () => {
   }
 });
 
-test("every refusal of a change has etcd's code and words", async () => {
+test("every rejected membership change has etcd's code and message", async () => {
   const cluster = await healthy(3);
   const [first, second] = cluster.followers as [ClusterMachine, ClusterMachine];
   const leader = cluster.leader;
@@ -154,7 +154,7 @@ test("every refusal of a change has etcd's code and words", async () => {
 });
 
 // covers: MB-12
-test("a learner is promoted by any member, once it runs and has what the leader has", async () => {
+test("any member can promote a learner once it is running and has caught up", async () => {
   const cluster = await healthy(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const { member } = add(cluster, follower, [peerUrlOf("m4")], true);
@@ -194,7 +194,7 @@ test("an update changes the URLs and nothing else", async () => {
 });
 
 // covers: MB-09
-test("strict: with one of three down, no voter is added and none that is up is removed, but the one that is down may go", async () => {
+test("strict: with one of three down, adding a voter and removing a live voter are rejected, but the dead voter can be removed", async () => {
   const cluster = await healthy(3);
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
   cluster.partition(down);
@@ -210,7 +210,7 @@ test("strict: with one of three down, no voter is added and none that is up is r
   assert.equal(remove(cluster, cluster.leader, down.id).members.length, 2);
 });
 
-test("strict: a connection counts when it has lasted five seconds", async () => {
+test("strict: a connection counts as healthy after five seconds", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const connectedMs = cluster.platform.nowMs - Math.max(...cluster.machines.map((each) => each.connectedSinceMs));
   assert.ok(connectedMs < 5000);
@@ -221,14 +221,14 @@ test("strict: a connection counts when it has lasted five seconds", async () => 
   assert.equal(refusal(addOne), "done");
 });
 
-test("strict: a second member that has not started keeps others from being added and the first from being removed", async () => {
+test("strict: an unstarted second member blocks adding other members and removing the first", async () => {
   const cluster = await healthy(1);
   const machine = cluster.leader;
   assert.equal(
     refusal(() => remove(cluster, machine, machine.id)),
     NOT_STARTED,
   );
-  // The first member decides alone as long as it is alone, and needs the second from then on.
+  // The first member commits this change alone, and needs the second member for a quorum afterwards.
   const call = machine.send(ADD, MemberAddRequest, { peerURLs: ["http://m2:2380"] });
   cluster.settle();
   assert.equal(call.status!.code, 0);
@@ -249,7 +249,7 @@ test("not strict: changes that risk the quorum are allowed, except for removing 
 });
 
 // covers: MB-05 (raft#79)
-test("a leader that removes itself answers, and learns that it is no longer a member", async () => {
+test("a leader that removes itself responds, and learns that it is no longer a member", async () => {
   const cluster = await healthy(3);
   const { leader } = cluster;
   assert.equal(remove(cluster, leader, leader.id).members.length, 2);
@@ -258,7 +258,7 @@ test("a leader that removes itself answers, and learns that it is no longer a me
 });
 
 // covers: MB-05
-test("when the leader is removed the others elect another at once", async () => {
+test("when the leader is removed, the other members elect a new leader immediately", async () => {
   const cluster = await healthy(3);
   const { leader, followers } = cluster;
   remove(cluster, followers[0]!, leader.id);
@@ -267,7 +267,7 @@ test("when the leader is removed the others elect another at once", async () => 
   assert.equal(followers.filter((each) => each.member.consensus.isLeader).length, 1);
 });
 
-test("a change waits as long as its caller does", async () => {
+test("a membership change waits until the call's deadline", async () => {
   const cluster = await healthy(3);
   const machine = cluster.leader;
   for (const follower of cluster.followers) cluster.partition(follower);
@@ -282,7 +282,7 @@ test("a change waits as long as its caller does", async () => {
   assert.equal(cluster.machines.filter((each) => each.member.consensus.isLeader).length, 1);
 });
 
-test("a change whose caller gave up while there was no leader is not made when there is one", async () => {
+test("a change cancelled while there was no leader is not made once there is a leader", async () => {
   const cluster = await healthy(3);
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
@@ -298,7 +298,7 @@ test("a change whose caller gave up while there was no leader is not made when t
   assert.deepEqual(urls, [peerUrlOf(follower.settings.name)]);
 });
 
-test("a promotion that finds no leader says so when a request may take no longer, one that cannot reach it times out", async () => {
+test("a promotion fails with no leader at the request timeout, or times out if the leader is unreachable", async () => {
   const cluster = await healthy(3);
   const follower = cluster.followers[0]!;
   cluster.partition(follower);
@@ -307,7 +307,7 @@ test("a promotion that finds no leader says so when a request may take no longer
   assert.equal(early.status!.message, "etcdserver: no leader");
 });
 
-test("promotions of other members end with the request timeout if what they propose is lost", async () => {
+test("a forwarded promotion fails at the request timeout if its proposal is lost", async () => {
   const cluster = await healthy(3);
   const learner = await withLearner(cluster);
   const leader = cluster.leader;
@@ -320,7 +320,7 @@ test("promotions of other members end with the request timeout if what they prop
   assert.deepEqual(heard, ["etcdserver: request timed out"]);
 });
 
-test("a linearizable list is refused where nobody leads, a local one is not", async () => {
+test("without a leader, a linearizable member list fails and a serializable one succeeds", async () => {
   const cluster = await healthy(3);
   const follower = cluster.followers[0]!;
   cluster.partition(follower);

@@ -35,7 +35,7 @@ function voters(cluster: SimulatedCluster): string[] {
 
 const nameOf = (machine: ClusterMachine) => machine.member.options.name;
 
-test("a voter that is down stays until its successor has caught up, and the cluster writes before and after", async () => {
+test("a dead voter stays until its replacement has caught up, and writes succeed before and after", async () => {
   const cluster = await healthy(3);
   const write = () =>
     cluster.call(cluster.leader, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }, PutResponse);
@@ -56,7 +56,7 @@ test("a voter that is down stays until its successor has caught up, and the clus
   write();
 });
 
-test("a leader that is to go hands over, and the next one removes it", async () => {
+test("a leader that is to be removed transfers leadership, and the new leader removes it", async () => {
   const cluster = await healthy(3);
   const first = cluster.leader;
   const change = { toAdd: [], toRemove: [idText(first.id)] };
@@ -67,7 +67,7 @@ test("a leader that is to go hands over, and the next one removes it", async () 
   assert.ok(!voters(cluster).includes(nameOf(first)));
 });
 
-test("a member that was removed refuses writes at once, so that its clients go to the others", async () => {
+test("a removed member rejects writes immediately, so that its clients fail over", async () => {
   const cluster = await healthy(3);
   const removed = cluster.followers[0]!;
   assert.equal(ask(cluster, { toAdd: [], toRemove: [idText(removed.id)] }), "done");
@@ -75,7 +75,7 @@ test("a member that was removed refuses writes at once, so that its clients go t
   assert.throws(write, /14: etcdserver: server stopped/);
 });
 
-test("no voter is removed without which no majority answers", async () => {
+test("a voter is not removed if that would leave no reachable quorum", async () => {
   const cluster = await healthy(3);
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
   cluster.partition(down);

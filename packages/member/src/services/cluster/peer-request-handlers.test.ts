@@ -1,4 +1,4 @@
-/** Requests of other members: which member answers them, and how. */
+/** Tests of peer requests: which member serves them, and with what response. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -23,7 +23,7 @@ function put(cluster: SimulatedCluster, key: string, lease = 0n): void {
   cluster.call(cluster.leader, "/etcdserverpb.KV/Put", PutRequest, request, PutResponse);
 }
 
-/** Asks, lets everything settle, and returns the one answer. */
+/** Sends a peer request, runs the cluster until it is idle, and returns the single outcome. */
 function asked<Outcome>(cluster: SimulatedCluster, ask: (done: (outcome: Outcome) => void) => void): Outcome {
   const outcomes: Outcome[] = [];
   ask((outcome) => outcomes.push(outcome));
@@ -42,7 +42,7 @@ function timeToLive(cluster: SimulatedCluster, { requests }: ClusterMachine, id:
 
 const NOT_PRIMARY = { kind: "failed", message: "not a primary lessor" } as const;
 
-test("the leader keeps leases alive for others and says how long they have; a follower does neither", async () => {
+test("the leader serves forwarded keep-alives and TTL requests; a follower serves neither", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   cluster.call(leader, "/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 60 }, LeaseGrantResponse);
@@ -66,7 +66,7 @@ test("the leader keeps leases alive for others and says how long they have; a fo
 });
 
 // covers: LE-01
-test("a lease past its time is not kept alive for others either: they wait for its revoke", async () => {
+test("a forwarded keep-alive for an expired lease waits for the revoke and does not renew it", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   cluster.call(leader, "/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 5 }, LeaseGrantResponse);
@@ -79,7 +79,7 @@ test("a lease past its time is not kept alive for others either: they wait for i
   assert.deepEqual(heard, [{ kind: "not found" }]);
 });
 
-test("only the leader promotes, and says why it does not", async () => {
+test("only the leader promotes, and it returns the reason for a rejection", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const promote = ({ requests }: ClusterMachine, id: bigint) =>
@@ -89,7 +89,7 @@ test("only the leader promotes, and says why it does not", async () => {
   assert.deepEqual(promote(cluster.leader, follower.id), { kind: "not a learner" });
 });
 
-test("hashes are the same on every member, and refused where there is nothing to hash", async () => {
+test("hashes are the same on every member, and fail for an unavailable revision", async () => {
   const cluster = await SimulatedCluster.serving(3);
   for (let i = 0; i < 5; i++) put(cluster, `k${i}`);
   const request = { revision: 4 };
@@ -107,7 +107,7 @@ test("hashes are the same on every member, and refused where there is nothing to
   }
 });
 
-test("members and versions are what this member knows; a downgrade needs a leader to be denied", async () => {
+test("members and versions come from local state; reporting that no downgrade is in progress needs a leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   assert.equal(follower.requests!.members().length, 3);

@@ -44,7 +44,7 @@ function stampsOf(member: SimulatedMember, revisions: number[], token: string | 
   return StampsResponse.decode(send(member, "/quorate.History/Stamps", StampsRequest, { revisions }, token)).stamps;
 }
 
-test("each revision says when it was asked for, from where and by which request, also after a crash", async () => {
+test("each revision records its time, client address and request, also after a crash", async () => {
   const member = await SimulatedMember.serving();
   const beganMs = Math.floor(member.platform.wallMs());
   put(member, "a", null, "::ffff:10.0.0.7");
@@ -73,7 +73,7 @@ test("each revision says when it was asked for, from where and by which request,
   assert.deepEqual([moment.revisionBefore, moment.firstRevisionSince, moment.compactRevision], [2, 3, 0]);
 });
 
-test("a compaction leaves the stamps of the versions that it leaves", async () => {
+test("compaction keeps the revision metadata of the versions that it keeps", async () => {
   const member = await SimulatedMember.serving();
   for (const name of ["old", "busy", "busy", "busy"]) put(member, name);
   send(member, "/etcdserverpb.KV/Compact", CompactionRequest, { revision: 5 });
@@ -86,7 +86,7 @@ test("a compaction leaves the stamps of the versions that it leaves", async () =
   );
 });
 
-test("root is told every name and address, and other users their own", async () => {
+test("root sees all user names and addresses, and other users only their own", async () => {
   const member = await SimulatedMember.serving();
   const users = new AuthClient(member);
   users.addRole("all", [{ key: "a", rangeEnd: "z", permType: PermissionType.READWRITE }]);
@@ -102,7 +102,7 @@ test("root is told every name and address, and other users their own", async () 
   assert.deepEqual(fieldsOf(deploy), ["@", "deploy@10.0.0.2"]);
 });
 
-test("too many revisions in one request are refused with the limit", async () => {
+test("a request for too many revisions is rejected with the limit", async () => {
   const member = await SimulatedMember.serving();
   assert.throws(() => stampsOf(member, Array(STAMPS_MAX + 1).fill(1)), /the limit is 1000/);
 });

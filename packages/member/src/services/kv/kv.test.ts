@@ -1,7 +1,9 @@
 /**
- * Which requests are refused when the database is full, and which still work; and what holds for every write.
- * A request of two megabytes may hold a million empty values. It is refused before each of them has become an object. An entry
- * that another member has let into the log is applied, however many values it has.
+ * Tests of which requests are rejected when the database is full and which still work, and of guarantees for all
+ * writes.
+ *
+ * A 2 MB request can contain a million empty values. It is rejected before they are all decoded into objects. An entry
+ * that another member has admitted to the Raft log is applied regardless of how many values it has.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -80,7 +82,7 @@ async function withLeases(settings: Partial<MachineSettings> = {}): Promise<Simu
 }
 
 // covers: QU-01, QU-02 (etcd#14884), QU-03 (etcd#22134)
-test("an alarm of any member refuses puts, grants and txns with a put anywhere, and nothing else", async () => {
+test("a NOSPACE alarm on any member rejects puts, grants and txns that contain a put, and nothing else", async () => {
   const simulated = await withLeases();
   const raise = { action: AlarmAction.ACTIVATE, memberID: 12345n, alarm: AlarmType.NOSPACE };
   simulated.call(ALARM, AlarmRequest, raise, AlarmResponse);
@@ -98,7 +100,7 @@ test("an alarm of any member refuses puts, grants and txns with a put anywhere, 
 });
 
 // covers: AP-04, QU-01
-test("refused entries are entries: they move the applied index and are refused again after a crash", async () => {
+test("rejected entries advance the applied index, and are rejected again on replay after a crash", async () => {
   const simulated = await withLeases();
   const raise = { action: AlarmAction.ACTIVATE, memberID: 1n, alarm: AlarmType.NOSPACE };
   simulated.call(ALARM, AlarmRequest, raise, AlarmResponse);
@@ -115,7 +117,7 @@ test("refused entries are entries: they move the applied index and are refused a
 });
 
 // covers: QU-01, QU-02
-test("over the quota the alarm goes through the log, and what gives space back still works", async () => {
+test("exceeding the quota raises the alarm through the Raft log, and requests that free space still work", async () => {
   const simulated = await withLeases({ quotaBytes: 40_000 });
   const value = Buffer.alloc(5000, 1);
   const calls: FakeCall[] = [];
@@ -136,7 +138,7 @@ test("over the quota the alarm goes through the log, and what gives space back s
 });
 
 // covers: QU-04
-test("what is proposed counts against the quota before it is applied", async () => {
+test("proposed writes count against the quota before they are applied", async () => {
   const simulated = await withLeases({ quotaBytes: 40_000 });
   const value = Buffer.alloc(5000, 1);
   const calls = [...Array(6).keys()].map((i) => simulated.send(PUT, PutRequest, { key: Buffer.from(`k${i}`), value }));
@@ -145,7 +147,7 @@ test("what is proposed counts against the quota before it is applied", async () 
   assert.equal(rejection.length, 3);
 });
 
-test("without a quota nothing is refused for space", async () => {
+test("without a quota, no request is rejected for lack of space", async () => {
   const simulated = await withLeases({ quotaBytes: -1 });
   for (let i = 0; i < 20; i++) {
     const request = { key: Buffer.from(`k${i}`), value: Buffer.alloc(5000, 1) };
@@ -154,7 +156,7 @@ test("without a quota nothing is refused for space", async () => {
 });
 
 // covers: WA-05
-test("a request is refused by the size of its entry, and the largest that is taken survives a restart", async () => {
+test("the size limit applies to a request's log entry, and the largest accepted request survives a restart", async () => {
   const simulated = await SimulatedMember.serving({ settings: { maxRequestBytes: 10000 } });
   let largest = 0;
   for (let size = 9900; size <= 10_010; size++) {
@@ -171,7 +173,7 @@ test("a request is refused by the size of its entry, and the largest that is tak
 });
 
 // covers: AP-09
-test("a write whose client has gone is applied all the same, and answers nobody", async () => {
+test("a write whose client has disconnected is still applied, without a response", async () => {
   const simulated = await SimulatedMember.serving();
   const call = simulated.send(PUT, PutRequest, { key: a, value: a });
   call.cancel("deadline");
@@ -181,7 +183,7 @@ test("a write whose client has gone is applied all the same, and answers nobody"
 });
 
 // covers: AP-06, AP-13
-test("nothing is answered or shown before its save completed", async () => {
+test("a write is neither acknowledged nor visible before it is durable", async () => {
   const simulated = await SimulatedMember.serving();
   const call = simulated.send(PUT, PutRequest, { key: a, value: a });
   simulated.runTurns();
@@ -193,7 +195,7 @@ test("nothing is answered or shown before its save completed", async () => {
 });
 
 // covers: WA-05
-test("a request longer than a segment of the log is taken, and survives a restart", async () => {
+test("a request larger than a WAL segment is accepted, and survives a restart", async () => {
   const simulated = await SimulatedMember.serving({ segmentBytes: 16 * 1024 });
   simulated.call(PUT, PutRequest, { key: a, value: Buffer.alloc(100_000, 1) }, PutResponse);
   simulated.crash();
@@ -207,7 +209,7 @@ test("a txn nested deeper than the stack is checked, applied and answered", asyn
   const writer = new Writer();
   const starts: number[] = [];
   for (let level = 1; level < 4999; level++) starts.push(writer.begin(0x12), writer.begin(0x22));
-  // An empty value is not canonical: the txn is written anew before it is proposed.
+  // An empty value is not canonical, so the txn is re-encoded before it is proposed.
   writer.raw(Buffer.from("120712050a01611200", "hex"), 0, 9);
   for (const start of starts.reverse()) writer.finish(start);
   const call = simulated.sendBytes(TXN, writer.copy());
@@ -221,7 +223,7 @@ function fanOut(bytes: readonly number[], count: number): Buffer {
   return Buffer.concat(Array.from({ length: count }, () => Buffer.from(bytes)));
 }
 
-/** A field of the message or list `content`. */
+/** Encodes `content` as a length-delimited protobuf field. */
 function field(tag: number, content: Buffer): Buffer {
   const length: number[] = [];
   let rest = content.length;
@@ -248,7 +250,7 @@ const cases: readonly (readonly [string, string, Buffer, string])[] = [
 ];
 
 for (const [what, method, request, refusal] of cases) {
-  test(`too many ${what} are refused by their number`, async () => {
+  test(`too many ${what} are rejected by their count`, async () => {
     const simulated = await SimulatedMember.serving();
     const path = `/etcdserverpb.${method}`;
     const handler = simulated.methods.get(path)!;
@@ -259,7 +261,7 @@ for (const [what, method, request, refusal] of cases) {
   });
 }
 
-test("as many compares and operations as max-txn-ops allows are taken, in each list", async () => {
+test("each list of a txn accepts up to max-txn-ops compares or operations", async () => {
   const maxTxnOps = TXN_PARTS_MAX + 1;
   const simulated = await SimulatedMember.serving({ settings: { maxTxnOps } });
   const success = fanOut(DELETE_OP, maxTxnOps);
@@ -273,7 +275,7 @@ test("as many compares and operations as max-txn-ops allows are taken, in each l
   assert.equal(`${rejection.status?.code} ${rejection.status?.message}`, TOO_MANY);
 });
 
-test("what another member has let into the log is applied by all, however many values it has", async () => {
+test("an entry that another member proposed is applied everywhere, however many values it has", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   const [follower] = cluster.followers as [ClusterMachine];

@@ -1,4 +1,7 @@
-/** Large answers and streams of them: the same bytes as the small ones, and no revision held for a client that has gone. */
+/**
+ * Tests of large and streamed range responses: they have the same bytes as small ones, and pin no revision after the
+ * client disconnects.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -32,7 +35,7 @@ function put(simulated: SimulatedMember, key: string, valueBytes: number, lease 
   simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value, lease });
 }
 
-/** Forty keys of 20 KB: above the size from which answers go out in pieces. */
+/** Starts a member with forty 20 KB values, enough for a chunked response. */
 async function withMuch(): Promise<SimulatedMember> {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 40; i++) put(simulated, `k${100 + i}`, 20_000 + i);
@@ -51,7 +54,7 @@ function compactAll(simulated: SimulatedMember): void {
   simulated.call("/etcdserverpb.KV/Compact", CompactionRequest, { revision }, CompactionResponse);
 }
 
-test("a large answer in pieces of any size is the small answers put together", async () => {
+test("a chunked response equals the merged small responses, for any chunk size", async () => {
   const simulated = await withMuch();
   const single = [...Array(40).keys()].map((i) => {
     const request = { key: Buffer.from(`k${100 + i}`) };
@@ -74,7 +77,7 @@ test("a large answer in pieces of any size is the small answers put together", a
   assert.equal(isCompacted(simulated), true);
 });
 
-test("a large answer is of its revision, whatever is written and compacted while it is sent", async () => {
+test("a large response stays at its revision despite concurrent writes and compactions", async () => {
   const simulated = await withMuch();
   const call = new FakeCall(RANGE);
   call.isReading = false;
@@ -94,7 +97,7 @@ test("a large answer is of its revision, whatever is written and compacted while
   assert.equal(isCompacted(simulated), true, "and lets go at its end");
 });
 
-test("keys alone are of the answer's revision too", async () => {
+test("a keys-only response also stays at its revision", async () => {
   const simulated = await SimulatedMember.serving();
   const name = (i: number): string => `${"n".repeat(900)}${1000 + i}`;
   for (let i = 0; i < 400; i++) put(simulated, name(i), 1);
@@ -115,7 +118,7 @@ test("keys alone are of the answer's revision too", async () => {
 });
 
 for (const moment of ["before it is begun", "in the middle"] as const) {
-  test(`a client that goes away ${moment} lets go of the revision`, async () => {
+  test(`a client that disconnects ${moment} unpins the revision`, async () => {
     const simulated = await withMuch();
     const call = new FakeCall(RANGE);
     call.isReading = false;
@@ -130,7 +133,7 @@ for (const moment of ["before it is begun", "in the middle"] as const) {
   });
 }
 
-test("an answer in pieces keeps the length it promised when the term grows meanwhile", async () => {
+test("a chunked response keeps its announced length if the term increases meanwhile", async () => {
   const simulated = await withMuch();
   const call = new FakeCall(RANGE);
   call.isReading = false;
@@ -152,7 +155,7 @@ function merged(call: FakeCall): Buffer {
   );
 }
 
-test("the chunks of a stream, merged, are what Range answers", async () => {
+test("the merged chunks of a RangeStream equal the Range response", async () => {
   const simulated = await SimulatedMember.serving({ settings: { maxRequestBytes: 3000 } });
   const random = new SeededRandom(3);
   for (let i = 0; i < 400; i++) {
@@ -189,7 +192,7 @@ test("the chunks of a stream, merged, are what Range answers", async () => {
   assert.ok(chunkCount > 600, `${chunkCount} chunks`);
 });
 
-test("keys_only returns the leases in a range, in its stream and in transactions, small or sent in pieces", async () => {
+test("keys_only returns the leases in Range, RangeStream and Txn, in small and chunked responses", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: -7n, TTL: 600 }, LeaseGrantResponse);
   const all = Array.from({ length: 2500 }, (_, i) => (i % 3 === 0 ? -7n : 0n));
@@ -215,7 +218,7 @@ test("keys_only returns the leases in a range, in its stream and in transactions
   }
 });
 
-/** A stream of 2.4 MB whose client has read nothing yet; every key is then written again. */
+/** Starts a 2.4 MB RangeStream whose client has not read yet, then overwrites every key. */
 async function withSlowStream(): Promise<{ simulated: SimulatedMember; call: FakeCall }> {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 120; i++) put(simulated, `k${1000 + i}`, 20_000);
@@ -231,7 +234,7 @@ async function withSlowStream(): Promise<{ simulated: SimulatedMember; call: Fak
   return { simulated, call };
 }
 
-test("a stream is of one revision however slowly it is read", async () => {
+test("a RangeStream stays at one revision however slowly it is read", async () => {
   const { simulated, call } = await withSlowStream();
   while (call.status === null) call.take();
   const bytes = merged(call);
@@ -242,7 +245,7 @@ test("a stream is of one revision however slowly it is read", async () => {
   assert.equal(isCompacted(simulated), true);
 });
 
-test("a stream that compaction overtakes goes on to its end, and lets go", async () => {
+test("a RangeStream completes despite a later compaction, then unpins its revision", async () => {
   const { simulated, call } = await withSlowStream();
   compactAll(simulated);
   assert.equal(isCompacted(simulated), false);
@@ -254,7 +257,7 @@ test("a stream that compaction overtakes goes on to its end, and lets go", async
   assert.equal(isCompacted(simulated), true);
 });
 
-test("a stream whose client goes away lets go of its revision", async () => {
+test("a RangeStream unpins its revision when the client disconnects", async () => {
   const { simulated, call } = await withSlowStream();
   compactAll(simulated);
   assert.equal(isCompacted(simulated), false);
@@ -262,7 +265,7 @@ test("a stream whose client goes away lets go of its revision", async () => {
   assert.equal(isCompacted(simulated), true);
 });
 
-test("a stream of a future or compacted revision fails with Range's words, and holds nothing", async () => {
+test("a RangeStream of a future or compacted revision fails with Range's error, and pins nothing", async () => {
   const simulated = await withMuch();
   for (const revision of [1000, 2]) {
     if (revision === 2) compactAll(simulated);
@@ -278,7 +281,7 @@ test("a stream of a future or compacted revision fails with Range's words, and h
   );
 });
 
-test("a client may be slow for as long as it likes, until it is in a compaction's way and reads nothing at all", async () => {
+test("a slow client is aborted only if it blocks a compaction and reads nothing at all", async () => {
   for (const path of [RANGE, RANGE_STREAM]) {
     const simulated = await withMuch();
     const call = new FakeCall(path);
@@ -289,7 +292,7 @@ test("a client may be slow for as long as it likes, until it is in a compaction'
     put(simulated, "k100", 10);
     simulated.settle();
     compactAll(simulated);
-    // A client that reads a little now and then keeps the compaction waiting.
+    // A client that reads a little now and then keeps blocking the compaction.
     for (let i = 0; i < 4 && path === RANGE; i++) {
       call.pull(1);
       simulated.advance(25_000);
@@ -302,10 +305,10 @@ test("a client may be slow for as long as it likes, until it is in a compaction'
   }
 });
 
-test("a read that has to wait for the disk lets others pass, and is answered with what the key has by then", async () => {
+test("a read that waits for the disk does not block other requests, and returns the key's value at completion", async () => {
   const simulated = await SimulatedMember.serving();
   put(simulated, "cold", 4);
-  // A start reads the last record, and its block is in the cache then.
+  // Startup reads the last record, which puts its block into the cache.
   for (let i = 0; i < 40; i++) put(simulated, `k${i}`, 4);
   simulated.settle();
   simulated.stop();

@@ -1,4 +1,4 @@
-/** A snapshot from the leader replaces a follower's whole state while calls are under way. */
+/** Tests of calls that are in progress when a snapshot from the leader replaces a follower's state. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -25,7 +25,7 @@ function put(cluster: SimulatedCluster, key: string, sizeBytes: number): void {
   cluster.call(cluster.leader, "/etcdserverpb.KV/Put", PutRequest, request, PutResponse);
 }
 
-/** A follower with a megabyte of keys, about to be sent a snapshot when it is connected again. */
+/** Returns a partitioned follower with a megabyte of keys, which will get a snapshot when it reconnects. */
 async function behind(
   before: (cluster: SimulatedCluster, follower: ClusterMachine) => void = () => {},
 ): Promise<{ cluster: SimulatedCluster; follower: ClusterMachine }> {
@@ -58,7 +58,7 @@ function slowly(path: string): FakeCall {
 }
 
 // covers: AP-02
-test("a large answer under way is cut off, and the next is of the new state", async () => {
+test("a large response in progress is aborted, and the next response has the new state", async () => {
   const { cluster, follower } = await behind();
   const call = slowly(RANGE);
   follower.send(RANGE, RangeRequest, all, call);
@@ -70,7 +70,7 @@ test("a large answer under way is cut off, and the next is of the new state", as
   assert.equal(again.status!.code, 0);
 });
 
-test("a large answer whose client has gone since lets go of nothing that is not there", async () => {
+test("a large response cancelled after the snapshot does not unpin a revision of the new store", async () => {
   const { cluster, follower } = await behind();
   const range = slowly(RANGE);
   follower.send(RANGE, RangeRequest, all, range);
@@ -84,7 +84,7 @@ test("a large answer whose client has gone since lets go of nothing that is not 
   assert.equal(follower.failure, null);
 });
 
-test("a stream of a range ends with an error that clients retry", async () => {
+test("a RangeStream fails with a retryable error", async () => {
   const { cluster, follower } = await behind();
   const call = slowly(STREAM);
   follower.send(STREAM, RangeRequest, all, call);
@@ -96,10 +96,10 @@ test("a stream of a range ends with an error that clients retry", async () => {
   assert.equal(call.messages.length, before);
 });
 
-test("hashes end likewise, for clients and for other members", async () => {
+test("hashes fail with a retryable error, for clients and for peers", async () => {
   const { cluster, follower } = await behind();
   const { longReads } = follower.member;
-  // Hashing goes on only when the test lets it.
+  // Hashing continues only when the test allows it.
   const heldBack: LongRead[] = [];
   longReads.add = (read) => heldBack.push(read);
   const startHash = follower.member.state.store.startHash.bind(follower.member.state.store);
@@ -124,7 +124,7 @@ test("hashes end likewise, for clients and for other members", async () => {
   assert.equal(tables.status!.code, 0);
 });
 
-test("a watch goes on with what is new", async () => {
+test("a watch continues with the new events", async () => {
   const { cluster, follower } = await behind();
   const stream = follower.openStream("/etcdserverpb.Watch/Watch");
   stream.send(WatchRequest, { createRequest: { key: Buffer.from("k0") } });
@@ -134,11 +134,11 @@ test("a watch goes on with what is new", async () => {
   assert.ok(stream.call.messages.length > 1);
 });
 
-test("a compaction whose end is waited for ends with its store", async () => {
+test("a wait for a physical compaction ends when its store is replaced", async () => {
   const range = slowly(RANGE);
   const compact = new FakeCall("/etcdserverpb.KV/Compact");
   const { cluster, follower } = await behind((cluster, follower) => {
-    // A reader holds the compaction back.
+    // A reader's pinned revision blocks the compaction.
     follower.send(RANGE, RangeRequest, all, range);
     range.pull(1);
     put(cluster, "k0", 10);
@@ -151,7 +151,7 @@ test("a compaction whose end is waited for ends with its store", async () => {
 });
 
 // covers: RA-20
-test("a snapshot whose configuration contradicts itself is refused, and the next one is taken", async () => {
+test("a snapshot with an inconsistent configuration is rejected, and the next snapshot is accepted", async () => {
   const { cluster, follower } = await behind();
   const { networkCallbacks: owner } = follower;
   let rejection = 0;

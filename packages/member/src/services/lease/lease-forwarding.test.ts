@@ -1,4 +1,4 @@
-/** Leases in a cluster of several members: which of them answers, and how long clients of the others wait. */
+/** Tests of leases in a cluster: which member serves a request, and how long the clients of followers wait. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -28,7 +28,7 @@ function keepAlive(stream: FakeStream, ...ids: number[]): void {
   for (const id of ids) stream.send(LeaseKeepAliveRequest, { ID: BigInt(id) });
 }
 
-/** The answers as text: lease 7 with a TTL of 60 s is "7:60". */
+/** Returns the responses as text: lease 7 with a TTL of 60 s is "7:60". */
 function responses(stream: FakeStream): string[] {
   return stream.received(LeaseKeepAliveResponse).map((each) => `${each.ID}:${each.TTL}`);
 }
@@ -39,7 +39,7 @@ function timeToLive(cluster: SimulatedCluster, machine: ClusterMachine, id: numb
 }
 
 // covers: LE-04 (etcd#13932)
-test("the leader answers a follower's keep-alives, in the order they came", async () => {
+test("a follower's keep-alives are forwarded to the leader and answered in order", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   grant(cluster, cluster.followers[1]!, 7, 60);
@@ -70,7 +70,7 @@ test("30,000 keep-alives at a follower pause their stream, and all are answered 
   assert.equal(stream.call.status!.code, 0);
 });
 
-test("keep-alives that wait on a stream go to the leader together, as far as none of them has to wait there", async () => {
+test("queued keep-alives are forwarded in one batch, up to the first that has to wait on the leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const { leader } = cluster;
@@ -89,7 +89,7 @@ test("keep-alives that wait on a stream go to the leader together, as far as non
   assert.deepEqual(answeredCounts, [0, 1, 1, 1, 1, 4, 5, 5]);
 });
 
-test("very many keys of a lease are listed by the member that is asked, not fetched from the leader", async () => {
+test("a very long key list of a lease is produced locally, not fetched from the leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   grant(cluster, cluster.leader, 7, 60);
   const machines = [cluster.leader, ...cluster.followers];
@@ -100,7 +100,7 @@ test("very many keys of a lease are listed by the member that is asked, not fetc
   assert.deepEqual([TTL, grantedTTL, keys.length], [60, 60, 5000]);
 });
 
-test("the time a lease has left is the same on every member, and -1 for one that is not there", async () => {
+test("a lease's remaining TTL is the same on every member, and -1 for an unknown lease", async () => {
   const cluster = await SimulatedCluster.serving(3);
   grant(cluster, cluster.leader, 7, 60);
   cluster.call(cluster.leader, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), lease: 7n }, PutResponse);
@@ -114,7 +114,7 @@ test("the time a lease has left is the same on every member, and -1 for one that
   }
 });
 
-test("a follower that is cut off says that there is no leader, when a request may take no longer", async () => {
+test("a partitioned follower fails with no leader at the request timeout", async () => {
   for (const leaderlessMs of [0, 3000]) {
     const cluster = await SimulatedCluster.serving(3);
     const [follower] = cluster.followers as [ClusterMachine];
@@ -133,7 +133,7 @@ test("a follower that is cut off says that there is no leader, when a request ma
   }
 });
 
-test("a leader that cannot be reached is asked again until a request may take no longer", async () => {
+test("forwarding to an unreachable leader is retried until the request timeout", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   grant(cluster, cluster.leader, 7, 60);
@@ -163,7 +163,7 @@ test("a leader that cannot be reached is asked again until a request may take no
 });
 
 // covers: LE-13 (etcd#17704)
-test("a leader that does not answer any more is not waited for once there is another", async () => {
+test("a follower stops waiting for an unresponsive leader once there is a new leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const gone = cluster.leader;
@@ -179,7 +179,7 @@ test("a leader that does not answer any more is not waited for once there is ano
   assert.equal(call.status!.code, 0);
 });
 
-test("a client that goes away ends the asking", async () => {
+test("forwarding stops when the client disconnects", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   grant(cluster, cluster.leader, 7, 60);
@@ -201,13 +201,13 @@ test("a client that goes away ends the asking", async () => {
 });
 
 // covers: LE-02 (etcd#15247)
-test("a leader whose clock stood still renews nothing before it knows that it still leads", async () => {
+test("a leader that was paused renews no lease before it has confirmed its leadership", async () => {
   for (const isReplaced of [false, true]) {
     const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
     grant(cluster, stale, 7, 60);
     if (isReplaced) cluster.partition(stale);
-    // The process was paused: it had no ticks, and has read nothing from the others yet.
+    // Simulate a process pause: the leader had no ticks, and has not read any peer messages yet.
     cluster.platform.nowMs += 400;
     const stream = stale.openStream(KEEP_ALIVE);
     keepAlive(stream, 7);
@@ -223,7 +223,7 @@ test("a leader whose clock stood still renews nothing before it knows that it st
   }
 });
 
-test("a leader that is cut off, and ticks on, soon renews no lease and never denies one", async () => {
+test("a partitioned leader soon stops renewing leases, and never reports a lease as missing", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const stale = cluster.leader;
   grant(cluster, stale, 7, 60);
@@ -242,7 +242,7 @@ test("a leader that is cut off, and ticks on, soon renews no lease and never den
 });
 
 // covers: LE-02
-test("the first tick after a pause does not make a leader believe that it still leads", async () => {
+test("the first tick after a pause does not count as confirmation of leadership", async () => {
   for (const isReplaced of [false, true]) {
     const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
@@ -250,7 +250,7 @@ test("the first tick after a pause does not make a leader believe that it still 
     if (isReplaced) cluster.partition(stale);
     cluster.platform.nowMs += 400;
     while (cluster.platform.fireNext(cluster.platform.nowMs)) {
-      // The clock of every member ticks before anything from another member is read.
+      // Every member ticks before it reads any peer message.
     }
     const stream = stale.openStream(KEEP_ALIVE);
     keepAlive(stream, 7);
@@ -263,7 +263,7 @@ test("the first tick after a pause does not make a leader believe that it still 
 });
 
 // covers: LE-01
-test("a leader whose clock stood still revokes nothing before it knows that it still leads", async () => {
+test("a leader that was paused revokes no lease before it has confirmed its leadership", async () => {
   for (const isReplaced of [false, true]) {
     const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
@@ -276,14 +276,14 @@ test("a leader whose clock stood still revokes nothing before it knows that it s
 });
 
 // covers: LE-01
-test("what a leader finds expired is not passed on to the next leader", async () => {
+test("a deposed leader does not forward its lease expiries to the next leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   const [next] = cluster.followers as [ClusterMachine];
   grant(cluster, old, 7, 5);
   cluster.advance(4900);
   while (old.member.counters.leasesExpired === 0) assert.ok(cluster.platform.fireNext(cluster.platform.nowMs + 100));
-  // In the same turn, before it has proposed a revocation, it learns of the next leader.
+  // In the same turn, before it has proposed the revoke, the old leader learns of the new leader.
   const heartbeat = new Message(MessageType.Heartbeat, old.id, next.id);
   heartbeat.term = (old.member.consensus.term + 1) as Message["term"];
   old.networkCallbacks!.step(heartbeat);
@@ -302,7 +302,7 @@ test("a keep-alive that waited at the old leader is answered by the next", async
   const stream = old.openStream(KEEP_ALIVE);
   cluster.advance(4900);
   cluster.partition(old);
-  // The lease is past its time, and the proposal that revokes it finds no quorum.
+  // The lease has expired, and the revoke proposal cannot reach a quorum.
   cluster.advance(200);
   keepAlive(stream, 7);
   cluster.advance(3000);
@@ -316,7 +316,7 @@ test("a keep-alive that waited at the old leader is answered by the next", async
 });
 
 // covers: LE-05
-test("a renewal replaces a checkpoint of less remaining time before it is answered", async () => {
+test("a renewal clears a shorter checkpoint before it responds", async () => {
   const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 300_000 });
   grant(cluster, cluster.leader, 7, 3600);
   cluster.advance(301_000);
@@ -334,7 +334,7 @@ test("a renewal replaces a checkpoint of less remaining time before it is answer
   assert.ok(TTL > 3590, `${TTL} s are left after a change of leader`);
 });
 
-test("without a renewal a checkpoint holds across a change of leader", async () => {
+test("without a renewal, a checkpoint survives a leader change", async () => {
   const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 300_000 });
   grant(cluster, cluster.leader, 7, 3600);
   cluster.advance(301_000);
@@ -344,12 +344,12 @@ test("without a renewal a checkpoint holds across a change of leader", async () 
   assert.ok(TTL < 3310 && TTL > 3280, `${TTL} s are left after a change of leader`);
 });
 
-test("a known lease is renewed at once while the leader's disk is behind the quorum; with the gate off it waits", async () => {
+test("a known lease is renewed immediately while the leader's disk lags the quorum; with the feature gate off it waits", async () => {
   for (const fast of [true, false]) {
     const cluster = await SimulatedCluster.serving(3, { fastLeaseKeepAlive: fast });
     const { leader } = cluster;
     grant(cluster, leader, 7, 60);
-    // A first renewal waits for a round.
+    // The first renewal waits for a quorum to confirm leadership.
     keepAlive(leader.openStream(KEEP_ALIVE), 7);
     cluster.settle();
     leader.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), value: Buffer.from("1") });
@@ -363,7 +363,7 @@ test("a known lease is renewed at once while the leader's disk is behind the quo
   }
 });
 
-test("a leader that cannot apply for a second says so rather than deny a lease", async () => {
+test("a leader that cannot apply entries for a second returns an error instead of reporting the lease missing", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   leader.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), value: Buffer.from("1") });
@@ -381,7 +381,7 @@ test("a leader that cannot apply for a second says so rather than deny a lease",
   assert.deepEqual(heard, ["timed out", "timed out"]);
 });
 
-/** Lets time pass for everything but this machine's disk. */
+/** Runs the cluster while this machine's disk stays stalled. */
 function settleOthers(cluster: SimulatedCluster, stalled: ClusterMachine): void {
   for (let i = 0; i < 1000; i++) {
     let isBusy = cluster.platform.runTurn();
@@ -394,7 +394,7 @@ function settleOthers(cluster: SimulatedCluster, stalled: ClusterMachine): void 
   }
 }
 
-test("a renewal that waits for its round at a leader that stops sends the client elsewhere", async () => {
+test("a renewal waiting for leadership confirmation gets a retryable error when the leader stops", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const { leader } = cluster;
   grant(cluster, leader, 7, 60);

@@ -1,4 +1,4 @@
-/** Leases beside an entry that takes many turns to apply, perhaps longer than they last. */
+/** Tests of leases while an entry takes many event-loop turns to apply, possibly longer than their TTL. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -21,7 +21,9 @@ const KEYS = 900;
 const LEASE = 7n;
 const TTL_SECONDS = 5;
 
-/** Three members whose turns take 100 ms each, with a lease and so many keys that a delete of all takes 11 s. */
+/**
+ * Starts three members whose turns take 100 ms each, with a lease and so many keys that deleting them all takes 11 s.
+ */
 async function filled(settings: Partial<MachineSettings> = {}): Promise<SimulatedCluster> {
   const cluster = await SimulatedCluster.serving(3, { maxTxnOps: 1000, ...settings }, { applyBudget: 8 });
   cluster.leader.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL: TTL_SECONDS });
@@ -36,7 +38,7 @@ function deleteAll(cluster: SimulatedCluster): FakeCall {
   return cluster.leader.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, range);
 }
 
-/** Runs one turn of every member, and what their disks have to do. */
+/** Runs one event-loop turn on every member, and completes their disk I/O. */
 function turn(cluster: SimulatedCluster): void {
   cluster.platform.runTurn();
   for (const { disk, databases } of cluster.machines) {
@@ -49,7 +51,7 @@ function turn(cluster: SimulatedCluster): void {
 function pass(cluster: SimulatedCluster, ms: number): void {
   const untilMs = cluster.platform.nowMs + ms;
   while (cluster.platform.fireNext(untilMs)) {
-    // Until no timer is due any more.
+    // Run until no timer is due.
   }
   turn(cluster);
 }
@@ -62,7 +64,7 @@ for (const { asked, pauseMs, settings } of [
   { asked: "a follower", pauseMs: 400, settings: {} },
 ]) {
   const name = `${asked}, whose leader stood still for ${pauseMs} ms, ${JSON.stringify(settings)}`;
-  test(`a lease that is renewed outlives an entry that takes longer than it lasts: ${name}`, async () => {
+  test(`a renewed lease survives an entry that takes longer to apply than its TTL: ${name}`, async () => {
     const cluster = await filled(settings);
     const { leader } = cluster;
     const stream = (asked === "the leader" ? leader : cluster.followers[0]!).openStream(
@@ -75,7 +77,7 @@ for (const { asked, pauseMs, settings } of [
       stream.send(LeaseKeepAliveRequest, { ID: LEASE });
       askedCount++;
     };
-    // The first answer comes when the entry is committed and no member knows yet how long it takes.
+    // The first response comes when the entry is committed, but no member knows yet that it is slow to apply.
     while (leader.member.consensus.commitIndex === leader.member.consensus.appliedIndex) turn(cluster);
     keepAlive();
     while (!leader.member.consensus.isApplyBlocked) turn(cluster);
@@ -98,7 +100,7 @@ for (const { asked, pauseMs, settings } of [
   });
 }
 
-test("a follower lists a lease's very many keys as they are before or after an entry that deletes them, not in between", async () => {
+test("a follower lists a lease's many keys from before or after an entry that deletes them, never from in between", async () => {
   const count = LIST_ITEMS_PER_SLICE + 1;
   const cluster = await SimulatedCluster.serving(3, { maxTxnOps: count }, { applyBudget: 500 });
   const { leader } = cluster;

@@ -1,4 +1,4 @@
-/** Keep-alive streams: strictly in order, also behind a lease that is past its time. */
+/** Tests of keep-alive streams. Responses are strictly in order, even after a request for an expired lease. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -36,12 +36,12 @@ function keepAlive(stream: FakeStream, ...ids: number[]): void {
   for (const id of ids) stream.send(LeaseKeepAliveRequest, { ID: BigInt(id) });
 }
 
-/** The answers as text: lease 7 with a TTL of 60 s is "7:60". */
+/** Returns the responses as text: lease 7 with a TTL of 60 s is "7:60". */
 function responses(stream: FakeStream): string[] {
   return stream.received(LeaseKeepAliveResponse).map((each) => `${each.ID}:${each.TTL}`);
 }
 
-test("a keep-alive answers the granted time, an unknown lease 0, and the stream goes on", async () => {
+test("a keep-alive returns the granted TTL, or 0 for an unknown lease, and the stream stays open", async () => {
   const simulated = await withLeases({ 7: 60, 8: 1 });
   const stream = simulated.openStream(KEEP_ALIVE);
   keepAlive(stream, 7, 99, 8, 7);
@@ -51,7 +51,7 @@ test("a keep-alive answers the granted time, an unknown lease 0, and the stream 
   assert.equal(stream.call.status!.code, 0);
 });
 
-test("a lease kept alive does not expire, and one that is not does", async () => {
+test("a lease expires only if it is not kept alive", async () => {
   const simulated = await withLeases({ 7: 5, 8: 5 });
   const stream = simulated.openStream(KEEP_ALIVE);
   for (let i = 0; i < 10; i++) {
@@ -63,7 +63,7 @@ test("a lease kept alive does not expire, and one that is not does", async () =>
 });
 
 // covers: LE-01, LE-03
-test("a lease past its time can't be renewed: the stream waits for its revoke, and later requests wait behind", async () => {
+test("an expired lease cannot be renewed: the stream waits for its revoke, and later requests are queued", async () => {
   const simulated = await withLeases({ 7: 5, 8: 60 });
   simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), lease: 7n }, PutResponse);
   const stream = simulated.openStream(KEEP_ALIVE);
@@ -81,7 +81,7 @@ test("a lease past its time can't be renewed: the stream waits for its revoke, a
   assert.deepEqual(responses(stream), ["7:0"]);
 });
 
-test("a stream may wait for one lease after the other, and ends when it was half closed meanwhile", async () => {
+test("a stream can wait for several leases in sequence, and closes afterwards if it was half-closed", async () => {
   const simulated = await withLeases({ 7: 5, 8: 5, 9: 60 });
   const stream = simulated.openStream(KEEP_ALIVE);
   simulated.platform.nowMs += 5001;
@@ -93,7 +93,7 @@ test("a stream may wait for one lease after the other, and ends when it was half
   assert.equal(stream.call.status!.code, 0);
 });
 
-test("a client that goes away while it waits is forgotten", async () => {
+test("a waiting keep-alive is dropped when its client disconnects", async () => {
   const simulated = await withLeases({ 7: 5, 9: 60 });
   const stream = simulated.openStream(KEEP_ALIVE);
   simulated.platform.nowMs += 5001;
@@ -120,7 +120,7 @@ test("a stream that sends malformed bytes while it waits fails, and renews nothi
   assert.ok(simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds! < 56);
 });
 
-test("a client that does not read its answers gets no more until it does, and then all of them, in order", async () => {
+test("a client that does not read gets no more responses until it does, and then all of them in order", async () => {
   const simulated = await withLeases({ 7: 60, 8: 60 });
   const stream = simulated.openStream(KEEP_ALIVE);
   const { call } = stream;
@@ -141,7 +141,7 @@ test("a client that does not read its answers gets no more until it does, and th
   );
 });
 
-test("a keep-alive waits for the next leader, no longer than a request may take", async () => {
+test("a keep-alive waits for the next leader, up to the request timeout", async () => {
   const simulated = await withLeases({ 7: 5, 8: 5 });
   const waiting = simulated.openStream(KEEP_ALIVE);
   simulated.platform.nowMs += 5001;
@@ -156,7 +156,7 @@ test("a keep-alive waits for the next leader, no longer than a request may take"
   assert.deepEqual([waiting.call.status, late.call.status], [status, status]);
 });
 
-test("the answer's revision is the one before the renewal was tried", async () => {
+test("the response has the revision from before the renewal attempt", async () => {
   const simulated = await withLeases({ 7: 5 });
   simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), lease: 7n }, PutResponse);
   const stream = simulated.openStream(KEEP_ALIVE);
@@ -168,7 +168,7 @@ test("the answer's revision is the one before the renewal was tried", async () =
 });
 
 // covers: LE-09, LE-10
-test("a grant takes any id but 0, which is for the server to choose, and any time it can count", async () => {
+test("a grant accepts any ID, with 0 for a server-chosen ID, and any TTL up to the limit", async () => {
   const simulated = await SimulatedMember.serving();
   const grant = (ID: bigint, TTL: number) => simulated.call(GRANT, LeaseGrantRequest, { ID, TTL }, LeaseGrantResponse);
   const chosen = grant(0n, 100);
@@ -184,7 +184,7 @@ test("a grant takes any id but 0, which is for the server to choose, and any tim
   assert.deepEqual(new Set(simulated.member.state.lessor.leases()), new Set([chosen.ID, 2n ** 63n - 1n]));
 });
 
-test("a revoke takes the keys along in one revision; without keys there is none", async () => {
+test("a revoke deletes the lease's keys in one revision, and creates no revision without keys", async () => {
   const simulated = await withLeases({ 7: 60, 8: 60 });
   for (const key of ["b", "a"]) {
     simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), lease: 7n }, PutResponse);
@@ -200,7 +200,7 @@ test("a revoke takes the keys along in one revision; without keys there is none"
   assert.equal(simulated.call(path, LeaseTimeToLiveRequest, ask, LeaseTimeToLiveResponse).TTL, -1);
 });
 
-test("renewals are taken in the order they were asked for, whatever their ids and however many wait", () => {
+test("the renewal queue is FIFO for any IDs and any length", () => {
   const waiting = new WaitingRenewals();
   const ids = [0n, 1n, -1n, 2n ** 63n - 1n, -(2n ** 63n), 0x7000_0000_1234n];
   const taken: bigint[] = [];

@@ -1,4 +1,4 @@
-/** Elections, whose answers are etcd's, on one member. Time stands still unless a test moves it. */
+/** Tests that elections on one member give the same responses as etcd. The clock only advances when a test moves it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StatusCode } from "@quorate/api";
@@ -49,7 +49,7 @@ function campaign(simulated: SimulatedMember, lease: bigint, value: string): Fak
   return call;
 }
 
-/** The leader's key as the answer to its campaign names it. */
+/** Returns the leader key from a Campaign response. */
 function elected(call: FakeCall): LeaderKey {
   assert.deepEqual(call.status, { code: 0, message: "" });
   return CampaignResponse.decode(call.messages[0]!, 0, call.messages[0]!.length).leader!;
@@ -68,7 +68,7 @@ function leader(simulated: SimulatedMember): string {
   return call.status!.code === 0 ? fieldsOf(call.messages[0]!) : `${call.status!.code} ${call.status!.message}`;
 }
 
-/** An answer as text, "e/1=a:2 @3": key, value and mod revision, then the header's revision. */
+/** Formats a response like "e/1=a:2 @3": key, value and mod revision, then the header's revision. */
 function fieldsOf(message: Buffer): string {
   const { kv, header } = LeaderResponse.decode(message, 0, message.length);
   return `${kv!.key}=${kv!.value}:${kv!.modRevision} @${header!.revision}`;
@@ -88,7 +88,7 @@ function resign(simulated: SimulatedMember, leaderKey: Init<LeaderKey>): number 
   return header!.revision;
 }
 
-test("the first campaign wins at once, the next ones in order", async () => {
+test("the first campaign wins immediately, and later campaigns win in order", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 10n, 11n, 12n);
   assert.equal(leader(simulated), `${StatusCode.Unknown} election: no leader`);
@@ -118,7 +118,7 @@ test("a leader that campaigns again proclaims its new value and stays leader", a
   assert.equal(leader(simulated), "e/2=y:5 @6");
 });
 
-test("without a lease a campaign is given one of a minute", async () => {
+test("a campaign without a lease is granted a 60-second lease", async () => {
   const simulated = await SimulatedMember.serving();
   const { lease, key } = elected(campaign(simulated, 0n, "a"));
   assert.equal(`${key}`, `e/${lease.toString(16)}`);
@@ -127,7 +127,7 @@ test("without a lease a campaign is given one of a minute", async () => {
   assert.equal(grantedTTL, 60);
 });
 
-test("only the leader proclaims: by its key and the revision it was created at", async () => {
+test("only the leader can proclaim, identified by its key and create revision", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n);
   const key = elected(campaign(simulated, 1n, "a"));
@@ -163,7 +163,7 @@ test("a proclamation without a lease gets a new one", async () => {
 });
 
 // covers: LO-05
-test("resigning ends exactly the leadership named, and is content if that is over", async () => {
+test("Resign ends exactly the given leadership, and succeeds if that has already ended", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n);
   const key = elected(campaign(simulated, 1n, "a"));
@@ -176,7 +176,7 @@ test("resigning ends exactly the leadership named, and is content if that is ove
 });
 
 // covers: LO-01, LO-03
-test("a campaign whose session has expired is told that it does not lead", async () => {
+test("a campaign whose session has expired fails with not leader", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n);
   campaign(simulated, 1n, "a");
@@ -204,7 +204,7 @@ test("a campaign that is cancelled leaves no candidate behind", async () => {
 });
 
 // covers: LO-05
-test("a leader that gives up changing its value stays leader", async () => {
+test("a leader that cancels a campaign with a new value stays leader", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n);
   campaign(simulated, 1n, "a");
@@ -225,7 +225,7 @@ function observe(simulated: SimulatedMember, call: FakeCall = new FakeCall(OBSER
   };
 }
 
-test("an observer is told the leader, everything that it proclaims, and the leaders after it", async () => {
+test("Observe streams the leader, each value that it proclaims, and the following leaders", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n);
   const first = elected(campaign(simulated, 1n, "a"));
@@ -241,7 +241,7 @@ test("an observer is told the leader, everything that it proclaims, and the lead
   assert.deepEqual(news(), ["e/2=y:6 @7"]);
 });
 
-test("an observer of an election without candidates is told the first one", async () => {
+test("Observe on an election without candidates returns the first leader", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n);
   const call = new FakeCall(OBSERVE);
@@ -259,7 +259,7 @@ test("an observer of an election without candidates is told the first one", asyn
   assert.equal(simulated.member.state.hub.watcherCount, 0);
 });
 
-test("a slow observer holds its watch up and misses nothing", async () => {
+test("a slow Observe client pauses its watch and misses nothing", async () => {
   const simulated = await SimulatedMember.serving();
   const put = (value: Buffer): void => {
     simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("e/1"), value }, PutResponse);
@@ -283,7 +283,7 @@ test("a slow observer holds its watch up and misses nothing", async () => {
   );
 });
 
-test("an observer is told a leader whose value is too large to be sent at once", async () => {
+test("Observe delivers a leader whose value is too large to send in one piece", async () => {
   const simulated = await SimulatedMember.serving();
   const value = Buffer.alloc(1_000_000, "v");
   simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("e/1"), value }, PutResponse);

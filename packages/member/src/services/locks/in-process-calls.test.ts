@@ -1,5 +1,6 @@
 /**
- * Calls between services of a member: what they pass on, when answers arrive, and how waits go on whose watch was compacted.
+ * Tests of in-process calls between services: what they inherit, when responses arrive, and how waits resume after
+ * their watch is compacted.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -29,7 +30,7 @@ const TXN_PATH = "/etcdserverpb.KV/Txn";
 const WATCH_PATH = "/etcdserverpb.Watch/Watch";
 const header = { revision: 5 };
 
-/** A member's methods whose calls wait until the test answers them. */
+/** Fake service methods whose calls stay open until the test responds. */
 class Scripted {
   readonly world = new ManualPlatform();
   readonly calls: ServerCall[] = [];
@@ -94,7 +95,7 @@ function ranges(succeeded: boolean, ...found: readonly object[][]): Uint8Array {
   return TxnResponse.encode({ header, succeeded, responses } as Init<TxnResponse>);
 }
 
-test("an inner call has the client's metadata, connection and deadline, but not its wish for a leader", () => {
+test("an inner call inherits the client's metadata, connection and deadline, but not hasleader", () => {
   const { methods, calls } = new Scripted();
   const outer = new FakeCall("/outer", { token: "t", hasleader: "true" });
   methods.unary(outer, RANGE, {}, () => {});
@@ -107,7 +108,7 @@ test("an inner call has the client's metadata, connection and deadline, but not 
   assert.equal(inner.path, RANGE_PATH);
 });
 
-test("hooks are told of each call once, however it ends", () => {
+test("the hooks see each call exactly once, however it ends", () => {
   const fieldsOf: string[] = [];
   const scripted = new Scripted({
     callStarted: () => fieldsOf.push("started"),
@@ -131,7 +132,7 @@ test("hooks are told of each call once, however it ends", () => {
   assert.deepEqual(fieldsOf, ["started", "received 3", "ended 1 3 0"]);
 });
 
-test("an answer comes in a turn of its own, once, and never after the call was abandoned", () => {
+test("a response is delivered once, in a later turn, and never after the call was abandoned", () => {
   const { methods, calls, world } = new Scripted();
   const outer = new FakeCall("/outer");
   const heard: (string | number)[] = [];
@@ -161,7 +162,7 @@ test("an answer comes in a turn of its own, once, and never after the call was a
   assert.deepEqual([heard, cancelled], [[7, "full"], 1]);
 });
 
-test("a body that is produced in pieces is put together, also when it pauses, and let go of when it is cut off", () => {
+test("a chunked body is reassembled even if its source pauses, and is released when it is aborted", () => {
   const { methods, calls, world } = new Scripted();
   const outer = new FakeCall("/outer");
   const heard: string[] = [];
@@ -188,7 +189,7 @@ test("a body that is produced in pieces is put together, also when it pauses, an
   assert.deepEqual([heard.at(-1), released], ["etcdserver: leader changed", 2]);
 });
 
-test("a paused stream keeps its messages, and its service hears when they are taken", () => {
+test("a paused stream queues its messages, and its service is notified when they are drained", () => {
   const { methods, calls, world } = new Scripted();
   const received: number[] = [];
   let drained = 0;
@@ -209,7 +210,7 @@ test("a paused stream keeps its messages, and its service hears when they are ta
   assert.deepEqual([received, inner.queuedBytes, drained], [[200_000, 201_000], 0, 1]);
 });
 
-test("a caller says how many bytes of a stream's answers may wait for it", () => {
+test("a caller can set the high-water mark of a stream's responses", () => {
   const { methods, calls } = new Scripted();
   const caller = { highWaterBytes: 1, received: () => {}, ended: () => {} };
   methods.open(new FakeCall("/outer"), RANGE_STREAM_PATH, RangeRequest, [{ key: Buffer.from("a") }], caller);
@@ -217,7 +218,7 @@ test("a caller says how many bytes of a stream's answers may wait for it", () =>
   assert.equal(calls[0]!.send(Buffer.alloc(10), 0, 10), false);
 });
 
-test("only a cancellation and a passed deadline keep their code", () => {
+test("only cancellation and deadline errors keep their status code", () => {
   const ended = (code: number, message: string): number => {
     const call = new FakeCall("/outer");
     failOuter(call, { code, message });
@@ -229,7 +230,7 @@ test("only a cancellation and a passed deadline keep their code", () => {
   assert.equal(ended(14, "etcdserver: request timed out"), 2);
 });
 
-test("a waiter whose watch was overtaken by compaction looks again", () => {
+test("a lock waiter whose watch was compacted checks its position again", () => {
   const scripted = new Scripted();
   const [lock] = lockMethods(scripted.methods);
   const call = scripted.start(lock!, LockRequest.encode({ name: Buffer.from("l"), lease: 1n }));
@@ -247,7 +248,7 @@ test("a waiter whose watch was overtaken by compaction looks again", () => {
 });
 
 // covers: LO-05
-test("a waiter whose watch is refused or whose read fails says so and leaves", () => {
+test("a lock waiter whose watch or read fails returns the error and leaves the queue", () => {
   for (const end of ["refused", "stream", "read"] as const) {
     const scripted = new Scripted();
     const [lock] = lockMethods(scripted.methods);
@@ -269,7 +270,7 @@ test("a waiter whose watch is refused or whose read fails says so and leaves", (
   }
 });
 
-test("an observer whose watch was overtaken by compaction is told the current leader", () => {
+test("an Observe stream whose watch was compacted sends the current leader", () => {
   const scripted = new Scripted();
   const observe = electionMethods(scripted.methods).find(([path]) => path.endsWith("/Observe"))!;
   const call = scripted.start(observe, LeaderRequest.encode({ name: Buffer.from("e") }));

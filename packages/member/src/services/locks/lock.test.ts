@@ -1,4 +1,4 @@
-/** Locks, whose answers are etcd's, on one member. Time stands still unless a test moves it. */
+/** Tests that locks on one member give the same responses as etcd. The clock only advances when a test moves it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StatusCode } from "@quorate/api";
@@ -40,7 +40,7 @@ function revoke(simulated: SimulatedMember, ID: bigint): void {
   simulated.call("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID }, LeaseRevokeResponse);
 }
 
-/** Asks for a lock. The call may wait. */
+/** Sends a Lock request. The call may block. */
 function lock(simulated: SimulatedMember, name: string, lease: bigint): FakeCall {
   const call = simulated.send(LOCK, LockRequest, { name: Buffer.from(name), lease });
   simulated.settle();
@@ -56,7 +56,7 @@ function remove(simulated: SimulatedMember, key: string): void {
   simulated.call(path, DeleteRangeRequest, { key: Buffer.from(key) }, DeleteRangeResponse);
 }
 
-/** What became of a call, as text: "waits", the key with the header's revision, or the error. */
+/** Returns a call's state as text: "waits", the key with the header's revision, or the error. */
 function state(call: FakeCall): string {
   if (call.status === null) return "waits";
   if (call.status.code !== 0) return `${call.status.code} ${call.status.message}`;
@@ -75,7 +75,7 @@ function queue(simulated: SimulatedMember, name: string): string[] {
   return kvs.map((kv) => `${kv.key}:${kv.createRevision}`);
 }
 
-test("a free lock is acquired by one transaction, whose header is answered", async () => {
+test("a free lock is acquired in one transaction, whose header is returned", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 0xabcn);
   assert.equal(state(lock(simulated, "l", 0xabcn)), "l/abc @2");
@@ -89,7 +89,7 @@ test("the key is the name, a slash and the lease in hex, whatever the name and t
   assert.equal(state(lock(simulated, "a/b/", -255n)), "a/b//-ff @3");
 });
 
-test("without a lease one of a minute is granted, and nobody keeps it alive", async () => {
+test("a lock without a lease is granted a 60-second lease that the server does not keep alive", async () => {
   const simulated = await SimulatedMember.serving();
   const answered = state(lock(simulated, "l", 0n));
   const ID = BigInt(`0x${/^l\/([0-9a-f]+) @2$/.exec(answered)![1]!}`);
@@ -100,7 +100,7 @@ test("without a lease one of a minute is granted, and nobody keeps it alive", as
   assert.deepEqual(queue(simulated, "l"), []);
 });
 
-test("waiters get the lock in the order they came, each by the read that showed it", async () => {
+test("waiters acquire the lock in arrival order, each with the header of the read that confirmed it", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n, 3n);
   lock(simulated, "l", 1n);
@@ -116,7 +116,7 @@ test("waiters get the lock in the order they came, each by the read that showed 
   assert.equal(state(third), "l/3 @7");
 });
 
-test("a waiter in the middle that leaves is passed over", async () => {
+test("a waiter that leaves from the middle of the queue is skipped", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n, 3n);
   lock(simulated, "l", 1n);
@@ -130,7 +130,7 @@ test("a waiter in the middle that leaves is passed over", async () => {
   assert.equal(state(third), "l/3 @6");
 });
 
-test("the same session gets the lock it holds once more, and waits twice for one place", async () => {
+test("a session can re-acquire a lock that it holds, and its two waiting calls share one key", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n);
   lock(simulated, "l", 1n);
@@ -141,7 +141,7 @@ test("the same session gets the lock it holds once more, and waits twice for one
   assert.deepEqual(waiting.map(state), ["l/2 @4", "l/2 @4"]);
 });
 
-test("unlocking deletes whatever key it is given, and is content if there is none", async () => {
+test("Unlock deletes any given key, and succeeds if the key does not exist", async () => {
   const simulated = await SimulatedMember.serving();
   assert.equal(unlock(simulated, "l/1").header!.revision, 1);
   simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("any") }, PutResponse);
@@ -149,7 +149,7 @@ test("unlocking deletes whatever key it is given, and is content if there is non
 });
 
 // covers: LO-01 (etcd#11456), LO-03
-test("a waiter whose session has expired is told so at once, though the holder stays", async () => {
+test("a waiter whose session expires fails immediately, although the holder keeps the lock", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n, 3n);
   lock(simulated, "l", 1n);
@@ -165,7 +165,7 @@ test("a waiter whose session has expired is told so at once, though the holder s
 });
 
 // covers: LO-01
-test("a place that was lost and taken anew is another place", async () => {
+test("a key that was deleted and re-created has a new queue position", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n, 3n);
   lock(simulated, "l", 1n);
@@ -197,7 +197,7 @@ test("a waiter that is cancelled leaves nothing behind", async () => {
 });
 
 // covers: LO-05
-test("a call cancelled while its transaction is under way leaves nothing behind either", async () => {
+test("a call cancelled during its transaction leaves no key behind", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n);
   const call = simulated.send(LOCK, LockRequest, { name: Buffer.from("l"), lease: 1n });
@@ -207,7 +207,7 @@ test("a call cancelled while its transaction is under way leaves nothing behind 
   assert.equal(simulated.member.state.store.revision, 3, "put, and deleted");
 });
 
-test("a session that asks for the lock it holds and gives that call up keeps the lock", async () => {
+test("a session that cancels a second Lock call for a lock that it holds keeps the lock", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n);
   lock(simulated, "l", 1n);
@@ -218,12 +218,12 @@ test("a session that asks for the lock it holds and gives that call up keeps the
 });
 
 // covers: LO-04
-test("leaving late does not take a newer place of the same session away", async () => {
+test("a late cleanup does not delete a newer key of the same session", async () => {
   const simulated = await SimulatedMember.serving();
   grant(simulated, 1n, 2n);
   lock(simulated, "l", 1n);
   const old = lock(simulated, "l", 2n);
-  // The newer place is in the log before the old call leaves.
+  // The newer key is in the Raft log before the old call cleans up.
   simulated.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("l/2") });
   simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("l/2"), lease: 2n });
   old.cancel();
@@ -246,13 +246,13 @@ test("an error of an inner call keeps its text and loses its code", async () => 
   assert.equal(state(lock(simulated, "l", 0n)), `${StatusCode.Unknown} etcdserver: mvcc: database space exceeded`);
 });
 
-test("a request that is no message is refused as everywhere", async () => {
+test("a malformed request is rejected as by every other method", async () => {
   const simulated = await SimulatedMember.serving();
   const call = simulated.sendBytes(LOCK, Buffer.from([0x0a, 0x7f]));
   assert.equal(call.status!.code, StatusCode.Internal);
 });
 
-test("an end wakes one waiter, and waiting costs nothing", async () => {
+test("a release wakes only one waiter, and waiting costs nothing", async () => {
   const simulated = await SimulatedMember.serving();
   const ids = Array.from({ length: 20 }, (_, i) => BigInt(i + 1));
   grant(simulated, ...ids);
@@ -271,7 +271,7 @@ test("an end wakes one waiter, and waiting costs nothing", async () => {
   );
 });
 
-test("in a long queue, a client that enters, leaves or gets the lock looks at no other's key", async (t) => {
+test("in a long queue, joining, leaving or acquiring does not scan the other clients' keys", async (t) => {
   const simulated = await SimulatedMember.serving();
   const ids = Array.from({ length: 500 }, (_, i) => BigInt(i + 1));
   grant(simulated, ...ids);

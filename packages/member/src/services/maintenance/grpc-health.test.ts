@@ -7,7 +7,9 @@ import { memberStatusOf } from "./member-status.ts";
 
 const WATCH = "/grpc.health.v1.Health/Watch";
 
-/** What a watch is told while the database is defragmented. The client of another watch has gone by then. */
+/**
+ * Returns the statuses that a health Watch receives during a defragmentation. Another Watch is cancelled beforehand.
+ */
 async function heardDuringDefragmentation(stopsServingOnDefrag: boolean, service: string): Promise<number[]> {
   const simulated = await SimulatedMember.serving({ settings: { stopsServingOnDefrag } });
   const watch = simulated.send(WATCH, HealthCheckRequest, { service });
@@ -22,16 +24,16 @@ async function heardDuringDefragmentation(stopsServingOnDefrag: boolean, service
 
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = ServingStatus;
 
-test("a member says that it serves, also while it defragments, because it does", async () => {
+test("a member reports SERVING by default, also during a defragmentation", async () => {
   assert.deepEqual(await heardDuringDefragmentation(false, ""), [SERVING]);
 });
 
-test("if so configured, a member says that it does not serve while it defragments, and then that it does", async () => {
+test("if so configured, a member reports NOT_SERVING during a defragmentation, and SERVING afterwards", async () => {
   assert.deepEqual(await heardDuringDefragmentation(true, ""), [SERVING, NOT_SERVING, SERVING]);
   assert.deepEqual(await heardDuringDefragmentation(true, "other"), [SERVICE_UNKNOWN]);
 });
 
-test("the metrics are rendered once for all requests of a turn", async () => {
+test("the metrics are rendered once for all requests of an event-loop turn", async () => {
   const simulated = await SimulatedMember.serving();
   let renders = 0;
   const status = memberStatusOf(simulated.member, { render: () => `${++renders}`, checked() {} });

@@ -1,5 +1,6 @@
 /**
- * Handing over leadership, and a member's status and hash. Downgrades: which ones are refused, and their effects on every member.
+ * Tests of leadership transfer, Status and Hash, and of downgrades: which are rejected, and their effect on every
+ * member.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -26,7 +27,7 @@ function status(cluster: SimulatedCluster, machine: ClusterMachine) {
   return cluster.call(machine, "/etcdserverpb.Maintenance/Status", StatusRequest, {}, StatusResponse);
 }
 
-test("the leader hands over to a voter, and answers without a header when that one leads", async () => {
+test("MoveLeader transfers leadership to a voter, and responds without a header once that voter leads", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const old = cluster.leader;
   const [target] = cluster.followers as [ClusterMachine];
@@ -37,13 +38,13 @@ test("the leader hands over to a voter, and answers without a header when that o
   for (const machine of cluster.machines) assert.equal(status(cluster, machine).leader, target.id);
 });
 
-test("a transfer to the leader itself is done", async () => {
+test("a transfer to the leader itself succeeds", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const call = cluster.leader.send(MOVE, MoveLeaderRequest, { targetID: cluster.leader.id });
   assert.equal(call.status!.code, 0);
 });
 
-test("only the leader hands over, and only to a voter", async () => {
+test("only the leader can transfer leadership, and only to a voter", async () => {
   const cluster = await SimulatedCluster.serving(3);
   cluster.advance(6000);
   const [follower] = cluster.followers as [ClusterMachine];
@@ -61,7 +62,7 @@ test("only the leader hands over, and only to a voter", async () => {
   }
 });
 
-test("a transfer to a member that does not take over ends with the request timeout", async () => {
+test("a transfer to a member that does not take over fails at the request timeout", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [gone] = cluster.followers as [ClusterMachine];
   cluster.partition(gone);
@@ -73,7 +74,7 @@ test("a transfer to a member that does not take over ends with the request timeo
   assert.deepEqual(call.status, { code: 2, message });
 });
 
-test("what is written while leadership is handed over is refused at once, and taken again when that has failed", async () => {
+test("writes are rejected immediately during a leadership transfer, and accepted again after it has failed", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [gone] = cluster.followers as [ClusterMachine];
   const { leader } = cluster;
@@ -92,7 +93,7 @@ test("what is written while leadership is handed over is refused at once, and ta
   assert.equal(later.status!.code, 0);
 });
 
-test("a member that is cut off says that it knows no leader", async () => {
+test("a partitioned member reports that it has no leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
@@ -102,7 +103,7 @@ test("a member that is cut off says that it knows no leader", async () => {
 });
 
 // covers: RA-19 (etcd#8975)
-test("a write that finds no leader, or no quorum, ends with etcd's reason when a request may take no longer", async () => {
+test("a write without a leader or quorum fails with etcd's error at the request timeout", async () => {
   const put = { key: Buffer.from("a"), value: Buffer.from("1") };
   const cluster = await SimulatedCluster.serving(3);
   const [follower, other] = cluster.followers as [ClusterMachine, ClusterMachine];
@@ -116,11 +117,11 @@ test("a write that finds no leader, or no quorum, ends with etcd's reason when a
   const alone = leader.send("/etcdserverpb.KV/Put", PutRequest, put);
   cluster.advance(8000);
   assert.deepEqual(leaderless.status, { code: 4, message: "context deadline exceeded" });
-  // It has given up leading by then, so it can't tell that the leader or a connection failed.
+  // The member has stepped down by then, so it cannot attribute the timeout to a failed leader or connection.
   assert.deepEqual(alone.status, { code: 14, message: "etcdserver: request timed out" });
 });
 
-test("a hash says which revision it is of, whatever is written meanwhile", async () => {
+test("a hash reports the revision that it covers, despite concurrent writes", async () => {
   const simulated = await SimulatedMember.serving();
   const put = (): void => {
     simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") });
@@ -139,7 +140,7 @@ const DOWNGRADE = "/etcdserverpb.Maintenance/Downgrade";
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const { VALIDATE, ENABLE, CANCEL } = DowngradeAction;
 
-/** The version in the answer, or the error's message. */
+/** Sends a Downgrade request, and returns the version in the response or the error message. */
 function ask(cluster: SimulatedCluster, action: number, version = "", machine = cluster.leader): string {
   try {
     return cluster.call(machine, DOWNGRADE, DowngradeRequest, { action, version }, DowngradeResponse).version;
@@ -154,7 +155,7 @@ function stateOf(cluster: SimulatedCluster, machine: ClusterMachine): string {
   return `${machine.member.state.membership.clusterVersion} ${storageVersion} ${enabled} ${targetVersion}`.trim();
 }
 
-test("only the next lower version of one's own line can be a target, with etcd's refusals", async () => {
+test("only the next lower minor version is a valid downgrade target, with etcd's errors", async () => {
   const cluster = await SimulatedCluster.serving(1);
   const invalid = "3: etcdserver: invalid downgrade target version";
   const table: [version: string, answer: string][] = [
@@ -174,7 +175,7 @@ test("only the next lower version of one's own line can be a target, with etcd's
 });
 
 // covers: LI-06
-test("a downgrade lowers the cluster's version and every database's, and cancelled raises them again", async () => {
+test("a downgrade lowers the cluster version and every storage version, and cancelling raises them again", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   assert.equal(ask(cluster, ENABLE, "3.6", follower), "3.7");
@@ -197,13 +198,13 @@ test("a downgrade lowers the cluster's version and every database's, and cancell
   for (const machine of cluster.machines) assert.equal(stateOf(cluster, machine), "3.7.0 3.7.0 false");
 });
 
-test("cancelling what is not under way is answered as done", async () => {
+test("cancelling succeeds if no downgrade is in progress", async () => {
   const cluster = await SimulatedCluster.serving(1);
   assert.equal(ask(cluster, CANCEL), "3.7");
   assert.equal(stateOf(cluster, cluster.leader), "3.7.0 3.7.0 false");
 });
 
-test("the version stays while a member does not answer, or is not just above the target", async () => {
+test("the cluster version stays while a member is unreachable or is not one minor version above the target", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [silent, old] = cluster.followers as [ClusterMachine, ClusterMachine];
   cluster.partition(silent);
@@ -216,7 +217,7 @@ test("the version stays while a member does not answer, or is not just above the
   assert.equal(stateOf(cluster, cluster.leader), "3.7.0 3.7.0 true 3.6.0");
 });
 
-test("a peer that asks is told whether a downgrade is under way", async () => {
+test("a peer can query whether a downgrade is in progress", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const responses = (): string[] => {
     const fieldsOf: string[] = [];
@@ -233,7 +234,7 @@ test("a peer that asks is told whether a downgrade is under way", async () => {
   assert.deepEqual(responses(), [of(true), of(true), of(true)]);
 });
 
-test("a downgrade under way, and the database's version, survive a restart", async () => {
+test("a downgrade in progress and the storage version survive a restart", async () => {
   const simulated = await SimulatedMember.serving();
   const call = (action: number): void => {
     simulated.call(DOWNGRADE, DowngradeRequest, { action, version: "3.6" }, DowngradeResponse);
@@ -256,7 +257,7 @@ test("a downgrade under way, and the database's version, survive a restart", asy
 });
 
 // covers: ST-17
-test("a database that a newer server wrote is refused, with nothing done to it", async () => {
+test("a database written by a newer server is rejected and left unchanged", async () => {
   const simulated = await SimulatedMember.serving();
   const { backend } = simulated.member.state;
   backend.put("meta", Buffer.from("storageVersion"), Buffer.from("3.8.0"));

@@ -1,4 +1,7 @@
-/** Maintenance.Snapshot: a database and its digest arrive, and clients that leave, stop reading or come in crowds do no harm. */
+/**
+ * Tests of Maintenance.Snapshot: the database and its digest arrive, and disconnecting, stalled or numerous clients do
+ * no harm.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
@@ -61,7 +64,7 @@ function filesOf(simulated: SimulatedMember): string[] {
   return simulated.disk.readDirectory(MEMBER_DIRECTORY).filter((name) => name.startsWith("outgoing"));
 }
 
-test("pieces count down to nothing, the digest of all of them follows, and each says the version", async () => {
+test("the chunks count remaining bytes down to zero, each has the version, and the digest follows", async () => {
   const simulated = await withKeys(200);
   const call = ask(simulated);
   simulated.settle();
@@ -81,7 +84,7 @@ test("pieces count down to nothing, the digest of all of them follows, and each 
   assert.deepEqual(filesOf(simulated), []);
 });
 
-test("a snapshot has everything that was applied when it was asked for, in storage or not", async () => {
+test("a snapshot has everything that was applied when it was requested, whether flushed or not", async () => {
   const simulated = await withKeys(20);
   assert.deepEqual(collect(simulated.storage), [], "nothing is in storage yet");
   const call = ask(simulated);
@@ -89,7 +92,7 @@ test("a snapshot has everything that was applied when it was asked for, in stora
   assert.equal(recordsOf(call), 20);
 });
 
-test("nothing is read ahead of a client that does not take what it was sent", async () => {
+test("the snapshot file is not read ahead of a client that stops reading", async () => {
   const simulated = await withKeys(1000, 2000);
   const call = new FakeCall(SNAPSHOT);
   call.isReading = false;
@@ -97,7 +100,7 @@ test("nothing is read ahead of a client that does not take what it was sent", as
   simulated.settle();
   const sent = call.messages.length;
   assert.ok(call.queuedBytes < 512 * 1024 && call.status === null, `${call.queuedBytes} bytes are queued`);
-  // Writes go on meanwhile, and are not in the snapshot.
+  // Writes continue meanwhile, and are not in the snapshot.
   put(simulated, "later");
   assert.equal(call.messages.length, sent);
   call.isReading = true;
@@ -107,7 +110,7 @@ test("nothing is read ahead of a client that does not take what it was sent", as
   assert.equal(received(call).at(-1)!.blob.length, DIGEST_BYTES);
 });
 
-test("a client that goes away, before the file is made or in the middle of it, leaves nothing behind", async () => {
+test("a client that disconnects before or during the transfer leaves no file behind", async () => {
   const simulated = await withKeys(1000, 2000);
   const early = ask(simulated);
   early.cancel();
@@ -122,7 +125,7 @@ test("a client that goes away, before the file is made or in the middle of it, l
   assert.deepEqual(filesOf(simulated), []);
 });
 
-/** Asks for a snapshot and reads no more of it than a connection holds. */
+/** Requests a snapshot, and stops reading once the connection's buffer is full. */
 function stall(simulated: SimulatedMember): FakeCall {
   const call = new FakeCall(SNAPSHOT);
   call.isReading = false;
@@ -138,7 +141,7 @@ function resume(simulated: SimulatedMember, call: FakeCall): void {
   simulated.settle();
 }
 
-/** Begins backups that hang, one after the other, each of another revision. */
+/** Starts `count` stalled snapshot downloads, each at a different revision. */
 function stallMany(simulated: SimulatedMember, count: number): FakeCall[] {
   return Array.from({ length: count }, (_, i) => {
     put(simulated, `night-${i}`);
@@ -153,7 +156,7 @@ const fullDisk: Storage["writeSnapshot"] = (path, done) => {
   return { cancel: () => {} };
 };
 
-test("clients that stop reading keep no other from a snapshot, and find the rest of theirs when they go on", async () => {
+test("stalled clients do not block other snapshots, and get the rest of their own when they resume", async () => {
   const simulated = await withKeys(1000, 2000);
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_USUAL + 3);
   simulated.advance(CLIENT_SNAPSHOT_IDLE_MS);
@@ -167,7 +170,7 @@ test("clients that stop reading keep no other from a snapshot, and find the rest
   }
 });
 
-test("clients that ask while nothing is written, or while a file waits to be made, share one file", async () => {
+test("clients share one snapshot file if nothing was written in between, or the file is still pending", async () => {
   const simulated = await withKeys(1000, 2000);
   const { storage } = simulated;
   const write = storage.writeSnapshot.bind(storage);
@@ -193,7 +196,7 @@ test("clients that ask while nothing is written, or while a file waits to be mad
   for (const call of later) assert.equal(recordsOf(call), 1002);
 });
 
-test("where the disk is short of room, the file goes whose clients have read nothing for longest", async () => {
+test("when disk space is short, the snapshot file that has been idle longest is deleted", async () => {
   const simulated = await withKeys(1000, 2000);
   simulated.databases.reportedFreeBytes = 1024 * 1024;
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_USUAL);
@@ -214,7 +217,7 @@ test("where the disk is short of room, the file goes whose clients have read not
   }
 });
 
-test("a full disk gets room for a snapshot from one that no client reads", async () => {
+test("on a full disk, an unread snapshot file is deleted to make space for a new one", async () => {
   const simulated = await withKeys(1000, 2000);
   const { storage } = simulated;
   const write = storage.writeSnapshot;
@@ -231,7 +234,7 @@ test("a full disk gets room for a snapshot from one that no client reads", async
   assert.equal(recordsOf(next), 1001);
 });
 
-test("there is a limit to files that are all being read", async () => {
+test("the number of snapshot files that are being read is limited", async () => {
   const simulated = await withKeys(1000, 2000);
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_MAX);
   put(simulated, "a");
@@ -242,7 +245,7 @@ test("there is a limit to files that are all being read", async () => {
   assert.equal(next.status!.code, 0);
 });
 
-test("a client is told that the disk is full, and the member goes on", async () => {
+test("a full disk fails the client's snapshot, and the member keeps running", async () => {
   const simulated = await withKeys(10);
   const { storage } = simulated;
   const write = storage.writeSnapshot;
@@ -259,7 +262,7 @@ test("a client is told that the disk is full, and the member goes on", async () 
   assert.equal(recordsOf(again), 11);
 });
 
-test("a member that stops tells the clients that wait for a snapshot", async () => {
+test("a stopping member fails the calls that wait for a snapshot", async () => {
   const simulated = await withKeys(10);
   const call = ask(simulated);
   simulated.member.stop(() => {});
@@ -267,7 +270,7 @@ test("a member that stops tells the clients that wait for a snapshot", async () 
   assert.deepEqual(call.status, { code: 14, message: "etcdserver: server stopped" });
 });
 
-test("a broken invariant is no reason for a client to ask again: it ends the process", async () => {
+test("a broken invariant crashes the process instead of returning a retryable error", async () => {
   const simulated = await withKeys(10);
   simulated.databases.openOutgoing = () => {
     throw new BrokenInvariant("made up");

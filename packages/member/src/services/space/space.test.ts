@@ -23,7 +23,7 @@ function weigh(simulated: SimulatedMember, sinceMs: number): SpaceByPrefixRespon
   return simulated.call(BY_PREFIX, SpaceByPrefixRequest, { sinceMs }, SpaceByPrefixResponse);
 }
 
-test("growth is measured from the time that was asked for, or from where the history begins", async () => {
+test("growth is measured from the requested time, or from the start of the retained history", async () => {
   const simulated = await SimulatedMember.serving();
   for (const key of ["old/1", "old/2"]) put(simulated, key);
   simulated.advance(1000);
@@ -56,7 +56,7 @@ test("growth is measured from the time that was asked for, or from where the his
   assert.equal(simulated.member.state.store.pinCount, 0);
 });
 
-test("a member that is nearly full knows which prefix fills it, and forgets it when there is room", async () => {
+test("a nearly full member finds its largest prefix, and forgets it when space is freed", async () => {
   const simulated = await SimulatedMember.serving({ settings: { quotaBytes: 100_000, historyLimitBytes: 20_000 } });
   const heaviest = (): string[] => {
     simulated.advance(1000);

@@ -1,5 +1,6 @@
 /**
- * How the budget is shared among streams that take all they may hold. Clients that do not read their answers are cut off; those that are only slow are not.
+ * Tests of how the watch backlog budget is shared among saturated streams, and of the estimate that tells clients that
+ * do not read responses from merely slow clients.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -20,7 +21,7 @@ import { UnreadResponses, WatchBacklog } from "./watch-backlog.ts";
 const MIB = 1024 * 1024;
 const EVENT_BYTES = 10_000;
 
-/** Offers each stream an event in turn until none may hold another. Returns what each of them then holds. */
+/** Offers events to the streams round-robin until all are full. Returns the bytes queued on each. */
 function heldBytes(streamCount: number): number[] {
   const backlog = new WatchBacklog();
   const held: number[] = Array(streamCount).fill(0);
@@ -35,7 +36,7 @@ function heldBytes(streamCount: number): number[] {
   return held;
 }
 
-test("one slow reader may hold megabytes, a thousand some tens of kilobytes each", () => {
+test("one slow reader may queue megabytes, and a thousand readers tens of kilobytes each", () => {
   for (const [count, leastBytes] of [
     [1, 7 * MIB],
     [8, 3.9 * MIB],
@@ -56,7 +57,7 @@ function createOf(fields: Init<WatchCreateRequest> = {}): Buffer {
   return Buffer.from(WatchRequest.encode({ createRequest: { key: Buffer.from("a"), ...fields } }));
 }
 
-test("a client that reads all answers, though always a little behind, may ask for ever", async () => {
+test("a client that reads all responses with a slight lag is never paused", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   stream.call.isReading = false;
@@ -69,7 +70,7 @@ test("a client that reads all answers, though always a little behind, may ask fo
   assert.equal(stream.call.wasReset, false);
 });
 
-test("a client that has yet to read large events may ask for more", async () => {
+test("a client with large unread events may still send requests", async () => {
   const simulated = await SimulatedMember.serving();
   const lease = { ID: 7n, TTL: 60 };
   simulated.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, lease, LeaseGrantResponse);
@@ -87,7 +88,7 @@ test("a client that has yet to read large events may ask for more", async () => 
   assert.equal(stream.call.wasReset, false);
 });
 
-test("answers that wait are all counted, and hardly any that have left", () => {
+test("the estimate counts all queued responses, and hardly any that were delivered", () => {
   const responses = new UnreadResponses();
   let sentBytes = 0;
   const answered = (responseBytes: number, eventBytes: number, queuedBytes: number): number => {

@@ -1,6 +1,6 @@
 /**
- * Compares watch streams with a plain list of everything that was ever written: clients that pause and go on, fragments, filters,
- * previous values, transactions of many keys, compactions in between, and requests for progress at any time.
+ * Compares watch streams with a model, a plain list of all writes. It covers clients that pause and resume, fragments,
+ * filters, previous values, large transactions, compactions, and progress requests at any time.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -37,7 +37,7 @@ interface Watch {
   readonly prevKv: boolean;
   readonly isFragmenting: boolean;
   readonly got: Change[];
-  /** Revision of its last response, if that was a fragment and more are to follow. */
+  /** True if the watch's last response was a fragment and more fragments follow. */
   isMidFragment: boolean;
   fragmentCount: number;
   compactRevision: number;
@@ -139,7 +139,7 @@ class Model {
     for (const { stream, watches } of this.clients) {
       for (const response of stream.received(WatchResponse)) {
         if (response.watchId === -1n) {
-          // Progress overtakes nothing.
+          // A progress response must not overtake any event.
           for (const watch of watches.values()) this.assertComplete(watch, response.header!.revision);
           continue;
         }
@@ -150,7 +150,7 @@ class Model {
     }
   }
 
-  /** Checks that a watch got all its events up to `revision`, unless it was told that its history is compacted. */
+  /** Checks that a watch got all its events up to `revision`, unless it was cancelled by a compaction. */
   assertComplete(watch: Watch, revision: number): void {
     const expected = this.#expected(watch).filter((change) => change.revision <= revision);
     if (watch.compactRevision > 0) return;
@@ -205,7 +205,7 @@ class Model {
   }
 }
 
-test("whatever clients ask for and however they read, each watch gets its events whole, once and in order", async () => {
+test("for any requests and read pattern, each watch gets all its events exactly once and in order", async () => {
   // covers: WT-01, WT-05, WT-07 (etcd#15274), WT-08, WT-19
   let ended = 0;
   let fragmented = 0;

@@ -1,4 +1,4 @@
-/** One watch stream, which behaves as etcd's: order, ids, ends, slow clients. */
+/** Tests that a watch stream behaves like etcd's: ordering, watch IDs, cancellation and slow clients. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -61,7 +61,7 @@ function seen(stream: FakeStream): string[] {
   });
 }
 
-test("a created answer precedes events, and each revision is one response", async () => {
+test("the created response precedes the events, and each revision is one response", async () => {
   const simulated = await SimulatedMember.serving();
   put(simulated, "a", "1");
   const stream = simulated.openStream(WATCH);
@@ -79,7 +79,7 @@ test("a created answer precedes events, and each revision is one response", asyn
   assert.deepEqual(seen(stream).sort(), ["0 -a:4 @4", "1 -a:4 @4"]);
 });
 
-test("many watchers of one key each get their own id, and the events that they asked for", async () => {
+test("many watchers of one key each get their own ID and the events that they requested", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   const ids = [0n, 1n, 2n, 3n, 4n, 5n, 127n, 128n, 6n, 20_000n, -1n, 2n ** 30n - 1n, 2n ** 40n, 129n, 7n];
@@ -115,7 +115,7 @@ test("no event is sent before its entry is durable", async () => {
 });
 
 // covers: WT-11 (etcd#14562), WT-13
-test("ids are the stream's own, chosen or counted from 0, and never two at once", async () => {
+test("watch IDs are per stream, client-chosen or counted from 0, and unique", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -150,7 +150,7 @@ test("ids are the stream's own, chosen or counted from 0, and never two at once"
 });
 
 // covers: WT-13
-test("a create that cannot be is created and cancelled under no id, and the stream goes on", async () => {
+test("an invalid create gets a created-and-canceled response without an ID, and the stream stays open", async () => {
   const simulated = await SimulatedMember.serving();
   put(simulated, "a");
   const stream = simulated.openStream(WATCH);
@@ -167,7 +167,7 @@ test("a create that cannot be is created and cancelled under no id, and the stre
   ]);
 });
 
-test("a watch beyond the member's limit is refused with a reason, and the stream goes on", async () => {
+test("a watch beyond the member's limit is rejected with a reason, and the stream stays open", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   const full = {
@@ -187,7 +187,7 @@ test("a watch beyond the member's limit is refused with a reason, and the stream
 });
 
 // covers: WT-01
-test("a watch that starts in a compacted past is created, told once, and keeps its id until it is cancelled", async () => {
+test("a watch at a compacted revision is created, notified once, and keeps its ID until it is cancelled", async () => {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 5; i++) put(simulated, "a", `${i}`);
   compact(simulated, 4);
@@ -218,7 +218,7 @@ test("a watch from revision 0 starts now, and one from a later revision starts t
   assert.deepEqual(seen(stream).slice(3), ["0 +a=0:3 @3", "0 +a=1:4 @4", "1 +a=1:4 @4", "0 +a=2:5 @5", "1 +a=2:5 @5"]);
 });
 
-test("an empty key watches from the first key on, a zero byte as its end to the last", async () => {
+test("an empty key watches from the first key on, and a zero-byte range end up to the last key", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "", { rangeEnd: Buffer.from([0]) });
@@ -237,7 +237,7 @@ test("an empty key watches from the first key on, a zero byte as its end to the 
 });
 
 // covers: WT-19
-test("filters and previous values are each watch's own", async () => {
+test("filters and prev_kv apply per watch", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a", { filters: [0] });
@@ -259,7 +259,7 @@ test("filters and previous values are each watch's own", async () => {
   ]);
 });
 
-test("a lease that goes takes its keys in one response", async () => {
+test("a revoked lease's keys are deleted in one watch response", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 60 }, LeaseGrantResponse);
   for (const key of ["b", "a"]) put(simulated, key, "v", 7n);
@@ -269,7 +269,7 @@ test("a lease that goes takes its keys in one response", async () => {
   assert.deepEqual(seen(stream), ["0 created @3", "0 -a:4 -b:4 @4"]);
 });
 
-test("half closing the stream ends nothing", async () => {
+test("a half-close does not end the stream", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -280,7 +280,7 @@ test("half closing the stream ends nothing", async () => {
 });
 
 // covers: WT-05 (etcd#15237), WT-06
-test("progress is answered only when every watch of the stream has been given everything", async () => {
+test("a progress request gets a response only when every watch of the stream is synced", async () => {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 3; i++) put(simulated, "a", `${i}`);
   const stream = simulated.openStream(WATCH);
@@ -300,7 +300,7 @@ test("progress is answered only when every watch of the stream has been given ev
   assert.deepEqual(seen(stream), ["2 created @4"], "one watch has not begun");
 });
 
-test("a quiet watch that asked for progress is told its revision, a busy one only at the next interval", async () => {
+test("an idle watch with progress_notify gets its revision, and a busy watch only in the next interval", async () => {
   const simulated = await SimulatedMember.serving({ settings: { progressNotifyMs: 10000 } });
   const stream = simulated.openStream(WATCH);
   create(stream, "quiet", { progressNotify: true });
@@ -319,7 +319,7 @@ test("a quiet watch that asked for progress is told its revision, a busy one onl
   assert.deepEqual(seen(stream), ["0 @3", "1 @3"]);
 });
 
-/** Writes big values until the stream refuses more. */
+/** Writes large values until the stream's send queue is full. */
 function fill(simulated: SimulatedMember, stream: FakeStream): number {
   stream.call.isReading = false;
   let count = 0;
@@ -339,7 +339,7 @@ function numbers(stream: FakeStream): number[] {
 }
 
 // covers: WT-01, WT-07, WT-16 (etcd#17563)
-test("a client that does not read is sent no more, and then everything, in order and once", async () => {
+test("a client that stops reading is sent nothing more, and later gets all events once and in order", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -359,7 +359,7 @@ test("a client that does not read is sent no more, and then everything, in order
 });
 
 // covers: WT-05
-test("progress is not answered while events wait for a slow client", async () => {
+test("a progress request gets no response while events are pending for a slow client", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -378,7 +378,7 @@ test("progress is not answered while events wait for a slow client", async () =>
 });
 
 // covers: WT-01
-test("a slow client whose place is compacted is told exactly once, even while it does not read", async () => {
+test("a slow client whose position is compacted is notified exactly once, even while it is not reading", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -426,7 +426,7 @@ test("a client that pauses while large values are written and history is compact
 });
 
 // covers: WT-16
-test("what waits for many slow clients together is bounded, and each gets everything when it reads on", async () => {
+test("the total backlog of many slow clients is bounded, and each gets all events when it resumes", async () => {
   const simulated = await SimulatedMember.serving();
   const streams = Array.from({ length: 300 }, () => simulated.openStream(WATCH));
   for (const stream of streams) {
@@ -449,7 +449,7 @@ test("what waits for many slow clients together is bounded, and each gets everyt
   }
 });
 
-test("a client that does not read is not sent progress for ever", async () => {
+test("progress notifications stop for a client that does not read", async () => {
   const simulated = await SimulatedMember.serving({ settings: { progressNotifyMs: 1000 } });
   const stream = simulated.openStream(WATCH);
   for (let i = 0; i < 2500; i++) create(stream, "quiet", { progressNotify: true });
@@ -465,7 +465,7 @@ test("a client that does not read is not sent progress for ever", async () => {
   assert.equal(stream.call.queuedBytes, queuedBytes);
 });
 
-/** Asks up to `most` times without reading an answer. Returns how often it had asked when the stream was paused. */
+/** Sends up to `most` requests without reading a response. Returns the number sent before the stream was paused. */
 function askUnread(stream: FakeStream, most: number): number {
   stream.call.isReading = false;
   const request = WatchRequest.encode({ createRequest: { key: Buffer.from("a"), startRevision: -1 } });
@@ -477,7 +477,7 @@ function askUnread(stream: FakeStream, most: number): number {
   return count;
 }
 
-test("a client that goes on asking without reading the answers is paused, and gets them all when it reads", async () => {
+test("a client that keeps sending requests without reading is paused, and gets all responses when it reads", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -490,7 +490,7 @@ test("a client that goes on asking without reading the answers is paused, and ge
   assert.equal(stream.call.isOpen, true);
 });
 
-test("streams whose clients do not read answers share the room for them, until they read", async () => {
+test("streams with unread responses share one budget until their clients read", async () => {
   const simulated = await SimulatedMember.serving();
   const others = [simulated.openStream(WATCH), simulated.openStream(WATCH)];
   for (const other of others) askUnread(other, 50_000);
@@ -552,7 +552,7 @@ test("whatever is written, read and cancelled in whatever order, each watch gets
 });
 
 // covers: WT-08
-test("a large revision is sent in fragments to watches that asked for them, all but the last marked, and whole to others", async () => {
+test("a large revision is fragmented for watches that requested it, with all but the last fragment marked, and sent in one piece to others", async () => {
   const simulated = await SimulatedMember.serving({ settings: { maxRequestBytes: 400000 } });
   const stream = simulated.openStream(WATCH);
   create(stream, "a", { rangeEnd: Buffer.from("b"), fragment: true });
@@ -603,7 +603,7 @@ test("a closed stream leaves nothing behind, however it closed", async () => {
   assert.equal(simulated.platform.timerCount, timers);
 });
 
-test("a compaction right behind a large deletion is carried out once a watch has been told of all of it", async () => {
+test("a compaction right after a large deletion completes once a watch has received all of the deletion", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "k", { rangeEnd: Buffer.from("l"), prevKv: true });
@@ -631,7 +631,7 @@ test("a compaction right behind a large deletion is carried out once a watch has
   assert.deepEqual([simulated.member.state.store.pendingCompactions, compaction.status?.code], [0, 0]);
 });
 
-test("a revision larger than any message ends the stream with the reason, and its watches", async () => {
+test("a revision larger than the message size limit fails the stream and its watches with the reason", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
@@ -644,7 +644,7 @@ test("a revision larger than any message ends the stream with the reason, and it
   assert.equal(simulated.member.state.hub.watcherCount, 0);
 });
 
-test("malformed bytes end the stream and its watches, and later messages are ignored", async () => {
+test("a malformed message fails the stream and its watches, and later messages are ignored", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
