@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
-import { Forge, oneBucket } from "../../packages/bbolt/src/testing/files.ts";
+import { Forge, oneBucket } from "../../packages/bbolt/src/testing/file-fixtures.ts";
 import type { SimDisk } from "../../packages/wal/src/testing/sim-disk.ts";
 import {
   createWal,

@@ -3,10 +3,10 @@
  * request, and hand-made codecs for the messages that are sent most. "./messages" has every other message. How a request is
  * carried out is not known here.
  */
-export * from "./bounds.ts";
+
 export * from "./enums.ts";
 export * from "./errors.ts";
-export { KeyValueView, keyValueSize, writeKeyValue } from "./hot/key-value.ts";
+export { KeyValueView, keyValueSize, writeKeyValue } from "./fast-codecs/key-value.ts";
 export {
   type DeleteRangeFields,
   DeleteRangeView,
@@ -15,7 +15,7 @@ export {
   type PutFields,
   PutView,
   RangeView,
-} from "./hot/kv-requests.ts";
+} from "./fast-codecs/kv-requests.ts";
 export {
   ADDRESS_BYTES_MAX,
   encodeRaftRequest,
@@ -23,7 +23,7 @@ export {
   RaftRequestView,
   raftRequestSize,
   STAMP_BYTES_MAX,
-} from "./hot/raft-request.ts";
+} from "./fast-codecs/raft-request.ts";
 export {
   beginResponseOp,
   finishResponseOp,
@@ -38,7 +38,7 @@ export {
   writeRangeKv,
   writeRangeTail,
   writeSucceeded,
-} from "./hot/responses.ts";
+} from "./fast-codecs/responses.ts";
 export {
   Compare,
   CompareUnion,
@@ -51,7 +51,8 @@ export {
   RangeRequest,
   type RequestOp,
   TxnRequest,
-} from "./hot/txn.ts";
+} from "./fast-codecs/txn.ts";
 export * from "./key-ranges.ts";
 export * from "./methods.ts";
+export * from "./staleness-bounds.ts";
 export * from "./validate.ts";

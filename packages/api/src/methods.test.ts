@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MESSAGE_TYPES } from "./messages/index.ts";
 import { METHODS, METHODS_BY_PATH } from "./methods.ts";
-import { registry } from "./testing/reference.ts";
+import { registry } from "./testing/reference-codec.ts";
 
 test("the table has the services of proto/: every method, its kind and its messages", () => {
   const inProto: string[] = [];

@@ -7,7 +7,7 @@
  */
 import { SortOrder, SortTarget } from "./enums.ts";
 import type { ErrorKind } from "./errors.ts";
-import type { DeleteRangeView, PutView, RangeView } from "./hot/kv-requests.ts";
+import type { DeleteRangeView, PutView, RangeView } from "./fast-codecs/kv-requests.ts";
 
 /**
  * The most compares and operations in a txn, those of nested txns included: max-txn-ops does not bound their sum. Decoding and

@@ -7,9 +7,9 @@ import { test } from "node:test";
 import { crc32c } from "@quorate/crc32c";
 import { ServerProcess } from "../../../tests/harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "../../../tests/harness/programs.ts";
+import type { BboltSource } from "./page-source.ts";
 import { BboltReader } from "./reader.ts";
-import type { BboltSource } from "./source.ts";
-import { type Contents, contentsOf, fileOf, numberedPairs } from "./testing/files.ts";
+import { type Contents, contentsOf, fileOf, numberedPairs } from "./testing/file-fixtures.ts";
 
 const environment = { ...process.env, ETCDCTL_API: "3" };
 

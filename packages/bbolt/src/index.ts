@@ -4,7 +4,7 @@
  * format, and what etcd's buckets hold, of which this package knows nothing.
  */
 export { BboltDamagedError, KEY_BYTES_MAX } from "./page.ts";
+export type { BboltSource } from "./page-source.ts";
 export { BboltReader, type BboltVisitor } from "./reader.ts";
-export type { BboltSource } from "./source.ts";
 export type { BboltSink } from "./tree-writer.ts";
 export { BboltWriter, type BboltWriterOptions } from "./writer.ts";

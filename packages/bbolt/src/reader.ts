@@ -17,7 +17,7 @@ import {
   PageFlag,
   readUint64,
 } from "./page.ts";
-import { type BboltSource, Page, PageSource } from "./source.ts";
+import { type BboltSource, Page, PageSource } from "./page-source.ts";
 
 /** Receives the pairs of a bucket. */
 export interface BboltVisitor {

@@ -4,7 +4,7 @@ import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { BboltDamagedError } from "./page.ts";
 import { BboltReader } from "./reader.ts";
-import { type Contents, contentsOf, fileOf, MemoryFile, numberedPairs, readAll } from "./testing/files.ts";
+import { type Contents, contentsOf, fileOf, MemoryFile, numberedPairs, readAll } from "./testing/file-fixtures.ts";
 import { BboltWriter } from "./writer.ts";
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));

@@ -19,7 +19,7 @@ import {
   mark,
   newDisk,
   putContents,
-} from "./testing/logs.ts";
+} from "./testing/wal-fixtures.ts";
 import { SegmentOutput } from "./write-log.ts";
 
 const FIRST = join(DIRECTORY, segmentName(0, 0));

@@ -5,7 +5,7 @@ import { property } from "@quorate/platform/testing";
 import { index, type Snapshot, term } from "@quorate/raft";
 import { EtcdLogDamagedError } from "./format.ts";
 import { readSnapFile, writeSnapFile } from "./snap-file.ts";
-import { CONF_STATE, contentsOf, DIRECTORY, newDisk, putContents } from "./testing/logs.ts";
+import { CONF_STATE, contentsOf, DIRECTORY, newDisk, putContents } from "./testing/wal-fixtures.ts";
 
 const SNAPSHOT: Snapshot = {
   data: Buffer.from('{"Root":{}}'),

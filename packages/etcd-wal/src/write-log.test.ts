@@ -5,7 +5,16 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { join, segmentName, segmentsOf } from "./format.ts";
 import { readEtcdLog } from "./read-log.ts";
 import { decodeIdentityRecord } from "./records.ts";
-import { asText, contentsOf, DIRECTORY, hardState, IDENTITY, mark, newDisk, randomEntries } from "./testing/logs.ts";
+import {
+  asText,
+  contentsOf,
+  DIRECTORY,
+  hardState,
+  IDENTITY,
+  mark,
+  newDisk,
+  randomEntries,
+} from "./testing/wal-fixtures.ts";
 import { writeEtcdLog } from "./write-log.ts";
 
 test("what is written is read again, in as many segments as it takes", () => {

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Difference, replay, rewrite } from "./scenario-file.ts";
-import { stageFor } from "./stages.ts";
+import { stageFor } from "./scenario-runners.ts";
 
 /** All `.txt` files but READMEs below a folder, sorted; or the file itself. */
 export function scenarioFiles(path: string): string[] {

@@ -5,8 +5,8 @@
 
 import { quoted } from "@quorate/platform";
 import { confChangeOf } from "./codec.ts";
-import { hex } from "./describe-parts.ts";
 import { MalformedMessage } from "./errors.ts";
+import { hex } from "./log-format.ts";
 import { LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD, type Message, messageTypeName, type Snapshot } from "./message.ts";
 import { Role } from "./raft.ts";
 import type { Ready } from "./raw-node.ts";

@@ -16,13 +16,13 @@
  * replaces entries of its own log; only entries of its own term are committed by counting.
  */
 import { assert, type Log, NO_BYTES, type Random } from "@quorate/platform";
-import { Changer, type Configuration, restoreConfiguration } from "./changer.ts";
 import { checkMessage } from "./check-message.ts";
 import { confChangeOf } from "./codec.ts";
+import { Changer, type Configuration, restoreConfiguration } from "./conf-changer.ts";
 import { checkRaftConfig, type RaftConfig } from "./config.ts";
-import { describeConfChange, hex } from "./describe-parts.ts";
 import { type DropReason, FollowerAhead } from "./errors.ts";
 import { entriesSizeBytes, payloadSizeBytes, RaftLog } from "./log.ts";
+import { describeConfChange, hex } from "./log-format.ts";
 import { Message, MessageType, messageTypeName, type Snapshot } from "./message.ts";
 import type { Progress } from "./progress.ts";
 import { type ReadOnlyOption, ReadOnlyQueue } from "./read-only.ts";

@@ -5,8 +5,8 @@
  */
 import { assert, type Log } from "@quorate/platform";
 import { isEmptySnapshot } from "./codec.ts";
-import { hex } from "./describe-parts.ts";
 import { payloadSizeBytes, type RaftLog } from "./log.ts";
+import { hex } from "./log-format.ts";
 import { Message, MessageType } from "./message.ts";
 import { type Progress, ProgressState } from "./progress.ts";
 import type { Tracker } from "./tracker.ts";

@@ -10,7 +10,7 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { firstDifference, scenarioFiles } from "../scenarios/run.ts";
 import { parseScenario, replay, rewrite } from "../scenarios/scenario-file.ts";
-import { stageFor } from "../scenarios/stages.ts";
+import { stageFor } from "../scenarios/scenario-runners.ts";
 
 const OWN = join(import.meta.dirname, "../scenarios/testdata");
 const PUBLISHED = process.env.RAFT_SCENARIOS ?? "";

@@ -6,7 +6,7 @@
  * bigint; raft only compares and sorts them.
  *
  * Configuration changes as they stand in the log, in both of raftpb's forms. The node converts each to the second form: a
- * version 1 change is a version 2 change of one step. Whether a change is legal is decided in changer.ts.
+ * version 1 change is a version 2 change of one step. Whether a change is legal is decided in conf-changer.ts.
  *
  * A version 2 change enters a joint configuration when it has several steps or asks to, and an empty one with
  * transition Auto leaves it.

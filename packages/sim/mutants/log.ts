@@ -34,7 +34,7 @@ export const LOG: readonly KnownFault[] = [
   {
     id: "WA-03",
     outside:
-      "The row is about etcd's log and bbolt files, which no simulated disk damages. etcd-wal/src/read-log.test.ts and bbolt/src/damage.test.ts cover it.",
+      "The row is about etcd's log and bbolt files, which no simulated disk damages. etcd-wal/src/read-log.test.ts and bbolt/src/corruption.test.ts cover it.",
   },
   {
     id: "WA-04",

@@ -40,7 +40,7 @@ export const MEMBERS: readonly KnownFault[] = [
   {
     id: "MB-04",
     outside:
-      "Members never enter a joint configuration. raft/src/changer.test.ts and random-schedules.test.ts restart in one.",
+      "Members never enter a joint configuration. raft/src/conf-changer.test.ts and random-schedules.test.ts restart in one.",
   },
   {
     id: "MB-04b",

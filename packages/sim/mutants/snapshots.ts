@@ -80,6 +80,7 @@ export const SNAPSHOTS: readonly KnownFault[] = [
   },
   {
     id: "SN-09",
-    outside: "`snapshot status` is an offline tool. tests/exchange-data.test.ts and bbolt/src/damage.test.ts cover it.",
+    outside:
+      "`snapshot status` is an offline tool. tests/exchange-data.test.ts and bbolt/src/corruption.test.ts cover it.",
   },
 ];

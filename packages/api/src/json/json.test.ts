@@ -31,8 +31,8 @@ import {
   WatchCreateRequest,
   WatchResponse,
 } from "../messages/index.ts";
-import { someMessage } from "../testing/arbitrary.ts";
-import { descriptorOf, referenceDecode, referenceEncode, registry } from "../testing/reference.ts";
+import { someMessage } from "../testing/message-generators.ts";
+import { descriptorOf, referenceDecode, referenceEncode, registry } from "../testing/reference-codec.ts";
 import { JsonScanner, MalformedJson } from "./json-scanner.ts";
 
 property("JSON says what the reference's JSON says, and is read back", (round) => {

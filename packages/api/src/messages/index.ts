@@ -1,20 +1,21 @@
 /**
  * Every message of the public API as a plain object: `Member.encode({ name })`, `Member.decode(bytes)`. The tables follow
- * proto/, and tests hold them to it. The messages sent most have faster codecs of their own in ../hot.
+ * proto/, and tests hold them to it. The messages sent most have faster codecs of their own in ../fast-codecs.
  */
-export { JsonPieces } from "../json/json-pieces.ts";
+
+export * from "../extensions/index.ts";
+export { JsonPieces } from "../json/json-chunk-encoder.ts";
 export { fromJson, JsonReader } from "../json/json-reader.ts";
 export { MalformedJson } from "../json/json-scanner.ts";
 export { JsonWriter, SharedJson, toJson } from "../json/json-writer.ts";
-export * from "../own/index.ts";
 export * from "./auth.ts";
 export * from "./cluster.ts";
-export * from "./internal.ts";
+export * from "./internal-raft-requests.ts";
 export * from "./kv.ts";
 export * from "./lease.ts";
 export * from "./locks.ts";
 export * from "./maintenance.ts";
 export { type EnumNames, type Field, type FieldKind, type Init, MessageType } from "./message-type.ts";
-export * from "./observing.ts";
+export * from "./observer-protocol.ts";
 export { MESSAGE_TYPES, OWN_MESSAGE_TYPES } from "./registry.ts";
 export * from "./watch.ts";

@@ -1,5 +1,5 @@
 /**
- * KeyValue, events and the messages of the KV service. The server reads and writes most of these with the codecs in ../hot;
+ * KeyValue, events and the messages of the KV service. The server reads and writes most of these with the codecs in ../fast-codecs;
  * these tables are for clients.
  * What the fields mean: proto/.
  */

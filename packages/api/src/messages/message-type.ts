@@ -1,5 +1,5 @@
 /**
- * The codec of every message without a hand-made one in ../hot: a table of fields per message, and one encoder and one decoder
+ * The codec of every message without a hand-made one in ../fast-codecs: a table of fields per message, and one encoder and one decoder
  * that work by these tables. Why it is not a library: docs/internals/decisions/0002-protobuf-codecs.md.
  *
  * A message is a plain object with every field present: scalars at their zero, repeated fields `[]`, embedded messages

@@ -5,7 +5,7 @@ import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { property } from "@quorate/platform/testing";
 import { BOUND_MAX, InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import fc from "fast-check";
-import { mutated, someMessage } from "../testing/arbitrary.ts";
+import { mutated, someMessage } from "../testing/message-generators.ts";
 import {
   descriptorOf,
   hasForeignWireType,
@@ -14,7 +14,7 @@ import {
   registry,
   ScalarType,
   typeOf,
-} from "../testing/reference.ts";
+} from "../testing/reference-codec.ts";
 import {
   AlarmRequest,
   KeyValue,

@@ -1,8 +1,8 @@
 /** Message tables by name: methods.ts names the messages of each method, and this finds them. */
-import * as own from "../own/index.ts";
+import * as own from "../extensions/index.ts";
 import * as auth from "./auth.ts";
 import * as cluster from "./cluster.ts";
-import * as internal from "./internal.ts";
+import * as internal from "./internal-raft-requests.ts";
 import * as kv from "./kv.ts";
 import * as lease from "./lease.ts";
 import * as locks from "./locks.ts";

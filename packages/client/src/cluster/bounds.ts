@@ -1,5 +1,5 @@
 /**
- * Holds reads and streams to a bound on their age and revision (api/src/bounds.ts). Quorate's members keep the bound themselves, and
+ * Holds reads and streams to a bound on their age and revision (api/src/staleness-bounds.ts). Quorate's members keep the bound themselves, and
  * say so by a header. etcd and earlier releases ignore it, so there a linearizable read takes its place, which is within any bound.
  */
 import { AGE, type Bound, ERRORS, MAX_AGE, MIN_REVISION } from "@quorate/api";

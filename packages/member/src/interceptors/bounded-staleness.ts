@@ -1,6 +1,6 @@
 /**
  * Enforces bounded staleness for reads and for the start of watches. The bounds (maximum age, minimum revision) come
- * from the call's metadata (api/src/bounds.ts), and a response header reports the actual age of the data.
+ * from the call's metadata (api/src/staleness-bounds.ts), and a response header reports the actual age of the data.
  *
  *   auth ─▶ has a bound? ─ no ────────────────────────────────────────────▶ the method
  *              └─▶ within the bound? ─ yes ───────────────────────────────▶ the method

@@ -18,7 +18,7 @@ import {
   type NodeId,
   type Term,
 } from "../types.ts";
-import { History, Violation } from "./history.ts";
+import { History, Violation } from "./safety-checker.ts";
 import { BLANK, SimulatedNode, type SimulatedSettings } from "./simulated-node.ts";
 
 /** How often each event happens, relative to the others. */

@@ -21,7 +21,7 @@ import {
   type NodeId,
   type Term,
 } from "../types.ts";
-import type { History } from "./history.ts";
+import type { History } from "./safety-checker.ts";
 
 export type SimulatedSettings = Pick<
   RaftConfig,

@@ -15,7 +15,7 @@ import {
   type Term,
 } from "../src/index.ts";
 import { type ConfChange, ConfChangeTransition, type ConfChangeV2 } from "../src/types.ts";
-import { Group, type GroupNode, isRefusal, type NodeSettings, Output } from "./group.ts";
+import { Group, type GroupNode, isRefusal, type NodeSettings, Output } from "./node-group.ts";
 import {
   type Argument,
   type Directive,

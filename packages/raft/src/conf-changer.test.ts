@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NO_BYTES } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { Changer, type Configuration, restoreConfiguration } from "./changer.ts";
+import { Changer, type Configuration, restoreConfiguration } from "./conf-changer.ts";
 import { InvalidConfChange } from "./errors.ts";
 import { Inflights } from "./progress.ts";
 import { checkConfig, describeConfig } from "./tracker.ts";

@@ -3,7 +3,7 @@
  * messages through its reflection.
  *
  * {@link referenceEncode} takes a message as ../messages has it, a plain object, and {@link referenceDecode} returns one. Views and
- * objects of ../hot are turned into such objects as well, so that one can be compared with the other.
+ * objects of ../fast-codecs are turned into such objects as well, so that one can be compared with the other.
  */
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -194,7 +194,7 @@ function fromReference(field: Field, value: unknown): unknown {
 
 export { ScalarType };
 
-/** Views and objects of ../hot as the plain objects of ../messages, so that one can be compared with the other. */
+/** Views and objects of ../fast-codecs as the plain objects of ../messages, so that one can be compared with the other. */
 function slice(view: { buffer: Uint8Array }, start: number, end: number): Buffer {
   return Buffer.from(view.buffer.subarray(start, end));
 }

@@ -3,12 +3,12 @@
  * those of the vote and commit arithmetic, and those of configuration changes.
  */
 
-import { Changer, type Configuration } from "../src/changer.ts";
+import { Changer, type Configuration } from "../src/conf-changer.ts";
 import { InvalidConfChange } from "../src/errors.ts";
 import { Inflights } from "../src/progress.ts";
 import { type AckedIndexes, ascending, describeConfig, jointCommittedIndex, jointVoteResult } from "../src/tracker.ts";
 import { EMPTY_CONF_STATE, type Index, type NodeId } from "../src/types.ts";
-import { InteractionStage } from "./interaction-stage.ts";
+import { InteractionStage } from "./interaction-runner.ts";
 import { type Directive, parseChanges, parseScenario, ScenarioError, type Stage } from "./scenario-file.ts";
 
 /** Chooses the stage for a scenario file by the commands it uses. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BboltDamagedError, META_END, PageFlag, readMeta, viewOf } from "./page.ts";
+import { PAGE_RUN_BYTES_MAX } from "./page-source.ts";
 import { BboltReader } from "./reader.ts";
-import { PAGE_RUN_BYTES_MAX } from "./source.ts";
 import {
   type Contents,
   contentsOf,
@@ -12,7 +12,7 @@ import {
   numberedPairs,
   oneBucket,
   readAll,
-} from "./testing/files.ts";
+} from "./testing/file-fixtures.ts";
 
 // covers: WA-03 WA-14 SN-09
 

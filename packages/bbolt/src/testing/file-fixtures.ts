@@ -10,8 +10,8 @@ import {
   writePageHeader,
   writeUint64,
 } from "../page.ts";
+import type { BboltSource } from "../page-source.ts";
 import { BboltReader } from "../reader.ts";
-import type { BboltSource } from "../source.ts";
 import type { BboltSink } from "../tree-writer.ts";
 import { BboltWriter, type BboltWriterOptions } from "../writer.ts";
 

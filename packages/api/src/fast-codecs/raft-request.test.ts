@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { InternalRaftRequest } from "../messages/index.ts";
-import { mutated, someBytes, someNumber, someString } from "../testing/arbitrary.ts";
+import { mutated, someBytes, someNumber, someString } from "../testing/message-generators.ts";
 import {
   attempt,
   descriptorOf,
@@ -12,7 +12,7 @@ import {
   referenceDecode,
   referenceEncode,
   typeOf,
-} from "../testing/reference.ts";
+} from "../testing/reference-codec.ts";
 import {
   ADDRESS_BYTES_MAX,
   encodeRaftRequest,

@@ -19,7 +19,7 @@ import {
   RangeView,
   writeKeyValue,
 } from "../index.ts";
-import { mutated, someMessage } from "../testing/arbitrary.ts";
+import { mutated, someMessage } from "../testing/message-generators.ts";
 import {
   attempt,
   hasForeignWireType,
@@ -32,7 +32,7 @@ import {
   referenceDecode,
   referenceEncode,
   typeOf,
-} from "../testing/reference.ts";
+} from "../testing/reference-codec.ts";
 
 /** A hot codec under test: how it reads a message into the plain form, what it says of canonical, how it writes. */
 interface Subject {

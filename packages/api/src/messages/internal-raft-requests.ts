@@ -1,5 +1,5 @@
 /**
- * The operations that members themselves put into the log. Whole entries are read and written by ../hot/raft-request.ts; the
+ * The operations that members themselves put into the log. Whole entries are read and written by ../fast-codecs/raft-request.ts; the
  * table of InternalRaftRequest is for tools that show a log.
  * What the fields mean: proto/.
  */

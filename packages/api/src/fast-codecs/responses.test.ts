@@ -17,8 +17,8 @@ import {
   writeRangeTail,
   writeSucceeded,
 } from "../index.ts";
-import { parameters, someBytes, someId, someNumber, someUid } from "../testing/arbitrary.ts";
-import { referenceEncode, typeOf } from "../testing/reference.ts";
+import { parameters, someBytes, someId, someNumber, someUid } from "../testing/message-generators.ts";
+import { referenceEncode, typeOf } from "../testing/reference-codec.ts";
 
 const writer = new Writer(16);
 
