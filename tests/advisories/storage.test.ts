@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
-import { Forge, oneBucket } from "../../packages/bbolt/src/testing/file-fixtures.ts";
+import { FileBuilder, oneBucket } from "../../packages/bbolt/src/testing/file-fixtures.ts";
 import type { SimDisk } from "../../packages/wal/src/testing/sim-disk.ts";
 import {
   createWal,
@@ -119,19 +119,19 @@ describe("advisories: files", () => {
 
   // covers: SA-26
   it("CVE-2026-33817: a page without elements, or with more than it can hold, is refused", () => {
-    const empty = new Forge();
+    const empty = new FileBuilder();
     const branches: (() => ConstructorParameters<typeof BboltReader>[0])[] = [
       () => oneBucket(empty, empty.branch([])),
       () => {
-        const forge = new Forge();
+        const forge = new FileBuilder();
         return oneBucket(forge, forge.branch([["k", forge.leaf([["k", "v"]])]], { count: 0 }));
       },
       () => {
-        const forge = new Forge();
+        const forge = new FileBuilder();
         return oneBucket(forge, forge.branch([["k", forge.leaf([["k", "v"]])]], { count: 65_535 }));
       },
       () => {
-        const forge = new Forge();
+        const forge = new FileBuilder();
         return oneBucket(forge, forge.leaf([["k", "v"]], { count: 65_535 }));
       },
     ];

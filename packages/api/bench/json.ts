@@ -19,10 +19,10 @@ const writer = new JsonWriter({ escapesHtml: false });
 const put = Buffer.from(JSON.stringify({ key: key.toString("base64"), value: value.toString("base64") }));
 const range = Buffer.from(JSON.stringify({ key: key.toString("base64") }));
 const largePut = Buffer.from(JSON.stringify({ key: key.toString("base64"), value: large.toString("base64") }));
-const putAnswer = PutResponse.encode({ header });
-const rangeAnswer = RangeResponse.encode({ header, kvs: [kv], count: 1 });
-const longAnswer = RangeResponse.encode({ header, kvs: new Array(100).fill(kv), count: 100 });
-const largeAnswer = RangeResponse.encode({ header, kvs: [{ ...kv, value: large }], count: 1 });
+const putResponse = PutResponse.encode({ header });
+const rangeResponse = RangeResponse.encode({ header, kvs: [kv], count: 1 });
+const longResponse = RangeResponse.encode({ header, kvs: new Array(100).fill(kv), count: 100 });
+const largeResponse = RangeResponse.encode({ header, kvs: [{ ...kv, value: large }], count: 1 });
 
 function write(type: typeof PutResponse | typeof RangeResponse, bytes: Uint8Array): number {
   writer.reset();
@@ -34,10 +34,10 @@ const subjects: Readonly<Record<string, () => number>> = {
   "read a put of 256 bytes": () => reader.read(PutRequest, put).length,
   "read a range": () => reader.read(RangeRequest, range).length,
   "read a put of 1.5 MB": () => reader.read(PutRequest, largePut).length,
-  "write a put's answer": () => write(PutResponse, putAnswer),
-  "write a range's answer, 256 bytes": () => write(RangeResponse, rangeAnswer),
-  "write a range's answer, 100 keys": () => write(RangeResponse, longAnswer),
-  "write a range's answer, 1.5 MB": () => write(RangeResponse, largeAnswer),
+  "write a put's answer": () => write(PutResponse, putResponse),
+  "write a range's answer, 256 bytes": () => write(RangeResponse, rangeResponse),
+  "write a range's answer, 100 keys": () => write(RangeResponse, longResponse),
+  "write a range's answer, 1.5 MB": () => write(RangeResponse, largeResponse),
 };
 
 for (const [name, run] of Object.entries(subjects)) measure(name, name.includes("MB") ? 200 : 50_000, run);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { ApiError, ERRORS, type ErrorKind, RequestRefusal, StatusCode, watchCancelReasons } from "./errors.ts";
+import { ApiError, ERRORS, type ErrorKind, RequestRejection, StatusCode, watchCancelReasons } from "./errors.ts";
 
 const doc = readFileSync(new URL("../ERRORS.md", import.meta.url), "utf8");
 const codeNames = Object.fromEntries(Object.entries(StatusCode).map(([name, code]) => [code, name]));
@@ -136,7 +136,7 @@ test("an ApiError is its row, with a cause that the client never sees", () => {
 });
 
 test("a refusal of a kind without a row does not compile", () => {
-  class Unlisted extends RequestRefusal {
+  class Unlisted extends RequestRejection {
     // @ts-expect-error: the compiler finds no such row.
     readonly kind = "Unlisted";
   }

@@ -1,7 +1,7 @@
 /**
  * The one table of errors a client can see: gRPC code and text for every kind.
  *
- * The server's services answer with a kind or throw {@link ApiError}; the rooms below throw a {@link RequestRefusal} of their
+ * The server's services answer with a kind or throw {@link ApiError}; the rooms below throw a {@link RequestRejection} of their
  * own. Clients of etcd match errors by their exact text, so texts are API: errors.test.ts holds them against etcd's. Some
  * codes look wrong and are kept on purpose, because that is what etcd sends; their lines say so.
  */
@@ -135,12 +135,12 @@ function rows(): Record<ErrorKind, ErrorRow> {
  * {@link ERRORS} does not compile, so code that catches one can always answer the client with it. Any other
  * error is a bug.
  */
-export abstract class RequestRefusal extends Rejection {
+export abstract class RequestRejection extends Rejection {
   abstract readonly kind: ErrorKind;
 }
 
 /** A refusal with the table's text as its message. Details belong in `cause`, which the client never sees. */
-export class ApiError extends RequestRefusal {
+export class ApiError extends RequestRejection {
   readonly kind: ErrorKind;
   readonly code: StatusCode;
   constructor(kind: ErrorKind, options?: { cause?: unknown }) {
@@ -151,14 +151,14 @@ export class ApiError extends RequestRefusal {
   }
 }
 
-type RefusedWatch = "PermissionDenied" | "InvalidAuthToken" | "AuthOldRevision" | "UserEmpty";
+type RejectedWatch = "PermissionDenied" | "InvalidAuthToken" | "AuthOldRevision" | "UserEmpty";
 
 /**
  * WatchResponse.cancel_reason of a watcher that was refused: plain text inside an OK stream, not a status. A watcher
  * cancelled by compaction, or by its client, has none.
  */
 export const watchCancelReasons: Readonly<
-  Record<RefusedWatch | "Compacted" | "EmptyWatcherRange" | "DuplicateWatchId", string>
+  Record<RejectedWatch | "Compacted" | "EmptyWatcherRange" | "DuplicateWatchId", string>
 > = {
   Compacted: ERRORS.Compacted.message,
   PermissionDenied: `rpc error: code = PermissionDenied desc = ${ERRORS.PermissionDenied.message}`,

@@ -171,7 +171,7 @@ export const METHODS: readonly MethodRow[] = [
 ];
 
 /** The methods that etcd does not have, with their messages in own/. Its members and earlier releases answer them with UNIMPLEMENTED. */
-export const OWN_METHODS: readonly MethodRow[] = [
+export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
   row("quorate.Diagnosis", "DismissUnmerged", ["/v3/quorate/diagnosis/dismiss-unmerged"], "root", {
@@ -185,9 +185,9 @@ export const OWN_METHODS: readonly MethodRow[] = [
   row("quorate.Traffic", "Top", ["/v3/quorate/traffic/top"], "root", { learner: "served" }),
 ];
 
-/** {@link METHODS} and {@link OWN_METHODS} by path. */
+/** {@link METHODS} and {@link EXTENSION_METHODS} by path. */
 export const METHODS_BY_PATH: ReadonlyMap<string, MethodRow> = new Map(
-  [...METHODS, ...OWN_METHODS].map((method) => [method.path, method]),
+  [...METHODS, ...EXTENSION_METHODS].map((method) => [method.path, method]),
 );
 
 /** Not a method of etcd, and not served: by this path the gateway asks its own member for the versions of a key that are kept. */

@@ -6,7 +6,7 @@ import { BboltReader } from "./reader.ts";
 import {
   type Contents,
   contentsOf,
-  Forge,
+  FileBuilder,
   fileOf,
   MemoryFile,
   numberedPairs,
@@ -58,7 +58,7 @@ test("an empty inline bucket is written as bbolt writes it", () => {
 });
 
 test("the newer of two intact metas counts, the other one if it is damaged, and none is refused", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const old = forge.leaf([["b", [["k", "old"]]]]);
   const now = forge.leaf([["b", [["k", "new"]]]]);
   const value = (file: MemoryFile): string => {
@@ -148,7 +148,7 @@ const b = Buffer.from("b");
 const visitB = (file: MemoryFile): void => new BboltReader(file).visit(b, { visit: () => true });
 
 /** Files that break one rule each, and the error for it. */
-const forgeries: Record<string, readonly [make: (forge: Forge) => MemoryFile, text: RegExp]> = {
+const forgeries: Record<string, readonly [make: (forge: FileBuilder) => MemoryFile, text: RegExp]> = {
   "a branch that is its own child": [
     (forge) => oneBucket(forge, forge.branch([["a", forge.nextPage]])),
     /referred to twice/,
@@ -279,12 +279,12 @@ const forgeries: Record<string, readonly [make: (forge: Forge) => MemoryFile, te
 
 for (const [name, [make, text]] of Object.entries(forgeries)) {
   test(`refused: ${name}`, () => {
-    assert.throws(() => visitB(make(new Forge())), refused(text));
+    assert.throws(() => visitB(make(new FileBuilder())), refused(text));
   });
 }
 
 test("refused: metas that lead outside", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const root = forge.leaf([]);
   const say = (meta: object): MemoryFile => forge.file(root, meta);
   assert.throws(() => new BboltReader(say({ pageCount: 2 ** 40 })), refused(/in use/));
@@ -297,7 +297,7 @@ test("refused: metas that lead outside", () => {
 });
 
 test("refused: an element reaching out of its page, or into what lies before it", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const leaf = forge.leaf([
     ["a", "1"],
     ["b", "2"],
@@ -320,7 +320,7 @@ test("refused: an element reaching out of its page, or into what lies before it"
 
 test("a leaf is read that holds four values as long as an entry of the log may be", () => {
   const valueBytes = 512 * 1024 * 1024;
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const root = forge.leaf([["b", forge.nextPage + 1]]);
   const elements = Buffer.alloc(4 * 16);
   const keysAt = [0, 1, 2, 3].map((i) => 4 * 16 + i * (1 + valueBytes));
@@ -360,7 +360,7 @@ test("a leaf is read that holds four values as long as an entry of the log may b
 
 test("refused: a page longer than any leaf may be, without asking for the memory", () => {
   const pageBytes = 16 * 1024 * 1024;
-  const forge = new Forge(pageBytes);
+  const forge = new FileBuilder(pageBytes);
   const overflow = PAGE_RUN_BYTES_MAX / pageBytes;
   const file = forge.file(forge.leaf([], { overflow }), { pageCount: 4 + overflow });
   const claimed = { sizeBytes: () => 2 ** 40, read: file.read.bind(file) };
@@ -369,7 +369,7 @@ test("refused: a page longer than any leaf may be, without asking for the memory
 });
 
 test("refused: inline buckets that are cut short or no leaf", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const root = forge.leaf([["b", [["k", "v"]]]]);
   const whole = forge.file(root);
   // The element, its key, the bucket's header, then the image.
@@ -385,13 +385,13 @@ test("refused: inline buckets that are cut short or no leaf", () => {
   assert.throws(() => visitB(altered(image + 10, 9)), refused(/more than the page holds/, root));
   assert.throws(() => visitB(altered(root * 4096 + 16 + 12, 31)), refused(/cut short/, root));
   assert.throws(() => visitB(altered(root * 4096 + 16 + 12, 15)), refused(/a bucket of 15 bytes/, root));
-  const paged = oneBucket(new Forge(), 2);
+  const paged = oneBucket(new FileBuilder(), 2);
   paged.bytes[2 * 4096 + 16 + 12] = 17;
   assert.throws(() => new BboltReader(paged), refused(/a bucket of 17 bytes/, 2));
 });
 
 test("an empty leaf below a branch is skipped", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const root = forge.branch([
     ["a", forge.leaf([])],
     ["b", forge.leaf([["b", "1"]])],
@@ -404,7 +404,7 @@ test("an empty leaf below a branch is skipped", () => {
 });
 
 test("the check goes into buckets in buckets, down to a bound", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const inner = forge.leaf([["k", "v"]]);
   const good = forge.file(
     forge.leaf([
@@ -432,7 +432,7 @@ test("the check goes into buckets in buckets, down to a bound", () => {
 
 test("the check accounts for every page where free pages are listed", () => {
   const check = (free: (unused: number) => number[], count?: number): void => {
-    const forge = new Forge();
+    const forge = new FileBuilder();
     const leaf = forge.leaf([["k", "v"]]);
     const unused = forge.leaf([]);
     const freelist = forge.freelist(free(unused), count);
@@ -450,7 +450,7 @@ test("the check accounts for every page where free pages are listed", () => {
 });
 
 test("the check refuses a list of free pages that is none", () => {
-  const forge = new Forge();
+  const forge = new FileBuilder();
   const leaf = forge.leaf([]);
   const root = forge.leaf([]);
   assert.throws(() => new BboltReader(forge.file(root, { freelist: leaf })).check(), refused(/kind 2/, leaf));

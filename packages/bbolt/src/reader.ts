@@ -37,7 +37,7 @@ const BUCKETS_MAX = 10_000;
 export class BboltReader {
   readonly #pages: PageSource;
   /** The buckets by the lower-case hex of their names, in order of names. */
-  readonly #buckets = new Map<string, BucketPlace>();
+  readonly #buckets = new Map<string, BucketLocation>();
 
   /**
    * Reads the metas and the tree of buckets.
@@ -48,7 +48,7 @@ export class BboltReader {
     this.#walk(this.#root, (page, isBucket, keyStart, keyEnd, valueEnd) => {
       if (!isBucket) this.#pages.fail(page.id, keyStart - page.start, "a pair where a bucket is expected");
       if (this.#buckets.size === BUCKETS_MAX) this.#pages.fail(page.id, 0, `more than ${BUCKETS_MAX} buckets`);
-      this.#buckets.set(hex(page.bytes, keyStart, keyEnd), readBucketPlace(this.#pages, page, keyEnd, valueEnd));
+      this.#buckets.set(hex(page.bytes, keyStart, keyEnd), readBucketLocation(this.#pages, page, keyEnd, valueEnd));
     });
   }
 
@@ -76,14 +76,14 @@ export class BboltReader {
    * @throws BboltDamagedError, also for a bucket inside the bucket; any error of the source or the visitor.
    */
   visit(bucket: Uint8Array, visitor: BboltVisitor): void {
-    const place = this.#buckets.get(hex(bucket, 0, bucket.length));
-    if (place === undefined) return;
+    const location = this.#buckets.get(hex(bucket, 0, bucket.length));
+    if (location === undefined) return;
     new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), {
       element: (page, isBucket, keyStart, keyEnd, valueEnd) => {
         if (isBucket) this.#pages.fail(page.id, keyStart - page.start, "a bucket where a pair is expected");
         return visitor.visit(page.bytes, keyStart, keyEnd, valueEnd);
       },
-    }).walk(place);
+    }).walk(location);
   }
 
   /**
@@ -91,8 +91,8 @@ export class BboltReader {
    * @throws BboltDamagedError for damage on that path.
    */
   get(bucket: Uint8Array, key: Uint8Array): Uint8Array | null {
-    const place = this.#buckets.get(hex(bucket, 0, bucket.length));
-    if (place === undefined) return null;
+    const location = this.#buckets.get(hex(bucket, 0, bucket.length));
+    if (location === undefined) return null;
     let found: Uint8Array | null = null;
     new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), {
       element: (page, isBucket, keyStart, keyEnd, valueEnd) => {
@@ -100,7 +100,7 @@ export class BboltReader {
         if (isFound) found = Uint8Array.from(page.bytes.subarray(keyEnd, valueEnd));
         return !isFound;
       },
-    }).walk(place, key);
+    }).walk(location, key);
     return found;
   }
 
@@ -111,49 +111,49 @@ export class BboltReader {
    */
   check(): void {
     const { meta, pageCount } = this.#pages;
-    const met = new PageSet(pageCount);
-    met.add(0);
-    met.add(1);
-    const free = meta.freelist === null ? null : this.#readFreelist(meta.freelist, met);
-    this.#checkTree(this.#root, met, 0);
+    const visited = new PageSet(pageCount);
+    visited.add(0);
+    visited.add(1);
+    const free = meta.freelist === null ? null : this.#readFreelist(meta.freelist, visited);
+    this.#checkTree(this.#root, visited, 0);
     if (free === null) return;
     for (let id = 0; id < pageCount; id++) {
-      if (met.has(id) && free.has(id)) this.#pages.fail(id, 0, "it is in use and listed as free");
-      if (!met.has(id) && !free.has(id)) this.#pages.fail(id, 0, "it is neither in use nor listed as free");
+      if (visited.has(id) && free.has(id)) this.#pages.fail(id, 0, "it is in use and listed as free");
+      if (!visited.has(id) && !free.has(id)) this.#pages.fail(id, 0, "it is neither in use nor listed as free");
     }
   }
 
-  get #root(): BucketPlace {
+  get #root(): BucketLocation {
     return { root: this.#pages.meta.root, page: 0, image: null };
   }
 
-  #walk(place: BucketPlace, visit: (...element: Parameters<ElementVisitor["element"]>) => void): void {
+  #walk(location: BucketLocation, visit: (...element: Parameters<ElementVisitor["element"]>) => void): void {
     new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), {
       element: (...element) => {
         visit(...element);
         return true;
       },
-    }).walk(place);
+    }).walk(location);
   }
 
-  #checkTree(place: BucketPlace, met: PageSet, nesting: number): void {
-    if (nesting > NESTING_MAX) this.#pages.fail(place.page, 0, `more than ${NESTING_MAX} buckets inside each other`);
+  #checkTree(location: BucketLocation, visited: PageSet, nesting: number): void {
+    if (nesting > NESTING_MAX) this.#pages.fail(location.page, 0, `more than ${NESTING_MAX} buckets inside each other`);
     const isRoot = nesting === 0;
-    new TreeReader(this.#pages, met, {
+    new TreeReader(this.#pages, visited, {
       element: (page, isBucket, _keyStart, keyEnd, valueEnd) => {
-        if (isBucket) this.#checkTree(readBucketPlace(this.#pages, page, keyEnd, valueEnd), met, nesting + 1);
+        if (isBucket) this.#checkTree(readBucketLocation(this.#pages, page, keyEnd, valueEnd), visited, nesting + 1);
         else if (isRoot) this.#pages.fail(page.id, keyEnd - page.start, "a pair where a bucket is expected");
         return true;
       },
-    }).walk(place);
+    }).walk(location);
   }
 
   /** Reads the list of free pages, whose ids must ascend and lie in the file. */
-  #readFreelist(id: number, met: PageSet): PageSet {
+  #readFreelist(id: number, visited: PageSet): PageSet {
     const page = new Page();
     this.#pages.load(id, page);
     if (page.flags !== PageFlag.freelist) this.#pages.fail(id, 8, `a page of kind ${page.flags} as list of free pages`);
-    for (let i = 0; i <= page.overflow; i++) met.add(id + i);
+    for (let i = 0; i <= page.overflow; i++) visited.add(id + i);
     const isEscaped = page.count === FREELIST_COUNT_ESCAPE;
     let at = PAGE_HEADER_BYTES;
     let count = page.count;
@@ -191,7 +191,7 @@ interface ElementVisitor {
 }
 
 /** Where a bucket's pairs are: in the tree at `root`, or, for a small bucket, in `image`. */
-interface BucketPlace {
+interface BucketLocation {
   /** The page of the tree's root; 0 for a small bucket. */
   readonly root: number;
   /** The page that refers to the bucket, for errors. */
@@ -233,16 +233,16 @@ class PageSet {
 class TreeReader {
   readonly #source: PageSource;
   readonly #visitor: ElementVisitor;
-  readonly #met: PageSet;
+  readonly #visited: PageSet;
   /** The current page of each level. */
   readonly #pages: Page[] = [];
   /** If set, only the path to this key is read. */
   #target: Uint8Array | null = null;
 
   /** @param met the pages in use so far. Those of the tree are added, and must not be in it yet. */
-  constructor(source: PageSource, met: PageSet, visitor: ElementVisitor) {
+  constructor(source: PageSource, visited: PageSet, visitor: ElementVisitor) {
     this.#source = source;
-    this.#met = met;
+    this.#visited = visited;
     this.#visitor = visitor;
   }
 
@@ -251,14 +251,14 @@ class TreeReader {
    * visitor ended it.
    * @throws BboltDamagedError
    */
-  walk(place: BucketPlace, target: Uint8Array | null = null): boolean {
+  walk(location: BucketLocation, target: Uint8Array | null = null): boolean {
     this.#target = target;
-    if (place.image === null) return this.#walkPage(place.root, 0, NO_BOUND);
+    if (location.image === null) return this.#walkPage(location.root, 0, NO_BOUND);
     const page = new Page();
-    page.ensure(place.image.length);
-    page.bytes.set(place.image);
-    page.end = place.image.length;
-    this.#checkInline(page, place.page);
+    page.ensure(location.image.length);
+    page.bytes.set(location.image);
+    page.end = location.image.length;
+    this.#checkInline(page, location.page);
     return this.#walkLeaf(page, NO_BOUND);
   }
 
@@ -268,7 +268,7 @@ class TreeReader {
     const page = this.#pages[depth]!;
     this.#source.load(id, page);
     for (let i = 0; i <= page.overflow; i++) {
-      if (!this.#met.add(id + i)) this.#source.fail(id, 0, `page ${id + i} is referred to twice`);
+      if (!this.#visited.add(id + i)) this.#source.fail(id, 0, `page ${id + i} is referred to twice`);
     }
     if (page.flags === PageFlag.leaf) return this.#walkLeaf(page, bound);
     if (page.flags === PageFlag.branch) return this.#walkBranch(page, depth, bound);
@@ -284,7 +284,7 @@ class TreeReader {
       const at = PAGE_HEADER_BYTES + i * ELEMENT_BYTES;
       const start = at + view.getUint32(at, true);
       const end = start + view.getUint32(at + 4, true);
-      this.#checkPlace(page, at, start, end, end, dataAt);
+      this.#checkElementBounds(page, at, start, end, end, dataAt);
       this.#checkOrder(page, at, start, end, i === 0 ? null : own, bound);
       own.lowStart = start;
       own.lowEnd = end;
@@ -329,7 +329,7 @@ class TreeReader {
       const start = at + view.getUint32(at + 4, true);
       const keyEnd = start + view.getUint32(at + 8, true);
       const valueEnd = keyEnd + view.getUint32(at + 12, true);
-      this.#checkPlace(page, at, start, keyEnd, valueEnd, dataAt);
+      this.#checkElementBounds(page, at, start, keyEnd, valueEnd, dataAt);
       this.#checkOrder(page, at, start, keyEnd, i === 0 ? null : previous, bound);
       if (flags > BUCKET_FLAG) this.#fail(page, at, `an element with flags ${flags}`);
       previous.lowStart = start;
@@ -348,7 +348,7 @@ class TreeReader {
   }
 
   /** Checks where an element's key and value lie. `dataAt` is where those of the element before it end. */
-  #checkPlace(page: Page, at: number, start: number, keyEnd: number, valueEnd: number, dataAt: number): void {
+  #checkElementBounds(page: Page, at: number, start: number, keyEnd: number, valueEnd: number, dataAt: number): void {
     const keyBytes = keyEnd - start;
     if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) this.#fail(page, at, `a key of ${keyBytes} bytes`);
     if (start < dataAt) this.#fail(page, at, "a key inside what lies before it");
@@ -416,7 +416,7 @@ const NO_BOUND: Bound = {
  * Reads the value of a bucket's element: `page.bytes[at, end)`.
  * @throws BboltDamagedError
  */
-function readBucketPlace(source: PageSource, page: Page, at: number, end: number): BucketPlace {
+function readBucketLocation(source: PageSource, page: Page, at: number, end: number): BucketLocation {
   if (end - at < BUCKET_HEADER_BYTES) source.fail(page.id, at - page.start, `a bucket of ${end - at} bytes`);
   const root = readUint64(page.view, at);
   if (root === 0) return { root, page: page.id, image: Uint8Array.from(page.bytes.subarray(at + 16, end)) };

@@ -182,7 +182,7 @@ export class TreeWriter {
     for (let level = 0; level < this.#levels.length; level++) {
       const branch = this.#levels[level]!;
       if (level === this.#levels.length - 1 && branch.count === 1) root = branch.firstChild;
-      else this.#hand(level + 1, branch, branch.write(this.#output, branch.count));
+      else this.#promoteBranch(level + 1, branch, branch.write(this.#output, branch.count));
     }
     assert(root >= 0, "the highest level has one child");
     this.#reset();
@@ -265,7 +265,7 @@ export class TreeWriter {
   }
 
   /** Adds a branch page that was written to the level above, and removes its children from this level. */
-  #hand(level: number, branch: BranchLevel, written: { readonly id: number; readonly count: number }): void {
+  #promoteBranch(level: number, branch: BranchLevel, written: { readonly id: number; readonly count: number }): void {
     this.#addChild(level, branch.keys, 0, branch.keyBytes(0), written.id);
     branch.removeFirst(written.count);
   }
@@ -278,7 +278,8 @@ export class TreeWriter {
     }
     const isFull = branch.pageBytes + ELEMENT_BYTES + (keyEnd - keyStart) > this.#fillBytes;
     // One child stays for the next page, which then has at least two.
-    if (isFull && branch.count > 2) this.#hand(level + 1, branch, branch.write(this.#output, branch.count - 1));
+    if (isFull && branch.count > 2)
+      this.#promoteBranch(level + 1, branch, branch.write(this.#output, branch.count - 1));
     branch.add(key, keyStart, keyEnd, child);
   }
 }

@@ -13,12 +13,12 @@ import {
   contentsOf,
   DIRECTORY,
   entry,
-  History,
   hardState,
   IDENTITY,
   mark,
   newDisk,
   putContents,
+  RandomWalBuilder,
 } from "./testing/wal-fixtures.ts";
 import { SegmentOutput } from "./write-log.ts";
 
@@ -28,16 +28,16 @@ function read(disk: SimDisk): EtcdLog {
   return readEtcdLog({ disk, directory: DIRECTORY });
 }
 
-function historyOf(disk: SimDisk, seed: number, steps: number): History {
+function historyOf(disk: SimDisk, seed: number, steps: number): RandomWalBuilder {
   const random = new SeededRandom(seed);
-  const history = new History(disk, random);
+  const history = new RandomWalBuilder(disk, random);
   for (let i = 0; i < steps; i++) history.step();
   history.finish();
   return history;
 }
 
 /** A history whose last segment has entries. */
-function historyWithTail(seed: number): { disk: SimDisk; history: History; path: string } {
+function historyWithTail(seed: number): { disk: SimDisk; history: RandomWalBuilder; path: string } {
   for (let at = seed; ; at += 1000) {
     const disk = newDisk();
     const history = historyOf(disk, at, 14);

@@ -4,11 +4,11 @@
  *     key     ID, 8 bytes, big-endian, two's complement: negative IDs are valid and sort after the positive ones
  *     value   leasepb.Lease   08 ID   10 TTL   18 RemainingTTL          zero fields are absent
  */
-import { RequestRefusal } from "@quorate/api";
+import { RequestRejection } from "@quorate/api";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
 
 /** The lease does not exist. Also thrown for a grant of ID 0, which is not a valid lease ID. */
-export class LeaseNotFoundError extends RequestRefusal {
+export class LeaseNotFoundError extends RequestRejection {
   readonly kind = "LeaseNotFound";
   constructor(operation: "grant" | "revoke", id: bigint) {
     super(`lease ${operation}: lease ${id} not found`);
@@ -16,7 +16,7 @@ export class LeaseNotFoundError extends RequestRefusal {
   }
 }
 
-export class LeaseExistsError extends RequestRefusal {
+export class LeaseExistsError extends RequestRejection {
   readonly kind = "LeaseExists";
   constructor(id: bigint) {
     super(`lease grant: lease ${id} already exists`);
@@ -24,7 +24,7 @@ export class LeaseExistsError extends RequestRefusal {
   }
 }
 
-export class LeaseTtlTooLargeError extends RequestRefusal {
+export class LeaseTtlTooLargeError extends RequestRejection {
   readonly kind = "LeaseTtlTooLarge";
   constructor(id: bigint, ttlSeconds: number, limitSeconds: number) {
     super(`lease grant: lease ${id} asks for ${ttlSeconds} s, at most ${limitSeconds} s allowed`);

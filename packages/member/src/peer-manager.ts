@@ -19,7 +19,7 @@
 import { ERRORS, RaftOp } from "@quorate/api";
 import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
-import { EntriesForgotten, type HistoryDiverged, type NodeId, Role } from "@quorate/raft";
+import { type HistoryDiverged, LogRollbackDetected, type NodeId, Role } from "@quorate/raft";
 import type { Consensus } from "./consensus/consensus.ts";
 import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
 import type { Connectivity } from "./leader/leadership-transfer.ts";
@@ -63,7 +63,7 @@ interface PeerManagerCallbacks {
    * Called when a leader's message proves that this member's Raft log differs from the cluster's. The member must stop
    * participating.
    */
-  logDiverged(error: EntriesForgotten | HistoryDiverged): void;
+  logDiverged(error: LogRollbackDetected | HistoryDiverged): void;
   /** Called one second after this member learned of its removal. The process should exit. */
   removed(): void;
 }
@@ -199,7 +199,7 @@ export class PeerManager {
         try {
           consensus.step(message);
         } catch (error) {
-          if (!(error instanceof EntriesForgotten)) throw error;
+          if (!(error instanceof LogRollbackDetected)) throw error;
           this.#callbacks.logDiverged(error);
         }
       },

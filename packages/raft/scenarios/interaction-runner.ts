@@ -15,14 +15,14 @@ import {
   type Term,
 } from "../src/index.ts";
 import { type ConfChange, ConfChangeTransition, type ConfChangeV2 } from "../src/types.ts";
-import { Group, type GroupNode, isRefusal, type NodeSettings, Output } from "./node-group.ts";
+import { Group, type GroupNode, isRejection, type NodeSettings, Output } from "./node-group.ts";
 import {
   type Argument,
   type Directive,
   parseChanges,
+  parseInteger,
   ScenarioError,
-  type Stage,
-  wholeNumber,
+  type ScenarioRunner,
 } from "./scenario-file.ts";
 
 const DEFAULT_SETTINGS: NodeSettings = {
@@ -45,7 +45,7 @@ const DEFAULT_SETTINGS: NodeSettings = {
   asyncStorageWrites: false,
 };
 
-export class InteractionStage implements Stage {
+export class InteractionRunner implements ScenarioRunner {
   readonly #output: Output = new Output();
   readonly #group: Group = new Group(this.#output);
 
@@ -54,7 +54,7 @@ export class InteractionStage implements Stage {
     try {
       this.#perform(directive);
     } catch (error) {
-      if (!isRefusal(error)) throw error;
+      if (!isRejection(error)) throw error;
       if (this.#output.isQuiet()) return error.message;
       this.#output.write(error.message);
     }
@@ -87,7 +87,7 @@ export class InteractionStage implements Stage {
       case "raft-state":
         return this.#raftState();
       case "set-randomized-election-timeout":
-        return this.#first(d).raw.setRandomizedElectionTicks(wholeNumber(value(d, "timeout"), d));
+        return this.#first(d).raw.setRandomizedElectionTicks(parseInteger(value(d, "timeout"), d));
       case "stabilize":
         return this.#stabilize(d);
       case "status":
@@ -122,7 +122,7 @@ export class InteractionStage implements Stage {
   }
 
   #addNodes(d: Directive): void {
-    const count = wholeNumber(key(d, 0), d);
+    const count = parseInteger(key(d, 0), d);
     const settings: { -readonly [K in keyof NodeSettings]: NodeSettings[K] } = { ...DEFAULT_SETTINGS };
     const voters: NodeId[] = [];
     const learners: NodeId[] = [];
@@ -138,36 +138,36 @@ export class InteractionStage implements Stage {
           learners.push(...values.map(BigInt));
           break;
         case "index":
-          index = wholeNumber(only, d);
+          index = parseInteger(only, d);
           settings.applied = index as Index;
           break;
         case "content":
           data = new TextEncoder().encode(only);
           break;
         case "inflight":
-          settings.maxInflightMessages = wholeNumber(only, d);
+          settings.maxInflightMessages = parseInteger(only, d);
           break;
         // Our own option.
         case "max-size-per-msg":
-          settings.maxSizePerMessageBytes = wholeNumber(only, d);
+          settings.maxSizePerMessageBytes = parseInteger(only, d);
           break;
         case "prevote":
-          settings.preVote = truth(only, d);
+          settings.preVote = parseBoolean(only, d);
           break;
         case "checkquorum":
-          settings.checkQuorum = truth(only, d);
+          settings.checkQuorum = parseBoolean(only, d);
           break;
         case "async-storage-writes":
-          settings.asyncStorageWrites = truth(only, d);
+          settings.asyncStorageWrites = parseBoolean(only, d);
           break;
         case "max-committed-size-per-ready":
-          settings.maxCommittedSizePerReadyBytes = wholeNumber(only, d);
+          settings.maxCommittedSizePerReadyBytes = parseInteger(only, d);
           break;
         case "disable-conf-change-validation":
-          settings.disableConfChangeValidation = truth(only, d);
+          settings.disableConfChangeValidation = parseBoolean(only, d);
           break;
         case "step-down-on-removal":
-          settings.stepDownOnRemoval = truth(only, d);
+          settings.stepDownOnRemoval = parseBoolean(only, d);
           break;
         case "read-only":
           if (only !== "safe" && only !== "lease-based") {
@@ -194,7 +194,7 @@ export class InteractionStage implements Stage {
 
   #compact(d: Directive): void {
     const node = this.#first(d);
-    node.storage.compact(wholeNumber(key(d, 1), d) as Index);
+    node.storage.compact(parseInteger(key(d, 1), d) as Index);
     this.#raftLog(node);
   }
 
@@ -284,7 +284,7 @@ export class InteractionStage implements Stage {
     let isV1 = false;
     let transition: ConfChangeTransition = ConfChangeTransition.Auto;
     for (const { key, values } of d.args.slice(1)) {
-      if (key === "v1") isV1 = truth(values[0] ?? "", d);
+      if (key === "v1") isV1 = parseBoolean(values[0] ?? "", d);
       else if (key === "transition") transition = transitionNamed(values[0] ?? "", d);
       else throw new ScenarioError(`line ${d.line}: unknown argument ${key}`);
     }
@@ -301,12 +301,12 @@ export class InteractionStage implements Stage {
   }
 
   #first(d: Directive): GroupNode {
-    return this.#group.node(BigInt(wholeNumber(key(d, 0), d)));
+    return this.#group.node(BigInt(parseInteger(key(d, 0), d)));
   }
 
   /** The nodes named by bare arguments, in the order given. */
   #nodes(d: Directive): GroupNode[] {
-    return d.args.filter(isBare).map(({ key }) => this.#group.node(BigInt(wholeNumber(key, d))));
+    return d.args.filter(isBare).map(({ key }) => this.#group.node(BigInt(parseInteger(key, d))));
   }
 }
 
@@ -326,7 +326,7 @@ function value(d: Directive, key: string): string {
   return found;
 }
 
-function truth(text: string, d: Directive): boolean {
+function parseBoolean(text: string, d: Directive): boolean {
   if (text !== "true" && text !== "false") throw new ScenarioError(`line ${d.line}: "${text}" is not true or false`);
   return text === "true";
 }

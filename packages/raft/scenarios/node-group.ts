@@ -182,7 +182,7 @@ export class Group {
       try {
         this.node(to).raw.step(message);
       } catch (error) {
-        if (!isRefusal(error)) throw error;
+        if (!isRejection(error)) throw error;
         this.#output.write(`${error.message}\n`);
       }
     }
@@ -226,7 +226,7 @@ export class Group {
 }
 
 /** Whether the error is a refusal, which a scenario prints, and not a fault in the node. */
-export function isRefusal(error: unknown): error is Error {
+export function isRejection(error: unknown): error is Error {
   return (
     error instanceof Error && "kind" in error && error.kind !== "BrokenInvariant" && error.kind !== "ScenarioError"
   );

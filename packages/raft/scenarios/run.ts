@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Difference, replay, rewrite } from "./scenario-file.ts";
-import { stageFor } from "./scenario-runners.ts";
+import { runnerFor } from "./scenario-runners.ts";
 
 /** All `.txt` files but READMEs below a folder, sorted; or the file itself. */
 export function scenarioFiles(path: string): string[] {
@@ -26,7 +26,7 @@ export function scenarioFiles(path: string): string[] {
 export function firstDifference(file: string): string | null {
   const text = readFileSync(file, "utf8");
   try {
-    const difference = replay(text, stageFor(text));
+    const difference = replay(text, runnerFor(text));
     return difference === null ? null : describeDifference(difference);
   } catch (error) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error);
@@ -60,7 +60,7 @@ function main(args: readonly string[]): number {
       const name = relative(path, file) || file;
       if (isRewrite) {
         const text = readFileSync(file, "utf8");
-        writeFileSync(file, rewrite(text, stageFor(text)));
+        writeFileSync(file, rewrite(text, runnerFor(text)));
         console.log(`rewritten ${name}`);
         continue;
       }

@@ -1,6 +1,6 @@
 /**
  * Scenario files: a text that tells a story in directives and what each one printed, in the format of
- * cockroachdb/datadriven. Parsing, replaying and rewriting; what a directive does is the business of a {@link Stage}.
+ * cockroachdb/datadriven. Parsing, replaying and rewriting; what a directive does is the business of a {@link ScenarioRunner}.
  *
  *   # comment
  *   command arg key=value key=(value,value)
@@ -27,7 +27,7 @@ export interface Directive {
 }
 
 /** Plays the directives of one file; what one leaves behind, the next one finds. */
-export interface Stage {
+export interface ScenarioRunner {
   /** Returns what the directive prints. */
   play(directive: Directive): string;
 }
@@ -47,23 +47,23 @@ export class ScenarioError extends Error {
 }
 
 /** Plays a file up to the first output that is not, byte for byte, what the file says; null if there is none. */
-export function replay(text: string, stage: Stage): Difference | null {
+export function replay(text: string, runner: ScenarioRunner): Difference | null {
   for (const directive of parseScenario(text).directives) {
-    const actual = playOne(directive, stage);
+    const actual = playOne(directive, runner);
     if (actual !== directive.expected) return { directive, actual };
   }
   return null;
 }
 
 /** The file's text, with the output of its directives in place of the expected one. */
-export function rewrite(text: string, stage: Stage): string {
+export function rewrite(text: string, runner: ScenarioRunner): string {
   const { lines, directives, expectedAt } = parseScenario(text);
   const out: string[] = [];
   let copied = 0;
   directives.forEach((directive, i) => {
     const [start, end] = expectedAt[i]!;
     out.push(...lines.slice(copied, start));
-    const actual = playOne(directive, stage);
+    const actual = playOne(directive, runner);
     if (actual !== "") {
       const body = actual.slice(0, -1).split("\n");
       out.push(...(body.some((line) => line.trim() === "") ? ["----", ...body, "----", "----"] : body));
@@ -74,8 +74,8 @@ export function rewrite(text: string, stage: Stage): string {
   return out.join("\n");
 }
 
-function playOne(directive: Directive, stage: Stage): string {
-  const actual = stage.play(directive);
+function playOne(directive: Directive, runner: ScenarioRunner): string {
+  const actual = runner.play(directive);
   return actual === "" || actual.endsWith("\n") ? actual : `${actual}\n`;
 }
 
@@ -172,7 +172,7 @@ function splitAtCommas(list: string): string[] {
 }
 
 /** The argument as a non-negative integer. */
-export function wholeNumber(text: string, directive: Directive): number {
+export function parseInteger(text: string, directive: Directive): number {
   const value = Number(text);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(value)) {
     throw new ScenarioError(`line ${directive.line}: "${text}" is not a whole number`);

@@ -8,21 +8,21 @@ import { InvalidConfChange } from "../src/errors.ts";
 import { Inflights } from "../src/progress.ts";
 import { type AckedIndexes, ascending, describeConfig, jointCommittedIndex, jointVoteResult } from "../src/tracker.ts";
 import { EMPTY_CONF_STATE, type Index, type NodeId } from "../src/types.ts";
-import { InteractionStage } from "./interaction-runner.ts";
-import { type Directive, parseChanges, parseScenario, ScenarioError, type Stage } from "./scenario-file.ts";
+import { InteractionRunner } from "./interaction-runner.ts";
+import { type Directive, parseChanges, parseScenario, ScenarioError, type ScenarioRunner } from "./scenario-file.ts";
 
 /** Chooses the stage for a scenario file by the commands it uses. */
-export function stageFor(text: string): Stage {
+export function runnerFor(text: string): ScenarioRunner {
   switch (parseScenario(text).directives[0]?.command) {
     case "committed":
     case "vote":
-      return new QuorumStage();
+      return new QuorumRunner();
     case "simple":
     case "enter-joint":
     case "leave-joint":
-      return new ChangerStage();
+      return new ChangerRunner();
     default:
-      return new InteractionStage();
+      return new InteractionRunner();
   }
 }
 
@@ -33,7 +33,7 @@ export function stageFor(text: string): Stage {
  * Every result is also computed in ways that must not matter (an empty or identical second half, swapped halves,
  * acknowledgements lowered that do not carry the result); a way that differs adds a line, which no file expects.
  */
-class QuorumStage implements Stage {
+class QuorumRunner implements ScenarioRunner {
   play(directive: Directive): string {
     const isVote = directive.command === "vote";
     if (!isVote && directive.command !== "committed") throw new ScenarioError(`unknown command ${directive.command}`);
@@ -53,20 +53,20 @@ class QuorumStage implements Stage {
       const voters = ids.sort(ascending).map((id) => `${id}:{}`);
       return `error: mismatched input (explicit or _) for voters map[${voters.join(" ")}]: [${shown.join(" ")}]`;
     }
-    const answers = new Map<NodeId, string>();
+    const responses = new Map<NodeId, string>();
     ids.forEach((id, i) => {
-      if (inputs[i] !== "_") answers.set(id, inputs[i]!);
+      if (inputs[i] !== "_") responses.set(id, inputs[i]!);
     });
     incoming.sort(ascending);
     outgoing.sort(ascending);
-    return isVote ? playVote(incoming, outgoing, answers) : playCommitted(incoming, outgoing, answers);
+    return isVote ? playVote(incoming, outgoing, responses) : playCommitted(incoming, outgoing, responses);
   }
 }
 
 const VOTE_NAMES = { pending: "VotePending", lost: "VoteLost", won: "VoteWon" } as const;
 
-function playVote(incoming: NodeId[], outgoing: NodeId[], answers: ReadonlyMap<NodeId, string>): string {
-  const votes = new Map([...answers].map(([id, answer]) => [id, answer === "y"] as const));
+function playVote(incoming: NodeId[], outgoing: NodeId[], responses: ReadonlyMap<NodeId, string>): string {
+  const votes = new Map([...responses].map(([id, response]) => [id, response === "y"] as const));
   const result = jointVoteResult(incoming, outgoing, votes);
   let text = "";
   if (jointVoteResult(outgoing, incoming, votes) !== result) text += "differs with the halves swapped\n";
@@ -76,8 +76,8 @@ function playVote(incoming: NodeId[], outgoing: NodeId[], answers: ReadonlyMap<N
   return `${text}${VOTE_NAMES[result]}\n`;
 }
 
-function playCommitted(incoming: NodeId[], outgoing: NodeId[], answers: ReadonlyMap<NodeId, string>): string {
-  const acked = new Map([...answers].map(([id, answer]) => [id, Number(answer)] as const));
+function playCommitted(incoming: NodeId[], outgoing: NodeId[], responses: ReadonlyMap<NodeId, string>): string {
+  const acked = new Map([...responses].map(([id, response]) => [id, Number(response)] as const));
   const committed = jointCommittedIndex(incoming, outgoing, asAcks(acked));
   let text = describe([...new Set([...incoming, ...outgoing])].sort(ascending), acked);
   if (jointCommittedIndex(outgoing, incoming, asAcks(acked)) !== committed) text += "differs with the halves swapped\n";
@@ -122,7 +122,7 @@ function describe(ids: readonly NodeId[], acked: ReadonlyMap<NodeId, number>): s
  * Plays the scenarios of the configuration changer: `simple`, `enter-joint [autoleave=true]`, `leave-joint`, with steps
  * like `v1 l2 r3 u4` as input. Prints the resulting configuration and progresses, or why there is none.
  */
-class ChangerStage implements Stage {
+class ChangerRunner implements ScenarioRunner {
   #now: Configuration = { config: EMPTY_CONF_STATE, progress: new Map() };
   /** Grows with every directive, so that `next` tells when a member came. */
   #lastIndex = 0;

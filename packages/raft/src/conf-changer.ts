@@ -219,7 +219,7 @@ class Draft {
 
   #addProgress(id: NodeId, isLearner: boolean): void {
     // A new member counts as active until the next quorum check, or a leader could step down for members it just added.
-    const place = { match: 0 as Index, next: Math.max(this.#lastIndex, 1) as Index, isLearner, recentActive: true };
-    this.#progress.set(id, new Progress(id, place, this.#newInflights()));
+    const initial = { match: 0 as Index, next: Math.max(this.#lastIndex, 1) as Index, isLearner, recentActive: true };
+    this.#progress.set(id, new Progress(id, initial, this.#newInflights()));
   }
 }

@@ -7,7 +7,7 @@ import { BrokenInvariant } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
 
 /** The leader counts on entries that this node has confirmed, and its log does not have them. */
-export class EntriesForgotten extends BrokenInvariant {
+export class LogRollbackDetected extends BrokenInvariant {
   constructor() {
     super("a commit index beyond the log: was the log truncated, corrupted or lost?");
   }

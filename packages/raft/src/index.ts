@@ -26,12 +26,12 @@ export { roleName } from "./describe.ts";
 export {
   Compacted,
   type DropReason,
-  EntriesForgotten,
   FollowerAhead,
   HistoryDiverged,
   InvalidConfChange,
   InvalidConfig,
   LocalMessageFromPeer,
+  LogRollbackDetected,
   MalformedMessage,
   ProposalDropped,
   SnapshotOutOfDate,

@@ -11,7 +11,7 @@
  */
 import { assert, type Log } from "@quorate/platform";
 import { entrySizeBytes } from "./codec.ts";
-import { EntriesForgotten } from "./errors.ts";
+import { LogRollbackDetected } from "./errors.ts";
 import type { Snapshot } from "./message.ts";
 import { countWithin, type LogStorage } from "./storage.ts";
 import type { Entry, EntryId, Index, Term } from "./types.ts";
@@ -316,7 +316,7 @@ export class RaftLog {
   /** Raises the commit index to `index`; does nothing if it is there already. */
   commitTo(index: Index): void {
     if (index <= this.#committed) return;
-    if (index > this.lastIndex()) throw new EntriesForgotten();
+    if (index > this.lastIndex()) throw new LogRollbackDetected();
     this.#committed = index;
   }
 
@@ -381,9 +381,9 @@ export class RaftLog {
     if (!this.hasNextCommittedEntries(allowUnstable)) return [];
     const lo = (this.#applying + 1) as Index;
     const hi = (this.#maxAppliable(allowUnstable) + 1) as Index;
-    const room = this.#maxApplyingBytes - this.#applyingBytes;
-    assert(room > 0, "applying pauses before its budget is spent");
-    const entries = this.slice(lo, hi, room);
+    const remainingBytes = this.#maxApplyingBytes - this.#applyingBytes;
+    assert(remainingBytes > 0, "applying pauses before its budget is spent");
+    const entries = this.slice(lo, hi, remainingBytes);
     assert(entries !== undefined, "committed entries that are not applied are not compacted");
     return entries;
   }

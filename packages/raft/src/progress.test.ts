@@ -10,8 +10,8 @@ function at(index: number): Index {
 }
 
 function progress(match: number, next: number): Progress {
-  const place = { match: at(match), next: at(next), isLearner: false, recentActive: true };
-  return new Progress(2n, place, new Inflights(2, 0));
+  const initial = { match: at(match), next: at(next), isLearner: false, recentActive: true };
+  return new Progress(2n, initial, new Inflights(2, 0));
 }
 
 test("replicating sends ahead until the window is full, and an acknowledgement opens it", () => {

@@ -124,14 +124,14 @@ export class Progress {
 
   constructor(
     id: NodeId,
-    place: { match: Index; next: Index; isLearner: boolean; recentActive: boolean },
+    initial: { match: Index; next: Index; isLearner: boolean; recentActive: boolean },
     inflights: Inflights,
   ) {
     this.id = id;
-    this.match = place.match;
-    this.next = place.next;
-    this.recentActive = place.recentActive;
-    this.isLearner = place.isLearner;
+    this.match = initial.match;
+    this.next = initial.next;
+    this.recentActive = initial.recentActive;
+    this.isLearner = initial.isLearner;
     this.inflights = inflights;
   }
 

@@ -368,20 +368,20 @@ export class Raft {
     const isComplete = m.from === this.trusted || this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });
     const granted = canVote && isComplete;
     this.#logVote(m, granted ? "cast" : "rejected", "");
-    const answer = new Message(responseTo(m.type), m.from, NO_NODE);
+    const response = new Message(responseTo(m.type), m.from, NO_NODE);
     if (granted) {
       this.electionsSeen++;
       // The request's term, not ours: for a pre-vote it is the one the candidate asks about.
-      answer.term = m.term;
+      response.term = m.term;
       if (m.type === MessageType.Vote) {
         this.#electionElapsed = 0;
         this.vote = m.from;
       }
     } else {
-      answer.term = this.term;
-      answer.reject = true;
+      response.term = this.term;
+      response.reject = true;
     }
-    this.#send(answer);
+    this.#send(response);
     // The other candidate's log is at least as complete as ours, so every node that would vote for us can vote for it.
     const givesWay = this.#giveWay && granted && this.role === Role.PreCandidate && m.from < this.id;
     if (givesWay && m.type === MessageType.PreVote) this.#becomeFollower(this.term, NO_NODE);
@@ -445,7 +445,7 @@ export class Raft {
     if (m.term > this.term) {
       if (!this.#enterHigherTerm(m)) return null;
     } else if (m.term < this.term && m.term !== 0) {
-      this.#answerLowerTerm(m);
+      this.#handleLowerTerm(m);
       return null;
     }
 
@@ -505,7 +505,7 @@ export class Raft {
     return true;
   }
 
-  #answerLowerTerm(m: Message): void {
+  #handleLowerTerm(m: Message): void {
     if ((this.#checkQuorum || this.#preVote) && (m.type === MessageType.Heartbeat || m.type === MessageType.App)) {
       // This node has the higher term, but with pre-vote or the quorum check the others refuse it their votes while they
       // hear that leader. So the leader must learn of the term from this answer and step down, or this node stays cut off.
@@ -514,15 +514,15 @@ export class Raft {
       return;
     }
     // A candidate that joined while this node lagged gets none of its requests, and learns its term in no other way.
-    const isFromStranger = m.type === MessageType.Vote && this.tracker.progress(m.from) === undefined;
-    if (m.type === MessageType.PreVote || isFromStranger) {
+    const isFromUnknownNode = m.type === MessageType.Vote && this.tracker.progress(m.from) === undefined;
+    if (m.type === MessageType.PreVote || isFromUnknownNode) {
       // The rejection tells the candidate our term. Without it, a group in which only some nodes use pre-vote could fail to
       // elect anyone for ever.
       this.#logVote(m, "rejected", "");
-      const answer = new Message(isFromStranger ? MessageType.VoteResp : MessageType.PreVoteResp, m.from, NO_NODE);
-      answer.term = this.term;
-      answer.reject = true;
-      this.#send(answer);
+      const response = new Message(isFromUnknownNode ? MessageType.VoteResp : MessageType.PreVoteResp, m.from, NO_NODE);
+      response.term = this.term;
+      response.reject = true;
+      this.#send(response);
       return;
     }
     if (m.type === MessageType.StorageAppendResp) {
@@ -634,17 +634,17 @@ export class Raft {
   }
 
   #handleAppend(m: Message): void {
-    const answer = new Message(MessageType.AppResp, m.from, NO_NODE);
+    const response = new Message(MessageType.AppResp, m.from, NO_NODE);
     if (m.index < this.raftLog.committed) {
       // Everything up to our commit index agrees with the leader's log already.
-      answer.index = this.raftLog.committed;
-      this.#send(answer);
+      response.index = this.raftLog.committed;
+      this.#send(response);
       return;
     }
     const last = this.raftLog.maybeAppend({ term: m.logTerm, index: m.index }, m.entries, m.commit);
     if (last !== undefined) {
-      answer.index = last;
-      this.#send(answer);
+      response.index = last;
+      this.#send(response);
       return;
     }
     if (this.#log.isEnabled("debug")) {
@@ -657,23 +657,23 @@ export class Raft {
     // at m.index, so they cannot agree with its log.
     const highest = Math.min(m.index, this.raftLog.lastIndex()) as Index;
     const hint = this.raftLog.findConflictByTerm(highest, m.logTerm);
-    answer.index = m.index;
-    answer.reject = true;
-    answer.rejectHint = hint.index;
-    answer.logTerm = hint.term;
-    this.#send(answer);
+    response.index = m.index;
+    response.reject = true;
+    response.rejectHint = hint.index;
+    response.logTerm = hint.term;
+    this.#send(response);
   }
 
   #handleHeartbeat(m: Message): void {
     this.raftLog.commitTo(m.commit);
-    const answer = new Message(MessageType.HeartbeatResp, m.from, NO_NODE);
+    const response = new Message(MessageType.HeartbeatResp, m.from, NO_NODE);
     // Echoed byte for byte: leaders of other versions put other things there.
-    answer.context = m.context;
-    this.#send(answer);
+    response.context = m.context;
+    this.#send(response);
   }
 
   #handleSnapshot(m: Message): void {
-    const answer = new Message(MessageType.AppResp, m.from, NO_NODE);
+    const response = new Message(MessageType.AppResp, m.from, NO_NODE);
     const snapshot = m.snapshot;
     const index = snapshot === null ? 0 : snapshot.metadata.index;
     const term = snapshot === null ? 0 : snapshot.metadata.term;
@@ -682,8 +682,8 @@ export class Raft {
       `${hex(this.id)} [commit: ${this.raftLog.committed}] ${isRestored ? "restored" : "ignored"} snapshot ` +
         `[index: ${index}, term: ${term}]`,
     );
-    answer.index = isRestored ? this.raftLog.lastIndex() : this.raftLog.committed;
-    this.#send(answer);
+    response.index = isRestored ? this.raftLog.lastIndex() : this.raftLog.committed;
+    this.#send(response);
   }
 
   /** Replaces log and configuration by a snapshot's. False if that would not move this node forward. */
@@ -839,18 +839,18 @@ export class Raft {
     const change = asV2(confChangeOf(entry));
     const wantsLeave = change.changes.length === 0;
     const isJoint = this.tracker.isJoint();
-    let refusal = "";
+    let rejection = "";
     if (this.#pendingConfIndex > this.raftLog.applied) {
-      refusal = `possible unapplied conf change at index ${this.#pendingConfIndex} (applied to ${this.raftLog.applied})`;
+      rejection = `possible unapplied conf change at index ${this.#pendingConfIndex} (applied to ${this.raftLog.applied})`;
     } else if (isJoint && !wantsLeave) {
-      refusal = "must transition out of joint config first";
+      rejection = "must transition out of joint config first";
     } else if (!isJoint && wantsLeave) {
-      refusal = "not in joint state; refusing empty conf change";
+      rejection = "not in joint state; refusing empty conf change";
     }
-    if (refusal !== "" && !this.#disableConfChangeValidation) {
+    if (rejection !== "" && !this.#disableConfChangeValidation) {
       this.#log.info(
         `${hex(this.id)} ignoring conf change ${describeConfChange(change)} at config ` +
-          `${this.tracker.describeConfig()}: ${refusal}`,
+          `${this.tracker.describeConfig()}: ${rejection}`,
       );
       return false;
     }
@@ -918,10 +918,10 @@ export class Raft {
   }
 
   #handleHeartbeatResponse(m: Message, from: Progress): void {
-    this.#replication.heartbeatAnswered(from);
+    this.#replication.heartbeatAcknowledged(from);
     if (this.#readOnlyOption !== "safe" || m.context.length === 0) return;
     for (const read of this.#reads.acknowledge(m.from, m.context, this.tracker.config)) {
-      this.#answerRead(read.request, read.index);
+      this.#respondToRead(read.request, read.index);
     }
   }
 
@@ -973,22 +973,22 @@ export class Raft {
 
   #serveRead(m: Message): void {
     if (this.tracker.isOnlyVoter(this.id) || this.#readOnlyOption === "lease") {
-      this.#answerRead(m, this.raftLog.committed);
+      this.#respondToRead(m, this.raftLog.committed);
       return;
     }
     this.#reads.add(this.raftLog.committed, m, this.id);
     this.#replication.sendHeartbeats(this.#reads.heartbeatContext());
   }
 
-  #answerRead(request: Message, index: Index): void {
+  #respondToRead(request: Message, index: Index): void {
     if (request.from === NO_NODE || request.from === this.id) {
       this.readStates.push({ index, requestContext: request.entries[0]!.data });
       return;
     }
-    const answer = new Message(MessageType.ReadIndexResp, request.from, NO_NODE);
-    answer.index = index;
-    answer.entries = request.entries;
-    this.#send(answer);
+    const response = new Message(MessageType.ReadIndexResp, request.from, NO_NODE);
+    response.index = index;
+    response.entries = request.entries;
+    this.#send(response);
   }
 
   /** Commits what a quorum has stored, then serves the reads that waited for it. False if nothing was committed. */

@@ -111,8 +111,8 @@ test("a pre-vote of an earlier term is refused with the newer term", () => {
   storage.setHardState({ term: 5 as Term, vote: 0n, commit: 2 as Index });
   const node = new RawNode({ ...DEFAULTS, storage });
   node.step(message(MessageType.PreVote, 2n, { term: 3 as Term, index: 9 as Index, logTerm: 2 as Term }));
-  const answers = settle(node, storage).sent.map(({ type, term, reject }) => [type, term, reject]);
-  assert.deepEqual(answers, [[MessageType.PreVoteResp, 5, true]]);
+  const responses = settle(node, storage).sent.map(({ type, term, reject }) => [type, term, reject]);
+  assert.deepEqual(responses, [[MessageType.PreVoteResp, 5, true]]);
 });
 
 test("a candidate of an earlier term is told the newer one if this node does not know it as a member", () => {
@@ -122,8 +122,8 @@ test("a candidate of an earlier term is told the newer one if this node does not
   for (const from of [2n, 3n]) {
     node.step(message(MessageType.Vote, from, { term: 3 as Term, index: 9 as Index, logTerm: 2 as Term }));
   }
-  const answers = settle(node, storage).sent.map(({ type, to, term, reject }) => [type, to, term, reject]);
-  assert.deepEqual(answers, [[MessageType.VoteResp, 3n, 5, true]]);
+  const responses = settle(node, storage).sent.map(({ type, to, term, reject }) => [type, to, term, reject]);
+  assert.deepEqual(responses, [[MessageType.VoteResp, 3n, 5, true]]);
 });
 
 test("a follower's answer to a message of an earlier term does not make the leader send a snapshot", () => {
@@ -259,8 +259,8 @@ test("of two that ask for pre-votes at once, the one with the larger id gives wa
     node.campaign();
     settle(node, storage);
     node.step(Object.assign(new Message(MessageType.PreVote, 2n, other), { term: 2, index: 2, logTerm: 1 }));
-    const [promise] = settle(node, storage).sent;
-    assert.deepEqual([promise!.type, promise!.reject], [MessageType.PreVoteResp, false]);
+    const [property] = settle(node, storage).sent;
+    assert.deepEqual([property!.type, property!.reject], [MessageType.PreVoteResp, false]);
     node.step(Object.assign(new Message(MessageType.PreVoteResp, 2n, 3n), { term: 2 }));
     assert.equal(node.role, goesOn ? Role.Candidate : Role.Follower);
   }
@@ -268,7 +268,7 @@ test("of two that ask for pre-votes at once, the one with the larger id gives wa
 
 test("a candidate that hears from the leader of its term follows it, and answers that very message", () => {
   const metadata = { index: 9 as Index, term: 2 as Term, confState: { ...EMPTY_CONF_STATE, voters: [1n, 2n, 3n] } };
-  for (const [type, fields, answer] of [
+  for (const [type, fields, response] of [
     [MessageType.Heartbeat, {}, MessageType.HeartbeatResp],
     [MessageType.App, { index: 2, logTerm: 1 }, MessageType.AppResp],
     [MessageType.Snap, { snapshot: { data: NO_BYTES, metadata } }, MessageType.AppResp],
@@ -278,7 +278,7 @@ test("a candidate that hears from the leader of its term follows it, and answers
     const { term } = settle(node, storage).sent[0]!;
     node.step(Object.assign(new Message(type, 2n, 3n), { term, ...fields }));
     const sent = settle(node, storage).sent.map((each) => [each.type, each.to, each.reject]);
-    assert.deepEqual([node.role, sent], [Role.Follower, [[answer, 3n, false]]]);
+    assert.deepEqual([node.role, sent], [Role.Follower, [[response, 3n, false]]]);
   }
 });
 
@@ -397,7 +397,7 @@ test("node 0 in a configuration change is nobody", () => {
 test("a follower that has fallen silent gets no snapshot before it answers again", () => {
   const storage = stored([1n, 2n, 3n]);
   const node = new RawNode({ ...DEFAULTS, checkQuorum: true, storage });
-  const answer = (type: MessageType, from: NodeId, index = 0): void => {
+  const response = (type: MessageType, from: NodeId, index = 0): void => {
     node.step(message(type, from, { term: 1 as Term, index: index as Index }));
   };
   const snapshotsSent = (): number => {
@@ -405,25 +405,25 @@ test("a follower that has fallen silent gets no snapshot before it answers again
   };
   node.campaign();
   settle(node, storage);
-  answer(MessageType.VoteResp, 3n);
+  response(MessageType.VoteResp, 3n);
   settle(node, storage);
-  for (const from of [2n, 3n]) answer(MessageType.AppResp, from, 3);
+  for (const from of [2n, 3n]) response(MessageType.AppResp, from, 3);
   // At the first check of the quorum both have answered lately, at the second only 3 has.
   for (let tick = 0; tick < 20; tick++) {
-    if (tick === 10) answer(MessageType.HeartbeatResp, 3n);
+    if (tick === 10) response(MessageType.HeartbeatResp, 3n);
     node.tick();
     settle(node, storage);
   }
   node.propose(text("a"));
   settle(node, storage);
-  answer(MessageType.AppResp, 3n, 4);
+  response(MessageType.AppResp, 3n, 4);
   settle(node, storage);
   storage.createSnapshot(4 as Index, { ...EMPTY_CONF_STATE, voters: [1n, 2n, 3n] }, NO_BYTES);
   storage.compact(4 as Index);
   node.reportUnreachable(2n);
   node.propose(text("b"));
   assert.equal(snapshotsSent(), 0);
-  answer(MessageType.HeartbeatResp, 2n);
+  response(MessageType.HeartbeatResp, 2n);
   assert.equal(snapshotsSent(), 1);
 });
 

@@ -135,8 +135,8 @@ export interface Status extends BasicStatus {
 export class RawNode {
   readonly #raft: Raft;
   readonly #isAsync: boolean;
-  #toldSoftState: SoftState;
-  #toldHardState: HardState;
+  #prevSoftState: SoftState;
+  #prevHardState: HardState;
   /** In synchronous mode: the messages to this node itself that `advance` delivers. */
   #stepsOnAdvance: Message[] = [];
   /** In synchronous mode: the Ready that was taken and not yet advanced. */
@@ -146,8 +146,8 @@ export class RawNode {
   constructor(config: RaftConfig) {
     this.#raft = new Raft(config);
     this.#isAsync = config.asyncStorageWrites;
-    this.#toldSoftState = { lead: this.#raft.lead, role: this.#raft.role };
-    this.#toldHardState = this.#raft.hardState();
+    this.#prevSoftState = { lead: this.#raft.lead, role: this.#raft.role };
+    this.#prevHardState = this.#raft.hardState();
   }
 
   get id(): NodeId {
@@ -324,8 +324,8 @@ export class RawNode {
       raft.messagesAfterAppend.length > 0 ||
       raft.raftLog.hasNextUnstableEntries() ||
       raft.raftLog.hasNextCommittedEntries(!this.#isAsync) ||
-      this.#isSoftStateNews() ||
-      this.#isHardStateNews() ||
+      this.#hasSoftStateChanged() ||
+      this.#hasHardStateChanged() ||
       raft.readStates.length > 0 ||
       raft.raftLog.nextUnstableSnapshot() !== null
     );
@@ -338,10 +338,10 @@ export class RawNode {
     const entries = raft.raftLog.nextUnstableEntries();
     const committedEntries = raft.raftLog.nextCommittedEntries(!this.#isAsync);
     const snapshot = raft.raftLog.nextUnstableSnapshot();
-    const softState: SoftState | null = this.#isSoftStateNews() ? { lead: raft.lead, role: raft.role } : null;
-    const hardState = this.#isHardStateNews() ? raft.hardState() : null;
+    const softState: SoftState | null = this.#hasSoftStateChanged() ? { lead: raft.lead, role: raft.role } : null;
+    const hardState = this.#hasHardStateChanged() ? raft.hardState() : null;
     const mustSync =
-      entries.length > 0 || raft.term !== this.#toldHardState.term || raft.vote !== this.#toldHardState.vote;
+      entries.length > 0 || raft.term !== this.#prevHardState.term || raft.vote !== this.#prevHardState.vote;
     const messages = raft.messages;
     const appendResponse = this.#appendResponse(snapshot);
 
@@ -373,8 +373,8 @@ export class RawNode {
     });
 
     if (!this.#isAsync) this.#outstanding = ready;
-    if (softState !== null) this.#toldSoftState = softState;
-    if (hardState !== null) this.#toldHardState = hardState;
+    if (softState !== null) this.#prevSoftState = softState;
+    if (hardState !== null) this.#prevHardState = hardState;
     if (raft.readStates.length > 0) raft.readStates = [];
     if (messages.length > 0) raft.messages = [];
     if (raft.messagesAfterAppend.length > 0) raft.messagesAfterAppend = [];
@@ -446,14 +446,14 @@ export class RawNode {
     if (dropped !== null) throw new ProposalDropped(dropped);
   }
 
-  #isSoftStateNews(): boolean {
-    return this.#raft.lead !== this.#toldSoftState.lead || this.#raft.role !== this.#toldSoftState.role;
+  #hasSoftStateChanged(): boolean {
+    return this.#raft.lead !== this.#prevSoftState.lead || this.#raft.role !== this.#prevSoftState.role;
   }
 
-  #isHardStateNews(): boolean {
+  #hasHardStateChanged(): boolean {
     const raft = this.#raft;
-    const told = this.#toldHardState;
-    return raft.raftLog.committed !== told.commit || raft.term !== told.term || raft.vote !== told.vote;
+    const previous = this.#prevHardState;
+    return raft.raftLog.committed !== previous.commit || raft.term !== previous.term || raft.vote !== previous.vote;
   }
 
   #storageAppend(

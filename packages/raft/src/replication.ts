@@ -130,8 +130,8 @@ export class Replication {
     // An answer without an index is to a message of an earlier term. Going on from there would take a snapshot that nobody needs.
     if (index === 0) return false;
     // While probing, a repeated acknowledgement counts as news: it shows that the logs agree up to match.
-    const isNews = from.maybeUpdate(index) || (from.match === index && from.state === ProgressState.Probe);
-    if (!isNews) return false;
+    const isUpdated = from.maybeUpdate(index) || (from.match === index && from.state === ProgressState.Probe);
+    if (!isUpdated) return false;
     if (from.state === ProgressState.Probe) {
       from.becomeReplicate();
     } else if (from.state === ProgressState.Replicate) {
@@ -170,7 +170,7 @@ export class Replication {
   }
 
   /** Handles a member's answer to a heartbeat: sends what it may have missed. */
-  heartbeatAnswered(from: Progress): void {
+  heartbeatAcknowledged(from: Progress): void {
     from.recentActive = true;
     from.appendPaused = false;
     // Sent even to a follower whose window is full: every message in it may be lost, and the answer to an empty MsgApp

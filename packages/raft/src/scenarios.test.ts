@@ -10,7 +10,7 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { firstDifference, scenarioFiles } from "../scenarios/run.ts";
 import { parseScenario, replay, rewrite } from "../scenarios/scenario-file.ts";
-import { stageFor } from "../scenarios/scenario-runners.ts";
+import { runnerFor } from "../scenarios/scenario-runners.ts";
 
 const OWN = join(import.meta.dirname, "../scenarios/testdata");
 const PUBLISHED = process.env.RAFT_SCENARIOS ?? "";
@@ -32,9 +32,9 @@ test("etcd-io/raft's scenarios play as published", {
 
 test("a directive that prints something else is a difference, and rewriting removes it", () => {
   const text = "# story\nsimple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=2\n\nsimple\nv2 v3\n----\nok\n";
-  assert.deepEqual(replay(text, stageFor(text))?.directive.line, 2);
-  const rewritten = rewrite(text, stageFor(text));
-  assert.equal(replay(rewritten, stageFor(rewritten)), null);
+  assert.deepEqual(replay(text, runnerFor(text))?.directive.line, 2);
+  const rewritten = rewrite(text, runnerFor(text));
+  assert.equal(replay(rewritten, runnerFor(rewritten)), null);
   assert.ok(rewritten.startsWith("# story\nsimple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n"));
 });
 

@@ -5,7 +5,7 @@
  *
  * The buffer belongs to the writer, and the disk borrows it between `finish` and the end of the write. No second batch
  * begins before that, so one buffer is enough. Nothing is allocated per entry. A batch with one large entry is written
- * in pieces ({@link LongBatch}).
+ * in pieces ({@link ChunkedBatch}).
  */
 import { crc32 } from "node:zlib";
 import type { Entry, HardState } from "@quorate/raft";
@@ -25,7 +25,7 @@ import {
 import type { Head, SnapshotMark } from "./records.ts";
 
 /** The parts of the batch in their order. `data` is borrowed until the last piece is durable. */
-interface LongBatchParts {
+interface ChunkedBatchParts {
   /** The batch's first bytes. The header in them is complete except for the checksum at `checksumAt`. */
   readonly before: Buffer;
   readonly checksumAt: number;
@@ -33,7 +33,7 @@ interface LongBatchParts {
   readonly after: Buffer;
 }
 
-interface BatchPlace {
+interface BatchLocation {
   readonly salt: number;
   readonly sequence: number;
   readonly startSector: number;
@@ -54,7 +54,7 @@ interface BatchPlace {
  * written the entry may have been acknowledged, so if anything else of the batch is missing then, that is damage, and
  * the batch is not cut off.
  */
-class LongBatch {
+class ChunkedBatch {
   readonly sectorCount: number;
   /** The piece to write: `buffer[0, endByte)`, at `sector` of the segment. `next` writes to the buffer again. */
   buffer: Buffer;
@@ -62,49 +62,49 @@ class LongBatch {
   sector = 0;
   /** The batch's checksum; known with the last piece. */
   chain: number;
-  readonly #parts: LongBatchParts;
-  readonly #place: BatchPlace;
+  readonly #parts: ChunkedBatchParts;
+  readonly #location: BatchLocation;
   readonly #length: number;
-  readonly #pieceSectors: number;
+  readonly #chunkSectors: number;
   /** The batch's sectors up to the end of its first page, kept until everything else is durable. */
   readonly #first: Buffer;
   readonly #firstSectors: number;
   /** Sectors of the batch encoded so far. */
   #encoded = 0;
 
-  /** `pieceBytes`: a multiple of the page size. The first piece is ready on return. */
-  constructor(parts: LongBatchParts, place: BatchPlace, pieceBytes: number) {
+  /** `chunkBytes`: a multiple of the page size. The first piece is ready on return. */
+  constructor(parts: ChunkedBatchParts, location: BatchLocation, chunkBytes: number) {
     this.#parts = parts;
-    this.#place = place;
+    this.#location = location;
     this.#length = parts.before.length + parts.data.length + parts.after.length;
     this.sectorCount = sectorsFor(this.#length);
-    this.#pieceSectors = pieceBytes / SECTOR_BYTES;
-    this.chain = place.chain;
-    this.#firstSectors = Math.min(this.sectorCount, sectorsToPageEnd(place.startSector));
+    this.#chunkSectors = chunkBytes / SECTOR_BYTES;
+    this.chain = location.chain;
+    this.#firstSectors = Math.min(this.sectorCount, sectorsToPageEnd(location.startSector));
     this.#first = Buffer.allocUnsafeSlow(PAGE_BYTES);
     this.buffer = this.#first;
     this.#encode(this.#firstSectors);
-    this.buffer = Buffer.allocUnsafeSlow(pieceBytes);
+    this.buffer = Buffer.allocUnsafeSlow(chunkBytes);
     this.next();
   }
 
   /** Called when the current piece is durable: prepares the next one. False if there is none. */
   next(): boolean {
-    if (this.sector === this.#place.startSector && this.buffer === this.#first) return false;
+    if (this.sector === this.#location.startSector && this.buffer === this.#first) return false;
     if (this.#encoded < this.sectorCount) {
-      this.#encode(Math.min(this.#pieceSectors, this.sectorCount - this.#encoded));
+      this.#encode(Math.min(this.#chunkSectors, this.sectorCount - this.#encoded));
       return true;
     }
     this.buffer = this.#first;
     this.buffer.writeUInt32LE(this.chain, this.#parts.checksumAt);
-    this.sector = this.#place.startSector;
+    this.sector = this.#location.startSector;
     this.endByte = this.#paddedEnd(this.#firstSectors);
     return true;
   }
 
   /** Puts the next `sectors` of the batch into the buffer. */
   #encode(sectors: number): void {
-    const { salt, sequence, startSector } = this.#place;
+    const { salt, sequence, startSector } = this.#location;
     const from = this.#encoded * PAYLOAD_BYTES;
     const length = Math.min(this.#length - from, sectors * PAYLOAD_BYTES);
     this.#gather(from, from + length);
@@ -157,21 +157,21 @@ export class BatchWriter {
   /** The data of a large entry. Its place in the batch is `#largeAt`, but it is not copied into the buffer. */
   #large: Uint8Array | null = null;
   #largeAt = 0;
-  #long: LongBatch | null = null;
+  #chunked: ChunkedBatch | null = null;
   /** The reused buffer, while `buffer` is that of a long batch. */
-  #own: Buffer = this.buffer;
+  #reusedBuffer: Buffer = this.buffer;
 
   /** Begins a batch whose records take at most `logicalBytes`, headers included. */
   begin(startsSegment: boolean, logicalBytes: number): void {
     this.#large = null;
-    this.#long = null;
-    this.buffer = this.#own;
+    this.#chunked = null;
+    this.buffer = this.#reusedBuffer;
     const needed = sectorsFor(logicalBytes) * SECTOR_BYTES + 2 * PAGE_BYTES;
     if (needed > this.buffer.length || (this.buffer.length > KEEP_BYTES && needed <= KEEP_BYTES)) {
       let capacity = INITIAL_BYTES;
       while (capacity < needed) capacity *= 2;
       this.buffer = Buffer.allocUnsafeSlow(capacity);
-      this.#own = this.buffer;
+      this.#reusedBuffer = this.buffer;
     }
     this.#headerAt = 0;
     if (startsSegment) {
@@ -256,7 +256,7 @@ export class BatchWriter {
   }
 
   /** Completes the batch: adds checksum and stamps, and zeroes up to the end of the last page it touches. */
-  finish(salt: number, sequence: number, startSector: number, chain: number, pieceBytes: number): void {
+  finish(salt: number, sequence: number, startSector: number, chain: number, chunkBytes: number): void {
     const buffer = this.buffer;
     const length = this.#at;
     const header = this.#headerAt;
@@ -268,9 +268,9 @@ export class BatchWriter {
       const before = buffer.subarray(0, this.#largeAt);
       const after = buffer.subarray(this.#largeAt, length);
       const parts = { before, checksumAt: header, data: this.#large, after };
-      this.#long = new LongBatch(parts, { salt, sequence, startSector, chain }, pieceBytes);
-      this.sectorCount = this.#long.sectorCount;
-      this.#take(this.#long);
+      this.#chunked = new ChunkedBatch(parts, { salt, sequence, startSector, chain }, chunkBytes);
+      this.sectorCount = this.#chunked.sectorCount;
+      this.#take(this.#chunked);
       return;
     }
     this.chain = crc32(buffer.subarray(header + 4, length), chain);
@@ -285,18 +285,18 @@ export class BatchWriter {
 
   /** Called when the buffer's bytes are durable. True if it now holds the next piece of the batch. */
   next(): boolean {
-    if (this.#long === null) return false;
-    if (this.#long.next()) {
-      this.#take(this.#long);
+    if (this.#chunked === null) return false;
+    if (this.#chunked.next()) {
+      this.#take(this.#chunked);
       return true;
     }
-    this.#long = null;
+    this.#chunked = null;
     this.#large = null;
-    this.buffer = this.#own;
+    this.buffer = this.#reusedBuffer;
     return false;
   }
 
-  #take({ buffer, endByte, sector, chain }: LongBatch): void {
+  #take({ buffer, endByte, sector, chain }: ChunkedBatch): void {
     this.buffer = buffer;
     this.endByte = endByte;
     this.sector = sector;

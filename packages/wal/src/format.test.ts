@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { classify, DAMAGED, mix, PAYLOAD_BYTES, SECTOR_BYTES, sectorsFor, spread, UNWRITTEN } from "./format.ts";
+import { CORRUPT, classify, mix, PAYLOAD_BYTES, SECTOR_BYTES, sectorsFor, spread, UNWRITTEN } from "./format.ts";
 
 const SALT = 0x1234_5678;
 
@@ -33,14 +33,14 @@ test("to a later segment in the same file it counts as unwritten, to an earlier 
   const buffer = stamped(3, 8);
   assert.equal(classify(buffer, 0, SALT, 4, 8), UNWRITTEN);
   assert.equal(classify(buffer, 0, SALT, 4_000_000_000, 8), UNWRITTEN);
-  assert.equal(classify(buffer, 0, SALT, 2, 8), DAMAGED);
+  assert.equal(classify(buffer, 0, SALT, 2, 8), CORRUPT);
   assert.equal(classify(Buffer.alloc(SECTOR_BYTES), 0, SALT, 3, 8), UNWRITTEN);
 });
 
 test("at another place, or of another log, it is damaged", () => {
   const buffer = stamped(3, 8);
-  assert.equal(classify(buffer, 0, SALT, 3, 9), DAMAGED);
-  assert.equal(classify(buffer, 0, SALT + 1, 3, 8), DAMAGED);
+  assert.equal(classify(buffer, 0, SALT, 3, 9), CORRUPT);
+  assert.equal(classify(buffer, 0, SALT + 1, 3, 8), CORRUPT);
 });
 
 test("no change of a single bit of a stamp makes it another valid stamp", () => {
@@ -49,7 +49,7 @@ test("no change of a single bit of a stamp makes it another valid stamp", () => 
     for (let bit = 0; bit < 96; bit++) {
       const at = PAYLOAD_BYTES + (bit >> 3);
       buffer[at]! ^= 1 << (bit & 7);
-      assert.equal(classify(buffer, 0, SALT, sequence, 8), DAMAGED, `sequence ${sequence} bit ${bit}`);
+      assert.equal(classify(buffer, 0, SALT, sequence, 8), CORRUPT, `sequence ${sequence} bit ${bit}`);
       buffer[at]! ^= 1 << (bit & 7);
     }
   }

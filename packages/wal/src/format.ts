@@ -100,7 +100,7 @@ export function batchGoalBytes(segmentBytes: number): number {
   return segmentBytes / 8;
 }
 /** A single entry larger than {@link batchGoalBytes} is encoded and written in pieces that take this many bytes on disk. */
-export function pieceBytes(segmentBytes: number): number {
+export function chunkBytes(segmentBytes: number): number {
   return Math.max(PAGE_BYTES, segmentBytes / 16 - ((segmentBytes / 16) % PAGE_BYTES));
 }
 
@@ -147,7 +147,7 @@ export function checkSegmentBytes(segmentBytes: number): void {
 /** Returned by {@link classify} for a sector that this segment never wrote. */
 export const UNWRITTEN = -1;
 /** Returned by {@link classify} for a sector that was written and then damaged. */
-export const DAMAGED = -2;
+export const CORRUPT = -2;
 
 /**
  * A 32-bit check over four numbers. If one of them differs, so does the result, because each step is a bijection of the
@@ -200,7 +200,7 @@ export function spread(
 /**
  * Reads the stamp of the sector at `buffer[at]`, which is number `sector` of segment `sequence`. Returns the start
  * sector of its batch if this segment wrote it; {@link UNWRITTEN} if nothing was written there, or only by a segment
- * that this file was before; otherwise {@link DAMAGED}.
+ * that this file was before; otherwise {@link CORRUPT}.
  */
 export function classify(buffer: Buffer, at: number, salt: number, sequence: number, sector: number): number {
   const stampAt = at + PAYLOAD_BYTES;
@@ -208,9 +208,9 @@ export function classify(buffer: Buffer, at: number, salt: number, sequence: num
   const startSector = buffer.readUInt32LE(stampAt + 4);
   const check = buffer.readUInt32LE(stampAt + 8);
   if (stampSequence === 0 && startSector === 0 && check === 0) return UNWRITTEN;
-  if (startSector > sector || check !== mix(salt, stampSequence, startSector, sector)) return DAMAGED;
+  if (startSector > sector || check !== mix(salt, stampSequence, startSector, sector)) return CORRUPT;
   if (stampSequence === sequence) return startSector;
-  return stampSequence < sequence && stampSequence > 0 ? UNWRITTEN : DAMAGED;
+  return stampSequence < sequence && stampSequence > 0 ? UNWRITTEN : CORRUPT;
 }
 
 /** The salt with which the stamp of the sector at `buffer[at]` has the right check: {@link mix} backwards. Null if it has no stamp. */

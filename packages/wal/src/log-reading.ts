@@ -12,9 +12,9 @@ import { Entry, type EntryType, type HardState, type Index, type Term } from "@q
 import { WalVersionError } from "./errors.ts";
 import {
   BATCH_HEADER_BYTES,
+  CORRUPT,
   chainSeed,
   classify,
-  DAMAGED,
   FORMAT_VERSION,
   LABEL,
   MAGIC_BYTES,
@@ -153,17 +153,17 @@ class Segment {
   #ownerOf(sector: number): number {
     const at = sector * SECTOR_BYTES;
     const owner = classify(this.#bytes, at, this.#salt, this.sequence, sector);
-    if (owner !== DAMAGED) return owner;
+    if (owner !== CORRUPT) return owner;
     const copy = Buffer.from(this.#bytes.subarray(at, at + SECTOR_BYTES));
     for (let bit = PAYLOAD_BYTES * 8; bit < SECTOR_BYTES * 8; bit++) {
       flipBit(copy, bit);
       const corrected = classify(copy, 0, this.#salt, this.sequence, sector);
       flipBit(copy, bit);
-      if (corrected === DAMAGED) continue;
+      if (corrected === CORRUPT) continue;
       this.#report(sector, "one bit of a sector's stamp is flipped", "recoverable");
       return corrected;
     }
-    return DAMAGED;
+    return CORRUPT;
   }
 
   /** Passes the batch's records to the log; null if there is no batch that passes its checksum. */
@@ -186,7 +186,7 @@ class Segment {
       this.#report(start, flippedBitText("a batch", covered.length), "recoverable");
     }
     if (start === 0) this.#checkLabel();
-    if (owners.includes(DAMAGED)) this.#report(start, "a sector's stamp is corrupt", "recoverable");
+    if (owners.includes(CORRUPT)) this.#report(start, "a sector's stamp is corrupt", "recoverable");
     try {
       visitRecords(bytes, header + BATCH_HEADER_BYTES, length, this.#log);
     } catch (error) {
@@ -226,9 +226,9 @@ class Segment {
     let end = start;
     while (end < owners.length && owners[end] !== UNWRITTEN) end++;
     const isComplete = end - start >= sectorsFor(this.#lengthAt(start));
-    const isTorn = !isComplete && !owners.subarray(start, end).includes(DAMAGED) && end < owners.length;
+    const isTorn = !isComplete && !owners.subarray(start, end).includes(CORRUPT) && end < owners.length;
     if (end > start && !isTorn) this.#lose(start, end, "a batch does not have its checksum");
-    const stray = owners.indexOf(DAMAGED, end);
+    const stray = owners.indexOf(CORRUPT, end);
     if (stray >= 0) this.#report(stray, "a sector that is not in use is corrupt", "recoverable");
   }
 
@@ -289,11 +289,11 @@ class LogCollector implements RecordVisitor {
     this.metadata ??= head.metadata;
     this.#hardState = head.hardState;
     this.#mark = head.mark;
-    this.#continueBehind(head.lastIndex, head.hardState?.term ?? 0);
+    this.#continueAfter(head.lastIndex, head.hardState?.term ?? 0);
   }
 
   onEntry(type: EntryType, term: Term, index: Index, data: Uint8Array): void {
-    this.#continueBehind(index - 1, term);
+    this.#continueAfter(index - 1, term);
     this.#entries.push(new Entry(type, term, index, data));
     this.#lastIndex = index;
   }
@@ -329,7 +329,7 @@ class LogCollector implements RecordVisitor {
   }
 
   /** The log is known to end at `index` now, in `term`. */
-  #continueBehind(index: number, term: number): void {
+  #continueAfter(index: number, term: number): void {
     const entries = this.#entries;
     const loss = this.#loss;
     // A lost batch of a later term may have overwritten the entries that were not committed before it.

@@ -61,7 +61,7 @@ const BROKEN_MAX = 8;
 /** The most bytes kept of one: those of a usual segment. Only a large entry's data is longer, and its end tells no more. */
 const BROKEN_BYTES_MAX = DEFAULT_SEGMENT_BYTES;
 /** A batch may be as long as a segment, so it is copied and cleared in pieces of this size. */
-const PIECE_BYTES = 4_194_304;
+const CHUNK_BYTES = 4_194_304;
 
 interface OpenLogOptions {
   readonly disk: Disk;
@@ -91,10 +91,10 @@ interface TornTail {
 
 export function openLog(options: OpenLogOptions): { opened: OpenedLog; replay: Replay } {
   checkSegmentBytes(options.segmentBytes);
-  return new Opener(options).open();
+  return new WalOpener(options).open();
 }
 
-class Opener {
+class WalOpener {
   readonly #options: OpenLogOptions;
   readonly #disk: Disk;
   readonly #directory: string;
@@ -144,11 +144,11 @@ class Opener {
     if (tornSectors > 0) this.#noteTorn(reader, position, tornSectors);
     // First, because a log of somebody else fails the other checks as well, with errors that would mislead.
     this.#options.accept?.(builder.head!.metadata);
-    this.#checkReach(builder, reader, position);
+    this.#checkRequiredIndex(builder, reader, position);
     this.#checkSizes(builder);
 
     // From here on the log is accepted, and the disk may be changed.
-    this.#settle(reader, lastBatch, position);
+    this.#syncRecoveredState(reader, lastBatch, position);
     const spares = this.#adoptSpares(readers, last);
     for (let i = 0; i < last; i++) readers[i]!.file.close();
     const replay = builder.build();
@@ -275,7 +275,7 @@ class Opener {
     this.#torn = { reader, start, sectorCount };
   }
 
-  #checkReach(builder: ReplayBuilder, reader: SegmentReader, position: number): void {
+  #checkRequiredIndex(builder: ReplayBuilder, reader: SegmentReader, position: number): void {
     // This check comes first because its error names a file and an offset. A log that lost its end has often lost its
     // newest mark as well, and then the check for a missing snapshot would throw a less helpful error.
     const mustReach = this.#options.mustReach ?? 0;
@@ -305,12 +305,12 @@ class Opener {
    * one in the system's memory only, and after a failed sync the system may take that memory for written. So the last
    * batch, the only one in doubt, is written again, and everything is synced.
    */
-  #settle(reader: SegmentReader, lastBatch: number, position: number): void {
-    if (this.#torn !== null) this.#cutOff(this.#torn);
+  #syncRecoveredState(reader: SegmentReader, lastBatch: number, position: number): void {
+    if (this.#torn !== null) this.#discardTornBatch(this.#torn);
     const from = Math.floor((lastBatch * SECTOR_BYTES) / PAGE_BYTES) * PAGE_BYTES;
     const until = Math.ceil((position * SECTOR_BYTES) / PAGE_BYTES) * PAGE_BYTES;
     try {
-      inPieces(from, until, (bytes, at) => {
+      forEachChunk(from, until, (bytes, at) => {
         reader.file.read(bytes, bytes.length, at);
         reader.file.write(bytes, 0, bytes.length, at);
       });
@@ -322,7 +322,7 @@ class Opener {
   }
 
   /** Copies the torn batch aside, then zeroes it, so that its sectors are never mistaken for the next batch's. */
-  #cutOff(torn: TornTail): void {
+  #discardTornBatch(torn: TornTail): void {
     const offset = torn.start * SECTOR_BYTES;
     const sizeBytes = torn.sectorCount * SECTOR_BYTES;
     const { file, path } = torn.reader;
@@ -331,7 +331,7 @@ class Opener {
       const kept = Buffer.allocUnsafeSlow(Math.min(sizeBytes, BROKEN_BYTES_MAX));
       file.read(kept, kept.length, offset);
       this.#keepBroken(`${path}.${torn.start.toString(16).padStart(6, "0")}${BROKEN_SUFFIX}`, kept);
-      inPieces(offset, offset + sizeBytes, (bytes, at) => clear(file, bytes, at));
+      forEachChunk(offset, offset + sizeBytes, (bytes, at) => clear(file, bytes, at));
       file.sync();
     } catch (error) {
       throw diskError("repair", path, error);
@@ -393,8 +393,8 @@ class Opener {
  * Calls `visit` for each piece of `[from, until)` of a file, with a buffer of its length that `visit` borrows until it
  * returns.
  */
-function inPieces(from: number, until: number, visit: (bytes: Buffer, at: number) => void): void {
-  const buffer = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, until - from));
+function forEachChunk(from: number, until: number, visit: (bytes: Buffer, at: number) => void): void {
+  const buffer = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, until - from));
   for (let at = from; at < until; at += buffer.length) {
     visit(buffer.subarray(0, Math.min(buffer.length, until - at)), at);
   }

@@ -78,7 +78,7 @@ export function visitRecords(bytes: Buffer, start: number, end: number, visitor:
 }
 
 /** Whether a batch says that it was written in pieces. `bytes[start, end)` are its first records, not yet verified. */
-export function isByPieces(bytes: Buffer, start: number, end: number): boolean {
+export function isChunkedBatch(bytes: Buffer, start: number, end: number): boolean {
   const reader = new Reader(bytes, start, end);
   try {
     let kind = reader.u32();

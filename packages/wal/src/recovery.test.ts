@@ -113,7 +113,7 @@ function usedSectors(segment: Uint8Array): number {
 }
 
 /** Writes `bytes` to the file, durably. */
-function place(scene: Scene, bytes: Uint8Array): void {
+function location(scene: Scene, bytes: Uint8Array): void {
   scene.disk.damage(scene.path, 0, bytes);
 }
 
@@ -140,7 +140,7 @@ for (const kind of KINDS) {
         const at = scene.batch[i]! * SECTOR;
         if ((subset >> i) & 1) image.set(scene.after.subarray(at, at + SECTOR), at);
       }
-      place(scene, image);
+      location(scene, image);
       const isWhole = subset === 2 ** count - 1;
       const wal = expectRecovered(scene, isWhole);
       if (isWhole) {
@@ -160,7 +160,7 @@ for (const kind of KINDS) {
       }
       const half = scene.batch[subset % count]! * SECTOR;
       second.set(repaired.subarray(half, half + SECTOR), half);
-      place(scene, second);
+      location(scene, second);
       expectRecovered(scene, false).close();
     }
     assert.ok(scene.disk.readDirectory(DIRECTORY).some((name) => name.endsWith(".broken")));
@@ -185,7 +185,7 @@ test("a write cut at any byte, with any sector zeroed, loses nothing acknowledge
         const at = scene.batch[zeroedSector]! * SECTOR;
         image.fill(0, at, at + SECTOR);
       }
-      place(scene, image);
+      location(scene, image);
       try {
         expectRecovered(scene, cut === until && !isZeroed).close();
         recovered++;

@@ -10,8 +10,8 @@ import type { DiskFile } from "@quorate/platform";
 import { diskError, WalCorruptError, WalVersionError } from "./errors.ts";
 import {
   BATCH_HEADER_BYTES,
+  CORRUPT,
   classify,
-  DAMAGED,
   FORMAT_VERSION,
   IDENTITY_OFFSET,
   LABEL,
@@ -24,7 +24,7 @@ import {
   sectorsToPageEnd,
   UNWRITTEN,
 } from "./format.ts";
-import { isByPieces } from "./records.ts";
+import { isChunkedBatch } from "./records.ts";
 
 const WINDOW_BYTES = 131_072;
 
@@ -108,7 +108,7 @@ export class SegmentReader {
       if (this.#belongs(start + i, start)) continue;
       if (i < firstPage) return null;
       const beginning = this.#payload(start, firstPage * PAYLOAD_BYTES);
-      if (!isByPieces(beginning, recordsAt, beginning.length)) return null;
+      if (!isChunkedBatch(beginning, recordsAt, beginning.length)) return null;
       throw this.corrupt(start + i, "a sector is missing in a batch that was written completely");
     }
     const bytes = this.#payload(start, length);
@@ -138,7 +138,7 @@ export class SegmentReader {
       }
       const owner = classify(this.#window, at, this.#salt, this.sequence, sector);
       if (owner === UNWRITTEN) continue;
-      if (owner === DAMAGED) throw this.corrupt(sector, "sector is damaged");
+      if (owner === CORRUPT) throw this.corrupt(sector, "sector is damaged");
       if (owner !== start)
         throw this.corrupt(start, `batch is missing, but a later one is at offset ${sector * SECTOR_BYTES}`);
       reach = sector - start + 1;
@@ -167,7 +167,7 @@ export class SegmentReader {
     if (owner === UNWRITTEN) return false;
     throw this.corrupt(
       sector,
-      owner === DAMAGED ? "sector is damaged" : `sector belongs to the batch at sector ${owner}`,
+      owner === CORRUPT ? "sector is damaged" : `sector belongs to the batch at sector ${owner}`,
     );
   }
 

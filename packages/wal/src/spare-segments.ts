@@ -224,7 +224,7 @@ export class SpareSegments {
       this.#create();
     } catch (error) {
       if (!(error instanceof WalNoSpaceError)) throw error;
-      this.#putOff(error);
+      this.#postpone(error);
     }
   }
 
@@ -306,7 +306,7 @@ export class SpareSegments {
     const sizeBytes = Math.min(this.#zeroes.length, this.#segmentBytes - spare.filledBytes);
     spare.file.writeDurably(this.#zeroes, 0, sizeBytes, spare.filledBytes, (error) => {
       if (error === null) spare.filledBytes += sizeBytes;
-      else if (isNoSpace(error)) this.#putOff(error);
+      else if (isNoSpace(error)) this.#postpone(error);
       else this.#failure = diskError("fill", spare.file.path, error);
       this.#stepDone();
     });
@@ -330,7 +330,7 @@ export class SpareSegments {
     }
   }
 
-  #putOff(error: Error): void {
+  #postpone(error: Error): void {
     this.#notBeforeBytes = this.#usedBytes + this.#segmentBytes / RETRY_SHARE;
     this.#log.warn("no space to prepare the next log segment, trying again later", {
       directory: this.#directory,

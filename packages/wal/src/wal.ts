@@ -25,6 +25,7 @@ import {
   BATCH_HEADER_BYTES,
   batchGoalBytes,
   chainSeed,
+  chunkBytes,
   DEFAULT_SEGMENT_BYTES,
   ENTRIES_FIXED_BYTES,
   ENTRY_BYTES_MAX,
@@ -34,7 +35,6 @@ import {
   LABEL,
   MARK_FIXED_BYTES,
   maxConfStateBytes,
-  pieceBytes,
   SECTOR_BYTES,
   saltOf,
   sectorsFor,
@@ -368,7 +368,7 @@ export class Wal {
   }
 
   /** Writes the next piece of a long batch. */
-  #writeOn(): void {
+  #writeNextChunk(): void {
     try {
       this.#write();
     } catch (error) {
@@ -432,7 +432,7 @@ export class Wal {
     else if (end > this.#nextEntry) writer.entries(this.#entries, this.#nextEntry, end);
     if (this.#newHardState !== null) writer.hardState(this.#newHardState, this.#commitAt(end));
     const chain = startsSegment ? chainSeed(this.#salt, this.#sequence) : this.#chain;
-    writer.finish(this.#salt, this.#sequence, this.#position, chain, pieceBytes(this.#segmentBytes));
+    writer.finish(this.#salt, this.#sequence, this.#position, chain, chunkBytes(this.#segmentBytes));
   }
 
   /** The last index once the batch that ends before entry `end` is durable. */
@@ -473,7 +473,7 @@ export class Wal {
     this.#writesDone++;
     this.#writtenBytes += this.#writer.endByte;
     if (this.#writer.next()) {
-      this.#writeOn();
+      this.#writeNextChunk();
       return;
     }
     const end = this.#batchEnd;

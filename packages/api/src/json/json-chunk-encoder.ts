@@ -27,7 +27,7 @@ interface OpenMessage {
   open: JsonField | null;
 }
 
-export class JsonPieces {
+export class JsonChunkEncoder {
   readonly #writer: JsonWriter;
   readonly #type: JsonType;
   readonly #totalBytes: number;
@@ -53,13 +53,13 @@ export class JsonPieces {
    * Returns the JSON of what has become complete with this piece, perhaps nothing, borrowed until the next call. The piece is
    * borrowed until return.
    */
-  add(piece: Uint8Array): Uint8Array {
+  add(chunk: Uint8Array): Uint8Array {
     const writer = this.#writer;
     writer.next();
     if (!this.#hasBegun) this.#open(this.#type, this.#totalBytes);
     this.#hasBegun = true;
     const rest = this.#rest;
-    const bytes = rest.length === 0 ? piece : Buffer.concat([rest, piece]);
+    const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     let at = 0;
     while (this.#messages.length > 0) {
       const message = this.#messages[this.#messages.length - 1]!;
@@ -68,7 +68,7 @@ export class JsonPieces {
         this.#close();
         continue;
       }
-      const next = this.#valueLeft > 0 ? this.#goOn(bytes, at) : this.#field(message, bytes, at, left);
+      const next = this.#valueLeft > 0 ? this.#continueValue(bytes, at) : this.#field(message, bytes, at, left);
       if (next === at) break;
       at = next;
     }
@@ -78,7 +78,7 @@ export class JsonPieces {
   }
 
   /** Writes more of a value; returns where the next bytes begin, which is `at` if there are too few. */
-  #goOn(bytes: Uint8Array, at: number): number {
+  #continueValue(bytes: Uint8Array, at: number): number {
     const available = Math.min(this.#valueLeft, bytes.length - at);
     // Only the last characters of base64 may stand for fewer than three bytes.
     const length = available === this.#valueLeft ? available : available - (available % 3);

@@ -11,7 +11,7 @@ import {
   Compare,
   fromJson,
   type Init,
-  JsonPieces,
+  JsonChunkEncoder,
   JsonReader,
   JsonWriter,
   KeyValue,
@@ -374,7 +374,7 @@ test("a large value is written while it arrives, however deep it lies", () => {
   const bytes = TxnResponse.encode({
     responses: [{ responseRange: { kvs: [{ value, lease: 7n }, { value }], count: 2 } }],
   });
-  const pieces = new JsonPieces(TxnResponse, bytes.length, { escapesHtml: false });
+  const pieces = new JsonChunkEncoder(TxnResponse, bytes.length, { escapesHtml: false });
   let most = 0;
   let json = "";
   for (let at = 0; at < bytes.length; at += 65_536) {
@@ -408,7 +408,7 @@ test("events that many messages share are turned into JSON once", () => {
 });
 
 function inPieces(type: MessageType<object>, bytes: Uint8Array, sizes: readonly number[]): string {
-  const pieces = new JsonPieces(type, bytes.length, { escapesHtml: false });
+  const pieces = new JsonChunkEncoder(type, bytes.length, { escapesHtml: false });
   const json: Buffer[] = [];
   let at = 0;
   for (let i = 0; i === 0 || at < bytes.length; i++) {

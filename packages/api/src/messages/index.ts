@@ -4,7 +4,7 @@
  */
 
 export * from "../extensions/index.ts";
-export { JsonPieces } from "../json/json-chunk-encoder.ts";
+export { JsonChunkEncoder } from "../json/json-chunk-encoder.ts";
 export { fromJson, JsonReader } from "../json/json-reader.ts";
 export { MalformedJson } from "../json/json-scanner.ts";
 export { JsonWriter, SharedJson, toJson } from "../json/json-writer.ts";
@@ -17,5 +17,5 @@ export * from "./locks.ts";
 export * from "./maintenance.ts";
 export { type EnumNames, type Field, type FieldKind, type Init, MessageType } from "./message-type.ts";
 export * from "./observer-protocol.ts";
-export { MESSAGE_TYPES, OWN_MESSAGE_TYPES } from "./registry.ts";
+export { EXTENSION_MESSAGE_TYPES, MESSAGE_TYPES } from "./registry.ts";
 export * from "./watch.ts";

@@ -16,7 +16,7 @@ type ByName = ReadonlyMap<string, MessageType<object>>;
 export const MESSAGE_TYPES: ByName = byName([cluster, kv, watch, lease, maintenance, auth, internal, locks]);
 
 /** The messages of Quorate's own methods, as "quorate.StampsRequest". */
-export const OWN_MESSAGE_TYPES: ByName = byName([own]);
+export const EXTENSION_MESSAGE_TYPES: ByName = byName([own]);
 
 function byName(files: readonly Readonly<Record<string, unknown>>[]): ByName {
   return new Map(

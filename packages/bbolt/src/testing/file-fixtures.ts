@@ -100,7 +100,7 @@ interface ForgedMeta {
 }
 
 /** Builds files page by page, so that tests have files which no writer would write. */
-export class Forge {
+export class FileBuilder {
   readonly pageBytes: number;
   readonly #pages: Buffer[] = [];
 
@@ -129,13 +129,13 @@ export class Forge {
     return id;
   }
 
-  leaf(pairs: readonly LeafPair[], header: Parameters<Forge["page"]>[3] = {}): number {
+  leaf(pairs: readonly LeafPair[], header: Parameters<FileBuilder["page"]>[3] = {}): number {
     return this.page(Flag.leaf, [leafContent(pairs)], pairs.length, header);
   }
 
   branch(
     children: readonly (readonly [key: string, child: number])[],
-    header: Parameters<Forge["page"]>[3] = {},
+    header: Parameters<FileBuilder["page"]>[3] = {},
   ): number {
     const elements = Buffer.alloc(children.length * 16);
     const view = viewOf(elements);
@@ -177,7 +177,7 @@ export class Forge {
 type LeafPair = readonly [key: string, value: string | number | readonly LeafPair[]];
 
 /** The file whose one bucket "b" starts at `root`. */
-export function oneBucket(forge: Forge, root: number): MemoryFile {
+export function oneBucket(forge: FileBuilder, root: number): MemoryFile {
   return forge.file(forge.leaf([["b", root]]));
 }
 

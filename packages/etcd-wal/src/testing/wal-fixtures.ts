@@ -90,7 +90,7 @@ export function asText({ hardState, start, entries }: Pick<EtcdLog, "hardState" 
   ].join("\n");
 }
 
-export interface Account {
+export interface ExpectedLog {
   readonly hardState: HardState;
   readonly start: SnapshotMark;
   readonly entries: readonly Entry[];
@@ -100,10 +100,10 @@ export interface Account {
  * Makes a random history of a log, record by record as etcd would write it, together with a simple model of what must
  * be read back, to compare read-log.ts with.
  */
-export class History {
+export class RandomWalBuilder {
   readonly path: string[] = [];
   /** For each record of the last segment, where it ends, and what must be read from a log that ends there. */
-  ends: { readonly offset: number; readonly account: Account | null }[] = [];
+  ends: { readonly offset: number; readonly account: ExpectedLog | null }[] = [];
   readonly #disk: SimDisk;
   readonly #random: Random;
   #output: SegmentOutput;
@@ -122,7 +122,7 @@ export class History {
   }
 
   /** What must be read from the whole log; null if a crash here would leave a log that no member can start with. */
-  get account(): Account | null {
+  get account(): ExpectedLog | null {
     if (this.#isReplaced) return null;
     const start = this.#marks.findLast(({ index }) => index <= this.#state.commit);
     if (start === undefined) return null;

@@ -3,7 +3,7 @@
  * the metadata and the deadline.
  */
 import { MAX_AGE, METHODS_BY_PATH, type MethodKind, MIN_REVISION } from "@quorate/api";
-import { MESSAGE_TYPES, type MessageType, OWN_MESSAGE_TYPES } from "@quorate/api/messages";
+import { EXTENSION_MESSAGE_TYPES, MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
 import type { HttpRequest } from "@quorate/rpc";
 
@@ -50,7 +50,7 @@ export function routeOf(path: string): Route | undefined {
 }
 
 function typeOf(name: string): MessageType<object> {
-  const type = MESSAGE_TYPES.get(name) ?? OWN_MESSAGE_TYPES.get(name);
+  const type = MESSAGE_TYPES.get(name) ?? EXTENSION_MESSAGE_TYPES.get(name);
   assert(type !== undefined, "every method's messages are known");
   return type;
 }

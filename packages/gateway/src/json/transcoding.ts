@@ -1,5 +1,12 @@
 /** Converts messages between JSON and protobuf. This is the only file in the package that uses the JSON codec. */
-import { JsonPieces, JsonReader, JsonWriter, MalformedJson, type MessageType, SharedJson } from "@quorate/api/messages";
+import {
+  JsonChunkEncoder,
+  JsonReader,
+  JsonWriter,
+  MalformedJson,
+  type MessageType,
+  SharedJson,
+} from "@quorate/api/messages";
 
 /** etcd escapes `<`, `>` and `&` in stream responses, but not in unary responses. */
 const UNARY_OPTIONS = { escapesHtml: false };
@@ -55,10 +62,10 @@ export function sharedLineOf(
 
 /** Converts a large protobuf message to JSON incrementally. */
 export class LongJson {
-  readonly #pieces: JsonPieces;
+  readonly #pieces: JsonChunkEncoder;
 
   constructor(type: MessageType<object>, totalBytes: number) {
-    this.#pieces = new JsonPieces(type, totalBytes, UNARY_OPTIONS);
+    this.#pieces = new JsonChunkEncoder(type, totalBytes, UNARY_OPTIONS);
   }
 
   /**

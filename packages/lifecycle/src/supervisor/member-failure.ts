@@ -1,11 +1,11 @@
 /** Decides which failures of a running member its supervisor can remedy. */
 import { MemberHalted, ObserverCloned, ObserverDiverged } from "@quorate/member";
-import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
+import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { Interruption } from "./actions.ts";
 
 /** Null if the process has to exit at once. Otherwise the host cuts off the member's clients, because its state is not the cluster's. */
 export function interruptionOf(error: Error, isObserver: boolean): Interruption | null {
-  if (error instanceof EntriesForgotten) return { kind: "rolledBack" };
+  if (error instanceof LogRollbackDetected) return { kind: "rolledBack" };
   if (error instanceof HistoryDiverged) return { kind: "diverged", text: error.message };
   if (error instanceof ObserverDiverged) return { kind: "obsolete", cause: "diverged", why: error.message };
   if (error instanceof ObserverCloned) return { kind: "obsolete", cause: "cloned", why: error.message };

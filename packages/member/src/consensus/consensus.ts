@@ -34,7 +34,6 @@ import { assert, type Clock, type Log, type Timers } from "@quorate/platform";
 import {
   type ConfChange,
   type ConfState,
-  EntriesForgotten,
   Entry,
   EntryType,
   type HardState,
@@ -43,6 +42,7 @@ import {
   isLocalThread,
   LOCAL_APPEND_THREAD,
   LocalMessageFromPeer,
+  LogRollbackDetected,
   type MemoryLogStorage,
   Message,
   MessageType,
@@ -459,7 +459,7 @@ export class Consensus {
   #checkLogRollback(heartbeat: Message): void {
     const { term, commit } = heartbeat;
     if (commit <= this.#raft.committed || commit > this.#raft.lastIndex) return;
-    if (term > this.#raft.term) throw new EntriesForgotten();
+    if (term > this.#raft.term) throw new LogRollbackDetected();
     // Leave entries of earlier terms to be committed by the next append, which Raft checks against the log.
     if (this.#storage.term(commit) !== term) heartbeat.commit = this.#raft.committed;
   }

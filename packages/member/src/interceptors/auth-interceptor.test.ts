@@ -158,7 +158,7 @@ function objectionTo(
   call: FakeCall,
 ): string {
   const type = (messages.MESSAGE_TYPES.get(`etcdserverpb.${typeName}`) ??
-    messages.OWN_MESSAGE_TYPES.get(`quorate.${typeName}`))! as messages.MessageType<object>;
+    messages.EXTENSION_MESSAGE_TYPES.get(`quorate.${typeName}`))! as messages.MessageType<object>;
   if (METHODS_BY_PATH.get(path)!.kind === "bidi") {
     const stream = simulated.openStream(path, call);
     stream.send(type, request as never);
@@ -213,7 +213,7 @@ test("an unauthenticated caller causes no log entry and no ReadIndex round, and 
     ["KV/RangeStream", "RangeRequest", { key: key("a"), rangeEnd: key("c") }],
   ] as const) {
     const type = (messages.MESSAGE_TYPES.get(`etcdserverpb.${typeName}`) ??
-      messages.OWN_MESSAGE_TYPES.get(`quorate.${typeName}`))! as messages.MessageType<object>;
+      messages.EXTENSION_MESSAGE_TYPES.get(`quorate.${typeName}`))! as messages.MessageType<object>;
     const call = simulated.send(`/etcdserverpb.${method}`, type, request as never);
     assert.equal(call.status?.message, EMPTY, `${method}: at once`);
   }

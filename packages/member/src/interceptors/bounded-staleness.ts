@@ -22,7 +22,7 @@ import {
   parseMaxAge,
   parseMinRevision,
   RangeView,
-  RequestRefusal,
+  RequestRejection,
   StatusCode,
   txnPartsMax,
   watchedKeyOf,
@@ -165,7 +165,7 @@ function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start
   try {
     return inspect(call, buffer, start, end);
   } catch (error) {
-    if (error instanceof MalformedMessage || error instanceof TooManyValues || error instanceof RequestRefusal)
+    if (error instanceof MalformedMessage || error instanceof TooManyValues || error instanceof RequestRejection)
       return null;
     throw error;
   }

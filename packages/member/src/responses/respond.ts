@@ -2,7 +2,7 @@
  * Helpers with which services send a response or fail a call. All services share one writer for small responses and one
  * error table.
  */
-import { ERRORS, type ErrorKind, RequestRefusal, StatusCode } from "@quorate/api";
+import { ERRORS, type ErrorKind, RequestRejection, StatusCode } from "@quorate/api";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { MalformedMessage, MESSAGE_SIZE_MAX, TooManyValues, Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
@@ -66,6 +66,6 @@ function failWithThrown(call: ServerCall, error: unknown, malformed: string): vo
   }
   if (error instanceof TooManyValues) return failWith(call, "RequestTooLarge");
   if (error instanceof StorageCorruptError) return failCorrupt(call, error);
-  if (!(error instanceof RequestRefusal)) throw error;
+  if (!(error instanceof RequestRejection)) throw error;
   failWith(call, error.kind);
 }

@@ -12,7 +12,7 @@
  * the database, and is kept until another client needs the space. Then the file that has been idle longest is evicted.
  */
 
-import { RequestRefusal } from "@quorate/api";
+import { RequestRejection } from "@quorate/api";
 import type { SnapshotInfo, SnapshotTask } from "@quorate/mvcc";
 import { assert, type Clock, throwIfBroken } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
@@ -36,7 +36,7 @@ export const CLIENT_SNAPSHOT_FILES_USUAL = 4;
 export const CLIENT_SNAPSHOT_IDLE_MS = 60_000;
 
 /** The limit on snapshot files is reached, and all of them are being written or read. */
-export class TooManySnapshots extends RequestRefusal {
+export class TooManySnapshots extends RequestRejection {
   readonly kind = "TooManyRequests";
 }
 

@@ -3,11 +3,11 @@ import { test } from "node:test";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import {
-  EntriesForgotten,
   Entry,
   EntryType,
   HistoryDiverged,
   index,
+  LogRollbackDetected,
   Message,
   MessageType,
   type NodeId,
@@ -122,7 +122,7 @@ async function withOldCopy(): Promise<{ member: JoiningMember; heartbeat: Messag
 test("a member detects that its WAL was rolled back if a leader of an unknown term relies on its entries", async () => {
   const { member, heartbeat } = await withOldCopy();
   assert.deepEqual(member.answersTo(heartbeat), []);
-  assert.ok(member.machine.failure instanceof EntriesForgotten);
+  assert.ok(member.machine.failure instanceof LogRollbackDetected);
   const vote = Object.assign(new Message(MessageType.Vote, 3n, 1n), {
     term: term(9),
     logTerm: term(9),

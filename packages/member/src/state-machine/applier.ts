@@ -23,7 +23,7 @@ import {
   PutView,
   RaftOp,
   RaftRequestView,
-  RequestRefusal,
+  RequestRejection,
 } from "@quorate/api";
 import {
   AlarmRequest,
@@ -445,7 +445,7 @@ const LOW_48_BITS = 0xffff_ffff_ffffn;
  * Returns the API error of a rejected request. Any other exception is a bug: it is rethrown and crashes the process.
  */
 function errorKindOf(error: unknown): ErrorKind {
-  if (error instanceof RequestRefusal) return error.kind;
+  if (error instanceof RequestRejection) return error.kind;
   throw error;
 }
 

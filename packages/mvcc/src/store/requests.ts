@@ -3,7 +3,7 @@
  * camelCase). Their bytes are borrowed until return. Revisions, versions and limits are numbers, which the decoder
  * clamps if a client sends a value beyond 2^53. Lease IDs are bigints.
  */
-import { RequestRefusal } from "@quorate/api";
+import { RequestRejection } from "@quorate/api";
 
 export interface RangeInput {
   readonly key: Uint8Array;
@@ -112,7 +112,7 @@ export function compareKeys(a: Uint8Array, b: Uint8Array): number {
  * the first change. A later error would leave a partial transaction, so it is treated as a failed assertion and
  * terminates the process.
  */
-export class CompactedError extends RequestRefusal {
+export class CompactedError extends RequestRejection {
   readonly kind = "Compacted";
   readonly compactRevision: number;
   constructor(revision: number, compactRevision: number) {
@@ -123,7 +123,7 @@ export class CompactedError extends RequestRefusal {
 }
 
 /** The requested revision does not exist yet. */
-export class FutureRevisionError extends RequestRefusal {
+export class FutureRevisionError extends RequestRejection {
   readonly kind = "FutureRevision";
   constructor(revision: number, currentRevision: number) {
     super(`use of revision ${revision}: the current one is ${currentRevision}`);
@@ -132,7 +132,7 @@ export class FutureRevisionError extends RequestRefusal {
 }
 
 /** A put refers to a lease that was never granted or has been revoked. */
-export class LeaseNotFoundError extends RequestRefusal {
+export class LeaseNotFoundError extends RequestRejection {
   readonly kind = "LeaseNotFound";
   constructor(lease: bigint) {
     super(`put with lease ${lease}: no such lease`);
@@ -141,7 +141,7 @@ export class LeaseNotFoundError extends RequestRefusal {
 }
 
 /** A put with ignore_value or ignore_lease refers to a key that does not exist. */
-export class KeyNotFoundError extends RequestRefusal {
+export class KeyNotFoundError extends RequestRejection {
   readonly kind = "KeyNotFound";
   constructor() {
     super("put with ignore_value or ignore_lease: no such key");

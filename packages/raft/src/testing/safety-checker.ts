@@ -9,13 +9,13 @@ import type { LogStorage } from "../storage.ts";
 import { type Entry, EntryType, type Index, type NodeId, type Term } from "../types.ts";
 
 export class Violation extends Error {
-  constructor(promise: string, detail: string) {
-    super(`${promise}: ${detail}`);
+  constructor(property: string, detail: string) {
+    super(`${property}: ${detail}`);
     this.name = "Violation";
   }
 }
 
-export class History {
+export class SafetyChecker {
   readonly #leaders: Map<number, NodeId> = new Map();
   readonly #votes: Map<string, NodeId> = new Map();
   readonly #entries: Map<string, string> = new Map();
@@ -108,12 +108,12 @@ export class History {
   }
 
   /** Reports that a read was asked for, and remembers the highest index committed by then, which its answer must cover. */
-  readAsked(context: Uint8Array): void {
+  readRequested(context: Uint8Array): void {
     this.#reads.set(Buffer.from(context).toString("hex"), this.#highestCommitted);
   }
 
   /** Linearizable reads: an answer covers everything that was committed anywhere before the question. */
-  readAnswered(context: Uint8Array, index: Index): void {
+  readCompleted(context: Uint8Array, index: Index): void {
     const needed = this.#reads.get(Buffer.from(context).toString("hex"));
     if (needed === undefined) throw new Violation("reads", "an answer to a question nobody asked");
     if (index < needed) throw new Violation("linearizable reads", `answered with ${index}, ${needed} was committed`);

@@ -18,7 +18,7 @@ import {
   type NodeId,
   type Term,
 } from "../types.ts";
-import { History, Violation } from "./safety-checker.ts";
+import { SafetyChecker, Violation } from "./safety-checker.ts";
 import { BLANK, SimulatedNode, type SimulatedSettings } from "./simulated-node.ts";
 
 /** How often each event happens, relative to the others. */
@@ -41,7 +41,7 @@ const ORDINARY_WEIGHTS = {
 type Event = keyof typeof ORDINARY_WEIGHTS;
 
 export class SimulatedGroup {
-  readonly history: History = new History();
+  readonly history: SafetyChecker = new SafetyChecker();
   readonly #random: SeededRandom;
   readonly #nodes: Map<NodeId, SimulatedNode> = new Map();
   #network: Uint8Array[] = [];
@@ -62,15 +62,15 @@ export class SimulatedGroup {
     for (let i = 0; i < count + 3; i++) {
       ids.push((BigInt(this.#random.below(2 ** 32)) << 32n) | BigInt(this.#random.below(2 ** 31) * 8 + i + 1));
     }
-    const founders = ids.slice(0, count).sort((a, b) => (a < b ? -1 : 1));
+    const initialMembers = ids.slice(0, count).sort((a, b) => (a < b ? -1 : 1));
     this.#spareIds = ids.slice(count);
     const checkQuorum = this.#random.oneIn(2);
     const start = {
       data: NO_BYTES,
-      metadata: { confState: { ...EMPTY_CONF_STATE, voters: founders }, index: 2 as Index, term: 1 as Term },
+      metadata: { confState: { ...EMPTY_CONF_STATE, voters: initialMembers }, index: 2 as Index, term: 1 as Term },
     };
-    for (const id of founders) {
-      this.#add(new SimulatedNode(id, this.#settings(checkQuorum), start, this.#world()));
+    for (const id of initialMembers) {
+      this.#add(new SimulatedNode(id, this.#settings(checkQuorum), start, this.#nodeDeps()));
     }
   }
 
@@ -78,7 +78,7 @@ export class SimulatedGroup {
   run(count: number): void {
     for (let i = 0; i < count; i++) {
       const node = this.#anyNode();
-      this.#something(node);
+      this.#runRandomEvent(node);
       this.history.observe(node.raw, node.storage);
     }
   }
@@ -186,15 +186,15 @@ export class SimulatedGroup {
   }
 
   /** Lets one event happen, chosen by this seed's weights. */
-  #something(node: SimulatedNode): void {
+  #runRandomEvent(node: SimulatedNode): void {
     let dice = this.#random.below(this.#totalWeight);
     for (const [what, weight] of Object.entries(this.#weights) as [Event, number][]) {
-      if (dice < weight) return this.#happen(what, node);
+      if (dice < weight) return this.#runEvent(what, node);
       dice -= weight;
     }
   }
 
-  #happen(what: Event, node: SimulatedNode): void {
+  #runEvent(what: Event, node: SimulatedNode): void {
     switch (what) {
       case "work":
         return node.work();
@@ -269,7 +269,7 @@ export class SimulatedGroup {
   #read(node: SimulatedNode): void {
     const context = new Uint8Array(8);
     new DataView(context.buffer).setUint32(0, ++this.#proposals);
-    this.history.readAsked(context);
+    this.history.readRequested(context);
     node.raw.readIndex(context);
   }
 
@@ -282,7 +282,7 @@ export class SimulatedGroup {
         ConfChangeType.RemoveNode,
         ConfChangeType.UpdateNode,
       ]),
-      nodeId: this.#random.oneIn(4) ? this.#newcomer() : this.#anyNode().id,
+      nodeId: this.#random.oneIn(4) ? this.#joiningNode() : this.#anyNode().id,
     });
     if (this.#random.oneIn(2)) {
       node.raw.proposeConfChange({ id: 7n, context: NO_BYTES, ...change() });
@@ -294,10 +294,10 @@ export class SimulatedGroup {
     node.raw.proposeConfChange({ transition, changes, context: NO_BYTES });
   }
 
-  #newcomer(): NodeId {
+  #joiningNode(): NodeId {
     const id = this.#spareIds.pop();
     if (id === undefined) return this.#anyNode().id;
-    this.#add(new SimulatedNode(id, this.#settings(this.#anyNode().settings.checkQuorum), BLANK, this.#world()));
+    this.#add(new SimulatedNode(id, this.#settings(this.#anyNode().settings.checkQuorum), BLANK, this.#nodeDeps()));
     return id;
   }
 
@@ -330,9 +330,9 @@ export class SimulatedGroup {
     try {
       act();
     } catch (error) {
-      const isRefusal =
+      const isRejection =
         error instanceof ProposalDropped || error instanceof UnknownPeer || error instanceof LocalMessageFromPeer;
-      if (!isRefusal) throw error;
+      if (!isRejection) throw error;
     }
   }
 
@@ -344,7 +344,7 @@ export class SimulatedGroup {
     this.#nodes.set(node.id, node);
   }
 
-  #world(): { random: SeededRandom; history: History; send: (message: Message) => void } {
+  #nodeDeps(): { random: SeededRandom; history: SafetyChecker; send: (message: Message) => void } {
     return { random: this.#random, history: this.history, send: (message) => this.#send(message) };
   }
 

@@ -21,7 +21,7 @@ import {
   type NodeId,
   type Term,
 } from "../types.ts";
-import type { History } from "./safety-checker.ts";
+import type { SafetyChecker } from "./safety-checker.ts";
 
 export type SimulatedSettings = Pick<
   RaftConfig,
@@ -60,7 +60,7 @@ export class SimulatedNode {
   readonly id: NodeId;
   readonly settings: SimulatedSettings;
   readonly #random: SeededRandom;
-  readonly #history: History;
+  readonly #history: SafetyChecker;
   readonly #sendToPeer: (message: Message) => void;
   readonly #storage: SimulatedStorage;
   /** The hard state as of the last synced write; a later one, which can differ in the commit index only, may be lost. */
@@ -76,13 +76,13 @@ export class SimulatedNode {
     id: NodeId,
     settings: SimulatedSettings,
     start: Snapshot,
-    world: { random: SeededRandom; history: History; send: (message: Message) => void },
+    deps: { random: SeededRandom; history: SafetyChecker; send: (message: Message) => void },
   ) {
     this.id = id;
     this.settings = settings;
-    this.#random = world.random;
-    this.#history = world.history;
-    this.#sendToPeer = world.send;
+    this.#random = deps.random;
+    this.#history = deps.history;
+    this.#sendToPeer = deps.send;
     this.#storage = new SimulatedStorage(start.metadata.confState);
     if (start.metadata.index > 0) this.#storage.applySnapshot(start);
     this.#applied = { index: start.metadata.index, hash: 0, confState: start.metadata.confState };
@@ -157,7 +157,7 @@ export class SimulatedNode {
 
   #handleReady(): void {
     const ready = this.raw.ready();
-    for (const state of ready.readStates) this.#history.readAnswered(state.requestContext, state.index);
+    for (const state of ready.readStates) this.#history.readCompleted(state.requestContext, state.index);
     if (this.settings.asyncStorageWrites) {
       for (const message of ready.messages) this.#route(message);
       return;
@@ -191,8 +191,8 @@ export class SimulatedNode {
   #processAppend(work: Message): void {
     const { term, vote, commit } = work;
     const state = term === 0 ? null : { term, vote, commit };
-    const isVoteNews = state !== null && (term !== this.#syncedState.term || vote !== this.#syncedState.vote);
-    this.#persist(state, work.entries, work.snapshot, work.entries.length > 0 || isVoteNews);
+    const hasVoteChanged = state !== null && (term !== this.#syncedState.term || vote !== this.#syncedState.vote);
+    this.#persist(state, work.entries, work.snapshot, work.entries.length > 0 || hasVoteChanged);
     for (const response of work.responses) this.#deliver(response);
   }
 

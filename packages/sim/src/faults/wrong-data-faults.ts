@@ -3,7 +3,7 @@
  * data. Each is injected only if the cluster's guarantees hold without the member.
  */
 import type { Bootstrap } from "@quorate/member/testing";
-import { EntriesForgotten, NO_NODE } from "@quorate/raft";
+import { LogRollbackDetected, NO_NODE } from "@quorate/raft";
 import { type Cluster, createDetachedNode } from "../cluster/cluster.ts";
 import { type DiskImage, imageOf, restoreImage } from "../cluster/disk-image.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
@@ -120,10 +120,10 @@ class OldCopy {
   opening(node: SimNode): void {
     if (node !== this.#node) return;
     this.#cluster.serviceManager.allowFailure(node, (error) => {
-      this.#isDetected ||= error instanceof EntriesForgotten;
+      this.#isDetected ||= error instanceof LogRollbackDetected;
       if (this.#isDetected) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
       // The cluster expects no new member at this address, so the supervisor cannot rejoin and exits.
-      return error instanceof EntriesForgotten || (this.#isDetected && `${error}`.includes("as an old copy does"));
+      return error instanceof LogRollbackDetected || (this.#isDetected && `${error}`.includes("as an old copy does"));
     });
   }
 

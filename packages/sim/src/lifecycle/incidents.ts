@@ -6,7 +6,7 @@
 import { compareLogEnds } from "@quorate/health";
 import { isCorruption, writeMarker } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
+import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -412,7 +412,7 @@ async function rescue({ deployment, operator, rng }: IncidentContext, survivors:
 function revert(machine: Machine, snapshot: SimDisk): void {
   machine.sim.trace.line(machine.name, () => "IS REVERTED");
   machine.directory.revertTo(snapshot);
-  machine.isFailureAllowed = (error) => error instanceof EntriesForgotten;
+  machine.isFailureAllowed = (error) => error instanceof LogRollbackDetected;
   machine.powerOn();
 }
 

@@ -60,15 +60,15 @@ class Directory {
 }
 
 /** A name in a directory. */
-interface Place {
+interface DirectoryEntry {
   readonly directory: Directory;
   readonly name: string;
 }
 
 /** A creation has no `from`, a removal no `to`, and a renaming has both. */
 interface NameChange {
-  readonly from: Place | null;
-  readonly to: Place | null;
+  readonly from: DirectoryEntry | null;
+  readonly to: DirectoryEntry | null;
   readonly entry: Inode | Directory;
 }
 
@@ -169,7 +169,7 @@ export class SimDisk implements Disk {
   makeDirectory(path: string): void {
     this.#fault("makeDirectory", path);
     if (this.exists(path)) throw systemError("EEXIST", "mkdir", path);
-    this.#change({ from: null, to: this.#place(path, "mkdir"), entry: new Directory() });
+    this.#change({ from: null, to: this.#location(path, "mkdir"), entry: new Directory() });
   }
 
   readDirectory(path: string): string[] {
@@ -186,14 +186,14 @@ export class SimDisk implements Disk {
     this.#fault("rename", from);
     const entry = this.#entry(from, "rename");
     if ((this.#directories.get(to)?.memory.size ?? 0) > 0) throw systemError("ENOTEMPTY", "rename", to);
-    this.#change({ from: this.#place(from, "rename"), to: this.#place(to, "rename"), entry });
+    this.#change({ from: this.#location(from, "rename"), to: this.#location(to, "rename"), entry });
   }
 
   remove(path: string): void {
     this.#fault("remove", path);
     const entry = this.#entry(path, "unlink");
     if (entry instanceof Directory && entry.memory.size > 0) throw systemError("ENOTEMPTY", "rmdir", path);
-    this.#change({ from: this.#place(path, "unlink"), to: null, entry });
+    this.#change({ from: this.#location(path, "unlink"), to: null, entry });
   }
 
   syncDirectory(path: string): void {
@@ -236,7 +236,7 @@ export class SimDisk implements Disk {
         abandoned: new Set(),
         isDamaged: false,
       };
-      this.#change({ from: null, to: this.#place(path, "open"), entry });
+      this.#change({ from: null, to: this.#location(path, "open"), entry });
     }
     return this.#file(path, this.#inode(path, "open"), mode !== "read");
   }
@@ -422,12 +422,12 @@ export class SimDisk implements Disk {
     return directory;
   }
 
-  #place(path: string, call: string): Place {
+  #location(path: string, call: string): DirectoryEntry {
     return { directory: this.#directory(posix.dirname(path), call), name: posix.basename(path) };
   }
 
   #entry(path: string, call: string): Inode | Directory {
-    const { directory, name } = this.#place(path, call);
+    const { directory, name } = this.#location(path, call);
     const entry = directory.memory.get(name);
     if (entry === undefined) throw systemError("ENOENT", call, path);
     return entry;

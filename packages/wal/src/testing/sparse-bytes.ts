@@ -14,10 +14,10 @@ export class SparseBytes {
   read(into: Uint8Array, at: number, length: number, position: number): void {
     let done = 0;
     while (done < length) {
-      const place = position + done;
-      const offset = place % PAGE_BYTES;
+      const location = position + done;
+      const offset = location % PAGE_BYTES;
       const part = Math.min(length - done, PAGE_BYTES - offset);
-      const page = this.#pages.get((place - offset) / PAGE_BYTES) ?? ZERO_PAGE;
+      const page = this.#pages.get((location - offset) / PAGE_BYTES) ?? ZERO_PAGE;
       into.set(page.subarray(offset, offset + part), at + done);
       done += part;
     }
@@ -27,11 +27,11 @@ export class SparseBytes {
   write(from: Uint8Array, start: number, end: number, position: number): void {
     let at = start;
     while (at < end) {
-      const place = position + at - start;
-      const offset = place % PAGE_BYTES;
+      const location = position + at - start;
+      const offset = location % PAGE_BYTES;
       const part = Math.min(end - at, PAGE_BYTES - offset);
       const bytes = from.subarray(at, at + part);
-      const number = (place - offset) / PAGE_BYTES;
+      const number = (location - offset) / PAGE_BYTES;
       const page = this.#pages.get(number);
       if (page !== undefined) page.set(bytes, offset);
       else if (Buffer.compare(bytes, ZERO_PAGE.subarray(0, part)) !== 0) {
