@@ -23,7 +23,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   jwt: "server/src/auth/jwt-tokens.property.test.ts",
   invitations: "lifecycle/src/join/join-token.test.ts",
   identities: "lifecycle/src/identity/member-identity.test.ts",
-  summaries: "lifecycle/src/identity/split-detector.test.ts",
+  summaries: "lifecycle/src/identity/split-brain-detector.test.ts",
   // Bytes from disks.
   wal: "wal/src/corruption.property.test.ts",
   "storage-files": "mvcc/src/storage/corruption.property.test.ts",

@@ -9,8 +9,9 @@ export {
   hasEtcdSnapshot,
   hasEtcdWal,
   isConversionUnfinished,
-} from "./directory/conversion.ts";
-export type { Files } from "./directory/files.ts";
+} from "./directory/etcd-conversion.ts";
+export type { Files } from "./directory/file-operations.ts";
+export { asideDirectoryOf, layoutProblem, needsSwap } from "./directory/in-place-swap.ts";
 export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
 export { readMarker, removeMarker, writeMarker } from "./directory/markers.ts";
@@ -24,7 +25,6 @@ export {
   stagedIn,
   withdraw,
 } from "./directory/staging.ts";
-export { asideDirectoryOf, layoutProblem, needsSwap } from "./directory/swap.ts";
 export { DivergedPeers } from "./disaster-recovery/diverged-peers.ts";
 export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";
 export { RepairMonitor, recallCorruption } from "./repair/repair-monitor.ts";

@@ -37,7 +37,11 @@ const MUTANTS: readonly Mutant[] = [
       "A clone at another address starts as the member, and the others admit any process that has the member's ID.",
     losesData: true,
     edits: [
-      { file: "lifecycle/src/address/move.ts", find: "if (oldUrls.length === 0) return null;", put: "return null;" },
+      {
+        file: "lifecycle/src/address/address-change.ts",
+        find: "if (oldUrls.length === 0) return null;",
+        put: "return null;",
+      },
       {
         file: "lifecycle/src/identity/peer-gate.ts",
         find: "known.process === claim.process || known.dialedCount === 0",
@@ -87,7 +91,11 @@ const MUTANTS: readonly Mutant[] = [
     fault: "A restore renames member/ although member/wal is a mount point or a link.",
     losesData: false,
     edits: [
-      { file: "lifecycle/src/directory/swap.ts", find: '["member", "member/wal"].some(', put: '["member"].some(' },
+      {
+        file: "lifecycle/src/directory/in-place-swap.ts",
+        find: '["member", "member/wal"].some(',
+        put: '["member"].some(',
+      },
     ],
   },
   {

@@ -95,7 +95,7 @@ export const MEMBERS: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "lifecycle/src/bootstrap/running-cluster.ts",
+        file: "lifecycle/src/bootstrap/join-existing-cluster.ts",
         find: 'problem = "failed to get raft cluster member(s) from the given URLs";',
         put: "break;",
       },
@@ -107,7 +107,7 @@ export const MEMBERS: readonly KnownFault[] = [
     fault:
       "A new voter gives up joining when a member that lags answers first, although no leader can be elected without it.",
     losesData: false,
-    edits: [{ file: "lifecycle/src/bootstrap/running-cluster.ts", find: "mismatch ??= new", put: "throw new" }],
+    edits: [{ file: "lifecycle/src/bootstrap/join-existing-cluster.ts", find: "mismatch ??= new", put: "throw new" }],
   },
   {
     id: "MB-08",

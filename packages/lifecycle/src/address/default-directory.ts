@@ -1,6 +1,6 @@
 /**
  * Chooses the data directory of a member that has neither --data-dir nor --name. The default is named after the member's address, so
- * after a change of address it is empty, and the data is in a sibling directory. Whether that is a clone's is decided later (move.ts).
+ * after a change of address it is empty, and the data is in a sibling directory. Whether that is a clone's is decided later (address-change.ts).
  *
  * Invariants:
  *  - the directory of a running member is never chosen;

@@ -5,9 +5,9 @@ import { BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { sleep } from "@quorate/platform";
-import { replaceAdvice } from "./advice.ts";
-import type { DiscoveryWorld, MemberList, NameService } from "./discovery-world.ts";
+import type { DiscoveryWorld, MemberList, NameService } from "./discovery-deps.ts";
 import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";
+import { replaceAdvice } from "./operator-advice.ts";
 
 /** How long a member may take to list the members if a start can do without its answer. */
 const LIST_TIMEOUT_MS = 1_000;

@@ -10,7 +10,7 @@ import {
 } from "../../../member/src/startup/bootstrap.ts";
 import { type Config, configOf } from "../../../server/src/config/config.ts";
 import { discoverAgain, discoverCluster } from "./discover-cluster.ts";
-import { FakeDiscoveryWorld } from "./testing/fake-discovery-world.ts";
+import { FakeDiscoveryWorld } from "./testing/fake-discovery-deps.ts";
 
 const A = "http://10.0.0.1:2380";
 const B = "http://10.0.0.2:2380";

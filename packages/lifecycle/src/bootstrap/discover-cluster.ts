@@ -4,7 +4,7 @@
  *
  *   --initial-cluster ───────┐
  *   --discovery-srv (DNS) ───┼─▶ names and URLs ─┬─ new ──────▶ ids from URLs and token          (beginCluster)
- *   --discovery-endpoints ───┘                   └─ existing ─▶ ids from the running cluster     (running-cluster.ts)
+ *   --discovery-endpoints ───┘                   └─ existing ─▶ ids from the running cluster     (join-existing-cluster.ts)
  *
  * Invariants:
  *  - a new cluster's ids depend on the configuration alone, so that all its members come to the same ones;
@@ -31,11 +31,11 @@ import {
   UrlComparison,
   type UrlComparisonOptions,
 } from "./configured-cluster.ts";
-import type { DiscoveryWorld, MemberList } from "./discovery-world.ts";
+import type { DiscoveryWorld, MemberList } from "./discovery-deps.ts";
 import { discoverByDns } from "./dns-discovery.ts";
 import { type ClusterMember, formatClusterMap, parseClusterMap } from "./initial-cluster.ts";
+import { joinCluster } from "./join-existing-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
-import { joinCluster } from "./running-cluster.ts";
 
 /** A member with an empty log asks so often who the others are, and then starts without an answer. */
 const LIST_ATTEMPTS = 10;

@@ -8,7 +8,7 @@
 import { parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { preferred } from "./configured-cluster.ts";
-import type { NameService } from "./discovery-world.ts";
+import type { NameService } from "./discovery-deps.ts";
 
 export interface DnsDiscoveryOptions {
   readonly domain: string;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { DiscoveryError } from "../../../member/src/startup/bootstrap.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
-import { FakeDiscoveryWorld } from "./testing/fake-discovery-world.ts";
+import { FakeDiscoveryWorld } from "./testing/fake-discovery-deps.ts";
 
 const SIZE = "/_etcd/registry/t/_config/size";
 const MEMBERS = "/_etcd/registry/t/members";

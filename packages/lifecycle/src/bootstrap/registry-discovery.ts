@@ -14,7 +14,7 @@ import { DiscoveryError } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { Log, Timers } from "@quorate/platform";
 import { Backoff, HIDDEN, sleep } from "@quorate/platform";
-import type { Registry, RegistryRow } from "./discovery-world.ts";
+import type { Registry, RegistryRow } from "./discovery-deps.ts";
 import { type ClusterMember, parseClusterMap } from "./initial-cluster.ts";
 
 const PREFIX = "/_etcd/registry";

@@ -2,7 +2,7 @@
 import { databasesIn, isRepairUnfinished } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./conversion.ts";
+import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./etcd-conversion.ts";
 import { type Marker, type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
 import { readMarker } from "./markers.ts";
 import { type StagedKind, stagedIn } from "./staging.ts";

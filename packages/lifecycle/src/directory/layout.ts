@@ -12,9 +12,9 @@
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
  *                     rejoin              marker: an operator asks the member to leave its cluster for another; the text says which
  *                     identity            the history ID, and the incarnations of members that have moved (identity/member-identity.ts)
- *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
+ *                     conversion/         the directory is being converted from or to etcd's format (etcd-conversion.ts)
  *                     snap/db             etcd's database
- *                     swap/               journal of a replacement in place, if member/ or member/wal is a mount point or link (swap.ts)
+ *                     swap/               journal of a replacement in place, if member/ or member/wal is a mount point or link (in-place-swap.ts)
  *                     aside/              as below, if member/ is a mount point or link
  *              member.rescued/            a staged directory, complete and durable, which replaces member/ at the next start.
  *              member.restored/             A running member restarts for it (staging.ts)

@@ -3,15 +3,15 @@
  *
  *   staged ─▶ claimed ─▶ the member, with its WAL, is quarantined ─▶ the new WAL is copied to --wal-dir ─▶ renamed to member/
  *
- * A crash between any two steps is harmless: the next start takes the rest of them. swap.ts has the steps for a member/ that cannot be renamed.
+ * A crash between any two steps is harmless: the next start takes the rest of them. in-place-swap.ts has the steps for a member/ that cannot be renamed.
  * The server's data-directory/staging-and-quarantine.test.ts crashes at every step.
  */
 import { posix } from "node:path";
 import { createWal, ForceNewClusterMarker, type Platform, type WalIdentity } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
-import { asideName, copyWal, type Files, keptAside } from "./files.ts";
+import { asideName, copyWal, type Files, keptAside } from "./file-operations.ts";
+import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-swap.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
-import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";
 
 /** "following": an empty WAL with the identity by which a member is expected in a new cluster. */
 export type StagedKind = "rescued" | "restored" | "following";

@@ -12,7 +12,7 @@ import type { BackupSettings } from "@quorate/health";
 import type { Bootstrap } from "@quorate/member";
 import { ascending, idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import type { Roster } from "../directory/roster.ts";
+import type { Roster } from "../directory/member-list-cache.ts";
 import type { ForcedHistory } from "../identity/history.ts";
 import { type Lineage, lineageRow } from "./lineage.ts";
 import type { Contents } from "./restored-member.ts";

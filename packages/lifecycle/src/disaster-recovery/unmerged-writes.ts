@@ -60,10 +60,10 @@ interface Rescue {
   readonly earlierRescues?: readonly LineagePoint[] | undefined;
 }
 
-/** These fields of a Profile (identity/inquiry.ts). */
+/** These fields of a Profile (identity/identity-protocol.ts). */
 type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true | undefined };
 
-/** These fields of a copy's Roster (directory/roster.ts). */
+/** These fields of a copy's Roster (directory/member-list-cache.ts). */
 interface CopyRoster {
   readonly clusterId: bigint;
   readonly memberId: bigint;

@@ -9,7 +9,7 @@ import type { BackupSettings, LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberResources, type PeerNetwork } from "@quorate/member";
 import { assert } from "@quorate/platform";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
-import { type Roster, rosterOf } from "../directory/roster.ts";
+import { type Roster, rosterOf } from "../directory/member-list-cache.ts";
 import { authVersionOf } from "./auth-differences.ts";
 import { storedBackupSettings } from "./backup-settings.ts";
 import { closeDatabase } from "./database-steps.ts";

@@ -5,7 +5,7 @@
  */
 import { idText } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
-import { IDENTITY_HEADER } from "./claim.ts";
+import { IDENTITY_HEADER } from "./identity-header.ts";
 
 /** By their names in lower case. */
 export type ReceivedHeaders = Readonly<Record<string, string | string[] | undefined>>;

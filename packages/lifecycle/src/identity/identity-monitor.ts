@@ -1,5 +1,5 @@
 /**
- * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, and testifies for members
+ * Asks and answers the questions of identity-protocol.ts for one open member. It settles which of two histories goes on, and testifies for members
  * that move. The host calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
  * Invariants (the simulator's oracle `no-silent-loss` checks the second):
@@ -12,14 +12,14 @@ import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
-import { MoveWitness } from "../address/witness.ts";
+import { MoveWitness } from "../address/address-change-witness.ts";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
 import { hasRescuedMore, positionOf, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 import { areRivals, type History, originText, useAgainst, yieldsTo } from "./history.ts";
-import { HistoryKeeper } from "./history-keeper.ts";
-import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./inquiry.ts";
+import { HistoryKeeper } from "./history-tracker.ts";
+import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
 import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ForceNewClusterPlan } from "@quorate/member";
 import { property } from "@quorate/platform/testing";
-import { decodeClaim, encodeClaim, isOutdated } from "./claim.ts";
-import { answerIn, type Profile, questionIn } from "./inquiry.ts";
+import { decodeClaim, encodeClaim, isOutdated } from "./identity-header.ts";
+import { answerIn, type Profile, questionIn } from "./identity-protocol.ts";
 import { decodeIdentity, encodeIdentity, recordForcedStart } from "./member-identity.ts";
 import { identityOn, newDisk, OWN_URL, worldOn } from "./testing/identities.ts";
 

@@ -14,8 +14,8 @@ import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { MARKER_FILES, markerPath } from "../directory/layout.ts";
 import { readMarker, writeMarker } from "../directory/markers.ts";
 import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
-import { type Claim, encodeClaim, type Incarnation } from "./claim.ts";
 import { bootstrapHistory, type ForcedHistory, type History } from "./history.ts";
+import { type Claim, encodeClaim, type Incarnation } from "./identity-header.ts";
 
 /** How far a move has come. "claimed": too few voters have recorded it. "recorded": the member list has the old peer URL. */
 export type MoveStage = "claimed" | "recorded" | "listed";

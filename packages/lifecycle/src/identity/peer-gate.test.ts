@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { type Claim, encodeClaim } from "./claim.ts";
+import { type Claim, encodeClaim } from "./identity-header.ts";
 import { PeerGate } from "./peer-gate.ts";
 import { identityOn, newDisk } from "./testing/identities.ts";
 

@@ -15,7 +15,7 @@
  */
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import { type Claim, decodeClaim, type Incarnation, isOutdated } from "./claim.ts";
+import { type Claim, decodeClaim, type Incarnation, isOutdated } from "./identity-header.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 
 export type Verdict =

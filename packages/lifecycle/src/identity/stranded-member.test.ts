@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { InquiryOutcome, Profile } from "./inquiry.ts";
+import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 import { rivalAmong } from "./stranded-member.ts";
 
 const URL = "https://m1:2380";

@@ -2,7 +2,7 @@
  * A member may be new, or down, when its cluster yields to a rival (history.ts), before it has the history, or knows whether that is used.
  * No leader is left to tell it. It finds that out when the members that admitted it have gone over to the other cluster.
  */
-import type { InquiryOutcome, Profile } from "./inquiry.ts";
+import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 /**
  * The peer URL at which the rival goes on; null unless the member is stranded. `outcomes` are those at the other members' URLs. A learner

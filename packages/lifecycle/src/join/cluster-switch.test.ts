@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
-import type { Roster } from "../directory/roster.ts";
+import type { Roster } from "../directory/member-list-cache.ts";
 import { withDismissal, withOpen } from "../disaster-recovery/unmerged-ledger.ts";
 import { mayBeOfCopy } from "../disaster-recovery/unmerged-writes.ts";
 import { awaitedIdentity, heldText, switchProblem, switchRequestIn, unmergedOfLeft } from "./cluster-switch.ts";

@@ -7,7 +7,7 @@
  */
 import type { UnmergedWrites } from "@quorate/health";
 import { idText } from "@quorate/membership";
-import type { Roster } from "../directory/roster.ts";
+import type { Roster } from "../directory/member-list-cache.ts";
 import { UNUSED_VERSION } from "../disaster-recovery/auth-differences.ts";
 import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLog, type Timers } from "@quorate/platform";
-import { UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
+import { UNREACHABLE_NEWCOMER } from "../bootstrap/operator-advice.ts";
 import { JoinClient } from "./join-client.ts";
 import type { JoinAnswer } from "./join-service.ts";
 

@@ -6,7 +6,7 @@
  */
 import { BootstrapError } from "@quorate/member";
 import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
-import { UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
+import { UNREACHABLE_NEWCOMER } from "../bootstrap/operator-advice.ts";
 import { timeText } from "../time-text.ts";
 import type { JoinAnswer, JoinRequest, ObserverRequest } from "./join-service.ts";
 

@@ -24,7 +24,7 @@ import {
 } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
-import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
+import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/operator-advice.ts";
 import {
   clockProblem,
   decodeJoinToken,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import type { DiscoveryWorld } from "../bootstrap/discovery-world.ts";
+import type { DiscoveryWorld } from "../bootstrap/discovery-deps.ts";
 import { observeCluster, type Search } from "./discovery.ts";
 import { joinAsLearner, type MembersApi } from "./learner.ts";
 

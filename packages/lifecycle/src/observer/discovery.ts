@@ -12,8 +12,8 @@
 import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
-import { checkVersions } from "../bootstrap/running-cluster.ts";
+import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-deps.ts";
+import { checkVersions } from "../bootstrap/join-existing-cluster.ts";
 import { isOwnLearner, type ObserverAddress } from "./learner.ts";
 
 type Unreachable = { readonly kind: "unreachable"; readonly message: string };

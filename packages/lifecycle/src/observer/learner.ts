@@ -9,8 +9,8 @@
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import { assert, type Log, throwIfBroken } from "@quorate/platform";
-import { learnerAdvice } from "../bootstrap/advice.ts";
-import type { MemberList } from "../bootstrap/discovery-world.ts";
+import type { MemberList } from "../bootstrap/discovery-deps.ts";
+import { learnerAdvice } from "../bootstrap/operator-advice.ts";
 
 /** The cluster's members as clients change them. Calls reject with the member's refusal, or with why none was reached. */
 export interface MembersApi {

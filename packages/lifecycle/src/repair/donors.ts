@@ -1,5 +1,5 @@
 /** Decides which members are asked for an intact database by a member whose own is corrupt, and for how long. */
-import type { Roster } from "../directory/roster.ts";
+import type { Roster } from "../directory/member-list-cache.ts";
 
 /** The peer URLs of each donor: the other members of the cached member list, or of --initial-cluster if there is no such list. */
 export function donorsOf(

@@ -1,7 +1,7 @@
 /** Runs the cluster discovery of lifecycle/src/bootstrap with real sockets and DNS. */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
-import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Bootstrap, Platform, WalIdentity } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createServer, type Server } from "node:net";
 import { afterEach, test } from "node:test";
-import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/survivors";
+import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import { ConnectionLimiter } from "../http/connection-limiter.ts";

@@ -1,8 +1,8 @@
 /**
- * The network probes with which lifecycle/src/disaster-recovery/survivors.ts determines what is running at a peer URL.
+ * The network probes with which lifecycle/src/disaster-recovery/surviving-members.ts determines what is running at a peer URL.
  */
 import { connect, type Socket } from "node:net";
-import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/survivors";
+import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import { WAITING_NAME } from "../config/address-flag.ts";

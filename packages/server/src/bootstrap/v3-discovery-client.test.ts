@@ -13,7 +13,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Clock, Timers } from "@quorate/platform";
 import { type Method, RpcServer, type ServerCall } from "@quorate/rpc";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";

@@ -16,7 +16,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { Registry, RegistryRow, RegistryView, RegistryWatch } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { Registry, RegistryRow, RegistryView, RegistryWatch } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { DiscoveryConfig } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { BootstrapError } from "@quorate/member";
 import type { Clock, Timers } from "@quorate/platform";

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
+import { encodeRoster, type Roster } from "@quorate/lifecycle/directory/member-list-cache";
 import { property } from "@quorate/platform/testing";
 import { readCachedMemberList, writeCachedMemberList } from "./member-list-cache.ts";
 

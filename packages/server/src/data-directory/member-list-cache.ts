@@ -4,7 +4,7 @@
  * the member has those open.
  */
 import { readFileSync } from "node:fs";
-import { decodeRoster, encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
+import { decodeRoster, encodeRoster, type Roster } from "@quorate/lifecycle/directory/member-list-cache";
 import { writePrivateFile } from "../system/private-file.ts";
 
 /**

@@ -11,9 +11,9 @@
 import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
+import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
-import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
+import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";

@@ -6,7 +6,7 @@
 
 import type { TLSSocket } from "node:tls";
 import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
-import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
+import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import {
   type JoinRequest,
   JoinService,

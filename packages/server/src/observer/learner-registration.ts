@@ -13,7 +13,7 @@ import {
   MemberRemoveResponse,
   type MessageType,
 } from "@quorate/api/messages";
-import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { MembersApi } from "@quorate/lifecycle/observer/learner";
 import { isTls, parseUrl } from "@quorate/membership";
 import { type Clock, type Timers, throwIfBroken } from "@quorate/platform";

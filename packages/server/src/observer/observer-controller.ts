@@ -9,13 +9,13 @@
 
 import type { Resync } from "@quorate/lifecycle";
 import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
-import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Decision } from "@quorate/lifecycle/bootstrap/election";
 import { observeCluster } from "@quorate/lifecycle/observer/discovery";
 import { joinAsLearner } from "@quorate/lifecycle/observer/learner";
 import { findReplacement } from "@quorate/lifecycle/observer/resync";
 import { isObserverDirectory, planObserverCertificate } from "@quorate/lifecycle/observer/start";
-import { untilDone, type Waiting } from "@quorate/lifecycle/observer/waiting";
+import { untilDone, type Waiting } from "@quorate/lifecycle/observer/startup-retry";
 import {
   type Bootstrap,
   BootstrapError,

@@ -1,7 +1,7 @@
 /**
  * Converts a data directory in place: from etcd's format at startup with --import-etcd, and back for `quorate utl
  * export-etcd --in-place`. import-etcd.ts and export-etcd.ts build the new files, and
- * lifecycle/src/directory/conversion.ts swaps them in. This file adds the locking, the checks and the progress logging.
+ * lifecycle/src/directory/etcd-conversion.ts swaps them in. This file adds the locking, the checks and the progress logging.
  *
  * A rejected conversion leaves the directory unchanged.
  */

@@ -8,7 +8,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
-import { type Roster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { type Roster, rosterOf } from "@quorate/lifecycle/directory/member-list-cache";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { AppliedState, type Platform } from "@quorate/member";

@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import type { MemberPaths } from "@quorate/lifecycle";
-import type { Roster } from "@quorate/lifecycle/directory/roster";
+import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
 import { decodeIdentity, type Platform } from "@quorate/member";
 import {
   type Loss,

@@ -1,5 +1,10 @@
-/** The handler of POST /members/identity (lifecycle/src/identity/inquiry.ts). */
-import { type Answer, INQUIRY_BYTES_MAX, type Question, questionIn } from "@quorate/lifecycle/identity/inquiry";
+/** The handler of POST /members/identity (lifecycle/src/identity/identity-protocol.ts). */
+import {
+  type Answer,
+  INQUIRY_BYTES_MAX,
+  type Question,
+  questionIn,
+} from "@quorate/lifecycle/identity/identity-protocol";
 import { json, text } from "../http/responses.ts";
 import { readSmallBody } from "./dialer.ts";
 import type { PeerCall } from "./router.ts";

@@ -7,8 +7,13 @@ import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
-import { answerIn, INQUIRY_BYTES_MAX, type InquiryOutcome, type Question } from "@quorate/lifecycle/identity/inquiry";
-import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-detector";
+import {
+  answerIn,
+  INQUIRY_BYTES_MAX,
+  type InquiryOutcome,
+  type Question,
+} from "@quorate/lifecycle/identity/identity-protocol";
+import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-brain-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import {
   type DatabaseOffer,
@@ -229,7 +234,7 @@ export class PeerClient {
     });
   }
 
-  /** Implements `Inquire` of lifecycle/src/identity/inquiry.ts. */
+  /** Implements `Inquire` of lifecycle/src/identity/identity-protocol.ts. */
   async inquire(url: string, question: Question, timeoutMs: number): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));

@@ -12,8 +12,8 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort } from "@quorate/health";
-import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/claim";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
+import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
 import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInOrder } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";

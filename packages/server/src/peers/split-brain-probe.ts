@@ -1,5 +1,5 @@
 /**
- * The HTTP client and handler for split-brain detection (lifecycle/src/identity/split-detector.ts), with and without
+ * The HTTP client and handler for split-brain detection (lifecycle/src/identity/split-brain-detector.ts), with and without
  * client certificates.
  */
 import {
@@ -8,7 +8,7 @@ import {
   type SplitDetector,
   type Summary,
   summaryIn,
-} from "@quorate/lifecycle/identity/split-detector";
+} from "@quorate/lifecycle/identity/split-brain-detector";
 import { idText, parseUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/platform";
 import { MEMBER_NAME } from "../config/address-flag.ts";

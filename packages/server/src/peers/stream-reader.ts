@@ -10,8 +10,8 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
-import { DUPLICATE_HEADER, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/claim";
 import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
+import { DUPLICATE_HEADER, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/identity-header";
 import type { Counter } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";

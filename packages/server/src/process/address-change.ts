@@ -2,7 +2,7 @@
  * Prepares the address change of a member that uses the built-in CA. The `Move` class of the lifecycle package makes
  * the decisions.
  */
-import { Move, type MoveOptions } from "@quorate/lifecycle/address/move";
+import { Move, type MoveOptions } from "@quorate/lifecycle/address/address-change";
 import { decodeJoinToken, FOR_OBSERVERS } from "@quorate/lifecycle/join/join-token";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { peerUrlOf } from "../config/join-flags.ts";

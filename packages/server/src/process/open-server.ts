@@ -15,7 +15,7 @@ import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recover
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
 import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
-import { disconnectedFrom, ownClusterOf, SplitDetector } from "@quorate/lifecycle/identity/split-detector";
+import { disconnectedFrom, ownClusterOf, SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
   type Bootstrap,
@@ -174,7 +174,7 @@ export async function openServer(
       return discover(stored, config, platform, client);
     };
     const askSurvivors: FindSurvivors = async (others, membership) => {
-      const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/survivors");
+      const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/surviving-members");
       const { peerProbesOf } = await import("../bootstrap/peer-probes.ts");
       const callers = new Callers(membership);
       listeners.listenForPeers((headers) => callers.heard(headers));

@@ -8,8 +8,8 @@
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
 import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
-import type { Move } from "@quorate/lifecycle/address/move";
-import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-detector";
+import type { Move } from "@quorate/lifecycle/address/address-change";
+import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-brain-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals, sleep } from "@quorate/platform";

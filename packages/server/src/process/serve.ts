@@ -7,7 +7,7 @@
  * already ignored by cli/src/main.ts, before this file is loaded.
  */
 
-import { returnAdvice } from "@quorate/lifecycle/bootstrap/advice";
+import { returnAdvice } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BrokenInvariant } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";

@@ -3,7 +3,7 @@
  * unless bootstrapping from etcd's flags failed. etcd's "discovery failed" follows then, because tools wait for it.
  */
 import { networkInterfaces } from "node:os";
-import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/advice";
+import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BootstrapError } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/platform";

@@ -12,7 +12,7 @@ import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, r
 import { resolve } from "node:path";
 import { markerPath } from "@quorate/lifecycle";
 import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
-import type { Roster } from "@quorate/lifecycle/directory/roster";
+import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
 import {
   awaitedIdentity,
   heldText,

@@ -4,8 +4,8 @@
  */
 
 import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
-import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
-import type { Roster } from "@quorate/lifecycle/directory/roster";
+import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/operator-advice";
+import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";

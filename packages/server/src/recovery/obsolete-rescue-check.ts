@@ -3,7 +3,7 @@
  * (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
-import { lookForAll } from "@quorate/lifecycle/disaster-recovery/survivors";
+import { lookForAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import type { Platform } from "@quorate/member";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";

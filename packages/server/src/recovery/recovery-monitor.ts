@@ -7,7 +7,7 @@
 
 import { existsSync } from "node:fs";
 import { type Interruption, markerPath, RepairMonitor } from "@quorate/lifecycle";
-import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/member-list-cache";
 import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";

@@ -1,5 +1,5 @@
 import { lookup, resolveSrv } from "node:dns/promises";
-import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-deps";
 
 /** DNS lookups through the host's resolver. */
 export const machineNames: NameService = {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createServer } from "node:tls";
-import type { NameService, ServiceRecord } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { NameService, ServiceRecord } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";

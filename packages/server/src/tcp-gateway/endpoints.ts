@@ -3,7 +3,7 @@
  * itself.
  */
 import { once } from "node:events";
-import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { type Log, plainAddress, type Timers } from "@quorate/platform";
 import type { ClientTls } from "../tls/client-tls.ts";
 import { addressText, type GatewayEndpoint } from "./balancer.ts";

@@ -15,8 +15,8 @@ import {
   stagedIn,
   withdraw,
 } from "@quorate/lifecycle";
-import { Move } from "@quorate/lifecycle/address/move";
-import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { Move } from "@quorate/lifecycle/address/address-change";
+import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/member-list-cache";
 import {
   isForming,
   LineageInquiry,
@@ -27,14 +27,19 @@ import {
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { positionIn, positionText, withCaller, withRecord } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
-import { answerIn, type InquiryOutcome, type Question, questionIn } from "@quorate/lifecycle/identity/inquiry";
+import {
+  answerIn,
+  type InquiryOutcome,
+  type Question,
+  questionIn,
+} from "@quorate/lifecycle/identity/identity-protocol";
 import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
 import {
   CHECK_EVERY_MS,
   disconnectedFrom,
   ownClusterOf,
   SplitDetector,
-} from "@quorate/lifecycle/identity/split-detector";
+} from "@quorate/lifecycle/identity/split-brain-detector";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { membersAtLogEnd } from "@quorate/member";
 import { type Member, type MemberResources, peerRequestsOf } from "@quorate/member/testing";

@@ -4,9 +4,9 @@
  */
 import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
-import type { Roster } from "@quorate/lifecycle/directory/roster";
+import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
 import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
-import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
+import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";

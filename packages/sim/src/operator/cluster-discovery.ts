@@ -5,7 +5,7 @@
  */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
-import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { BootstrapError, type WalIdentity } from "@quorate/member";
 import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
 import { silentLog } from "@quorate/platform";

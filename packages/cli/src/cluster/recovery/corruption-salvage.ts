@@ -2,7 +2,7 @@
  * Salvages corrupt data directories for `quorate cluster rescue`, filling the gaps from other corrupt directories,
  * intact copies and backups.
  */
-import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
+import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import { byTime, openDestination, savedDestination } from "@quorate/server/backups";
 import {

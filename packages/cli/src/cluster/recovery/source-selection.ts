@@ -3,7 +3,7 @@
  * itself is made in packages/lifecycle.
  */
 import { nameOf, shortened } from "@quorate/health";
-import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
+import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { escapeForTerminal } from "../../ctl/terminal.ts";

@@ -1,4 +1,4 @@
-/** What staging.ts, swap.ts and conversion.ts need of a machine's files, and the steps that they share. */
+/** What staging.ts, in-place-swap.ts and etcd-conversion.ts need of a machine's files, and the steps that they share. */
 import { posix } from "node:path";
 import type { Platform } from "@quorate/member";
 import type { Disk, Log } from "@quorate/platform";

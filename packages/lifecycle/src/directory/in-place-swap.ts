@@ -9,14 +9,14 @@
  *   prepare as swap.unfinished/ ─▶ rename to swap/ ─▶ move the old out, to aside/ ─▶ move the new in ─▶ remove swap/
  *   └─ the member is untouched ─┘                     └─ after a crash, the next start takes the rest of these steps ─┘
  *
- * conversion.ts has a journal of its own, and files.ts what the two share. Only Quorate reads this journal, so it needs no fence, and whole
+ * etcd-conversion.ts has a journal of its own, and file-operations.ts what the two share. Only Quorate reads this journal, so it needs no fence, and whole
  * directories move. A swap happens on a bad day, perhaps on a full volume, so it keeps the old member on the volume of member/.
  *
  * Invariants:
  *  - all that is copied to the member's volume is copied before the journal counts, so a full volume leaves the member as it was;
  *  - while the journal exists, `inspect` finds a staged directory, so no half of a member is opened;
  *  - nothing new is moved in before all that is old is durably in aside/.
- * The steps assert the order. Durability cannot be asserted, so swap.test.ts crashes at every step.
+ * The steps assert the order. Durability cannot be asserted, so in-place-swap.test.ts crashes at every step.
  */
 import { assert, type Disk } from "@quorate/platform";
 import {
@@ -29,7 +29,7 @@ import {
   namesIn,
   unusedName,
   walFilesIn,
-} from "./files.ts";
+} from "./file-operations.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 const JOURNAL = "swap";

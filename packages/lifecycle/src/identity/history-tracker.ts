@@ -12,7 +12,7 @@ import { idText } from "@quorate/membership";
 import { Backoff } from "@quorate/platform";
 import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
 import { bootstrapHistory, type History, type Use } from "./history.ts";
-import type { InquiryOutcome, Profile } from "./inquiry.ts";
+import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import type { PeerGate } from "./peer-gate.ts";
 

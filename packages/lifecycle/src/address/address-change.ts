@@ -4,7 +4,7 @@
  *
  *   look: this member and the voters ask at the old URL ── the member runs there ─▶ rejected as a duplicate; nothing has changed
  *     └─▶ "claimed": the next incarnation is durable here
- *           └─▶ "recorded": enough voters have it durably (witness.ts), and reject the old one ─▶ Raft starts
+ *           └─▶ "recorded": enough voters have it durably (address-change-witness.ts), and reject the old one ─▶ Raft starts
  *                 └─▶ "listed": the member list has the new URL
  *
  * Each step may be repeated after a crash. Members that move at the same time testify for each other while they wait.
@@ -17,7 +17,7 @@ import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff, sleep } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { duplicateOf, type IdentityMonitor } from "../identity/identity-monitor.ts";
-import type { MoveFinding, MoveRequest, Seat } from "../identity/inquiry.ts";
+import type { MoveFinding, MoveRequest, Seat } from "../identity/identity-protocol.ts";
 import type { MemberIdentity, MoveStage } from "../identity/member-identity.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 

@@ -4,8 +4,8 @@
  */
 import type { LogEnd } from "@quorate/health";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
-import type { Claim } from "./claim.ts";
 import type { History, HistoryView } from "./history.ts";
+import type { Claim } from "./identity-header.ts";
 
 /** All that a member says of itself. */
 export interface Profile extends HistoryView {
@@ -21,7 +21,7 @@ export interface Profile extends HistoryView {
 
 export interface Question {
   readonly from: Profile;
-  /** The asking member moves to the peer URL of its claim (address/move.ts). */
+  /** The asking member moves to the peer URL of its claim (address/address-change.ts). */
   readonly move?: MoveRequest | undefined;
 }
 

@@ -10,7 +10,7 @@ import {
   type OwnCluster,
   SplitDetector,
   type Summary,
-} from "./split-detector.ts";
+} from "./split-brain-detector.ts";
 
 const memberOf = (n: number, hasRun = true): Member => ({
   id: BigInt(n),

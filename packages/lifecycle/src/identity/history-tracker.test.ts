@@ -4,8 +4,8 @@ import type { Member } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { bootstrapHistory, type History } from "./history.ts";
-import { HistoryKeeper } from "./history-keeper.ts";
-import type { Profile } from "./inquiry.ts";
+import { HistoryKeeper } from "./history-tracker.ts";
+import type { Profile } from "./identity-protocol.ts";
 import { identityOn, newDisk } from "./testing/identities.ts";
 
 const RESTORED: History = { id: "a1", by: "restore", atMs: 1, formerUrls: [], unusedAtRevision: 10 };

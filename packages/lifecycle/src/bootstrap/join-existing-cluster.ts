@@ -6,7 +6,6 @@
 import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, mayJoin, parseVersion, VERSIONS } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import { addAdvice } from "./advice.ts";
 import {
   type ClusterConfig,
   checkDuplicates,
@@ -17,8 +16,9 @@ import {
   refuseKnown,
   UrlComparison,
 } from "./configured-cluster.ts";
-import type { DiscoveryWorld } from "./discovery-world.ts";
+import type { DiscoveryWorld } from "./discovery-deps.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
+import { addAdvice } from "./operator-advice.ts";
 
 /** How long a member may take to list the members. */
 const MEMBERS_TIMEOUT_MS = 10_000;

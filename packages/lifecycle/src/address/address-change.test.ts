@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { identityOn, newDisk, OWN_URL } from "../identity/testing/identities.ts";
-import { oldUrlsOf, witnessCountFor } from "./move.ts";
+import { oldUrlsOf, witnessCountFor } from "./address-change.ts";
 
 const OLD = "https://10.0.9.1:2380";
 

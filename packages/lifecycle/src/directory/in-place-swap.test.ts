@@ -4,10 +4,10 @@ import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import type { Files } from "./files.ts";
+import type { Files } from "./file-operations.ts";
+import { asideDirectoryOf, layoutProblem } from "./in-place-swap.ts";
 import type { MemberPaths } from "./layout.ts";
 import { adopt, quarantine, stagedIn } from "./staging.ts";
-import { asideDirectoryOf, layoutProblem } from "./swap.ts";
 
 const MEMBER = "/data/member";
 const WAL = `${MEMBER}/wal`;

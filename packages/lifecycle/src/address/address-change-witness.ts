@@ -1,8 +1,8 @@
-/** A member's part in the move of another one (move.ts): it looks for that member at its old URLs, and records its new incarnation. */
+/** A member's part in the move of another one (address-change.ts): it looks for that member at its old URLs, and records its new incarnation. */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { isOutdated } from "../identity/claim.ts";
-import type { MoveFinding, MoveRequest, Profile, Testimony } from "../identity/inquiry.ts";
+import { isOutdated } from "../identity/identity-header.ts";
+import type { MoveFinding, MoveRequest, Profile, Testimony } from "../identity/identity-protocol.ts";
 import type { MemberIdentity } from "../identity/member-identity.ts";
 import type { PeerGate } from "../identity/peer-gate.ts";
 

@@ -1,7 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Loss } from "@quorate/member/salvage";
-import { type Candidate, goesOnWithout, objectionOf, preferredTo, rankCopies, unseenQuorum } from "./rescue-copy.ts";
+import {
+  type Candidate,
+  goesOnWithout,
+  objectionOf,
+  preferredTo,
+  rankCopies,
+  unseenQuorum,
+} from "./rescue-source-selection.ts";
 
 function copy(memberId: bigint, term: number, index: number, more: Partial<Candidate> = {}): Candidate {
   const roster = { clusterId: 7n, memberId, replaces: [], members: [] };

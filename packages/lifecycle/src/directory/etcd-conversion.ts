@@ -11,7 +11,7 @@
  * <conversion> is the directory "conversion" in member/.
  * Files move one by one, and member/, member/snap/ and the WAL directory stay, because each may be a mount point or a link.
  *
- * swap.ts has a journal of its own, and files.ts what the two share. etcd reads no journal, so a conversion needs the fence, may be undone
+ * in-place-swap.ts has a journal of its own, and file-operations.ts what the two share. etcd reads no journal, so a conversion needs the fence, may be undone
  * until the commit, and expects files that an etcd has made meanwhile. It builds in place, since a second copy would double the space.
  *
  * Invariants:
@@ -19,12 +19,12 @@
  *  - the WAL directory always has a name that ends in ".wal". etcd bootstraps an empty member where it finds none;
  *  - new files that were not committed are never used, since the old program may have run after they were built;
  *  - no old file is deleted. The old files get a fence of their own, so that nothing starts on stale data.
- * They are about every state that a crash can leave, so conversion.test.ts checks them with a crash before each call to the disk.
+ * They are about every state that a crash can leave, so etcd-conversion.test.ts checks them with a crash before each call to the disk.
  */
 import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
-import { asideName, type Files, holdsWal, movableNames, namesIn, unusedName } from "./files.ts";
+import { asideName, type Files, holdsWal, movableNames, namesIn, unusedName } from "./file-operations.ts";
 import type { MemberPaths } from "./layout.ts";
 
 /** A directory with the name of etcd's last possible WAL segment. etcd always selects that segment, fails to read it, and exits. */

@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import { beginConversion, commitConversion, FENCE_NAME, finishConversion } from "./conversion.ts";
-import type { Files } from "./files.ts";
+import { beginConversion, commitConversion, FENCE_NAME, finishConversion } from "./etcd-conversion.ts";
+import type { Files } from "./file-operations.ts";
 import { inspect } from "./inspect.ts";
 import type { MemberPaths } from "./layout.ts";
 

@@ -15,7 +15,7 @@ import type {
   RegistryView,
   RegistryWatch,
   ServiceRecord,
-} from "../discovery-world.ts";
+} from "../discovery-deps.ts";
 
 export interface FakePeer {
   readonly clusterId?: bigint;

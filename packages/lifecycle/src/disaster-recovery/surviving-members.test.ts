@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SelfReport } from "@quorate/health";
 import type { Timers } from "@quorate/platform";
-import { Callers, findSurvivors, lookForAll, type PeerProbes } from "./survivors.ts";
+import { Callers, findSurvivors, lookForAll, type PeerProbes } from "./surviving-members.ts";
 
 const MEMBER = { id: 2n, name: "b", peerUrls: ["http://b:2380"], clientUrls: [], isLearner: false };
 const HANGING: PeerProbes = {

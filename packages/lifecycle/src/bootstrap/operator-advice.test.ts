@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "node:test";
 import type { Member } from "@quorate/membership";
-import { addAdvice, replaceAdvice, returnAdvice } from "./advice.ts";
+import { addAdvice, replaceAdvice, returnAdvice } from "./operator-advice.ts";
 
 function member(id: bigint, more: Partial<Member> = {}): Member {
   const own = { name: `m${id}`, peerUrls: [`http://h${id}:2380`], clientUrls: [`http://h${id}:2379`] };
