@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
-import { machineWorld } from "../packages/client/src/machine/machine.ts";
+import { machineWorld } from "../packages/client/src/machine/node-platform.ts";
 import { RecoveryTarget } from "../packages/server/src/recovery/recovery-target.ts";
 import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";

@@ -14,11 +14,11 @@ import { connect, json } from "@quorate/client";
 import { startMember } from "@quorate/library";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { type Answer, decode, encode, type OptAnswer, type RecordType, type StringAnswer } from "dns-packet";
-import { Directory } from "./directory.ts";
 import { respond } from "./messages.ts";
 import { PREFIX } from "./names.ts";
 import { Resolver } from "./resolver.ts";
 import { readService } from "./service.ts";
+import { Directory } from "./service-directory.ts";
 
 const ZONES = ["example.local", "10.in-addr.arpa"];
 const COREDNS = process.env.COREDNS;

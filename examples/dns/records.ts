@@ -1,6 +1,6 @@
 /** What SkyDNS' messages mean together: which of them belong into one answer, and how requests are shared among them. */
 import type { Answer } from "dns-packet";
-import type { NamedService } from "./directory.ts";
+import type { NamedService } from "./service-directory.ts";
 
 /** A record holds text in pieces of so many bytes. */
 const PIECE_BYTES = 255;

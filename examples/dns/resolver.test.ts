@@ -4,11 +4,11 @@ import { it } from "node:test";
 import type { Replica } from "@quorate/client";
 import { decode, encode, type Question, type RecordType } from "dns-packet";
 import fc from "fast-check";
-import { Directory } from "./directory.ts";
 import { respond } from "./messages.ts";
 import { keyOf } from "./names.ts";
 import { Resolver } from "./resolver.ts";
 import { readService, type Service } from "./service.ts";
+import { Directory } from "./service-directory.ts";
 
 /** Answers from these names of example.local. Each ends with a lease if `lease` is none of 0. */
 function resolverOf(names: Readonly<Record<string, unknown>>, lease = 0n): Resolver {

@@ -4,10 +4,10 @@
  */
 import { CodecError } from "@quorate/client";
 import type { Answer, Question, RecordType } from "dns-packet";
-import type { Directory, NamedService } from "./directory.ts";
 import { isWithin, plain, withoutLabels } from "./names.ts";
 import { ofOneGroup, once, piecesOf, weightsOf } from "./records.ts";
 import { isAddress, typeOf } from "./service.ts";
+import type { Directory, NamedService } from "./service-directory.ts";
 
 export const RCODES = { ok: 0, failure: 2, noSuchName: 3, notImplemented: 4, refused: 5 } as const;
 

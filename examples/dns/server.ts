@@ -7,11 +7,11 @@
  */
 import { parseArgs } from "node:util";
 import { connect, json } from "@quorate/client";
-import { Directory } from "./directory.ts";
 import { respond } from "./messages.ts";
 import { PREFIX } from "./names.ts";
 import { Resolver } from "./resolver.ts";
 import { readService } from "./service.ts";
+import { Directory } from "./service-directory.ts";
 import { listen } from "./sockets.ts";
 
 const { zone, address, port } = parseArgs({

@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 import { isOpen } from "./maintenance-window.ts";
-import { Places } from "./places.ts";
+import { Places } from "./reboot-slots.ts";
 
 const LOOK_EVERY_MS = 250;
 

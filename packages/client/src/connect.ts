@@ -3,7 +3,7 @@ import { Cluster } from "./cluster/cluster.ts";
 import { readEndpoints } from "./cluster/endpoints.ts";
 import { boundOf, type Duration, durationMs } from "./keys/options.ts";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, clientFileIn } from "./machine/client-file.ts";
-import { machineWorld, type TlsOptions } from "./machine/machine.ts";
+import { machineWorld, type TlsOptions } from "./machine/node-platform.ts";
 import { type Store, storeOn } from "./store.ts";
 
 export interface ConnectOptions {

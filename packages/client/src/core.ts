@@ -1,7 +1,7 @@
 /** What all views of one client share: its calls, its leases and its watches. */
 import type { Bound } from "@quorate/api";
 import type { Cluster } from "./cluster/cluster.ts";
-import { LeaseKeeper } from "./lease/lease-keeper.ts";
+import { LeaseKeeper } from "./lease/lease-keepalive.ts";
 import { WatchStreams } from "./watch/watch-streams.ts";
 
 export interface ClientCore {

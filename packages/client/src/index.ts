@@ -1,4 +1,6 @@
 /** A client of Quorate and of etcd 3. */
+
+export type { UpdateOptions } from "./compare-and-swap.ts";
 export { type ConnectOptions, connect } from "./connect.ts";
 export * from "./errors.ts";
 export type { DeleteOptions, Key, WriteOptions } from "./key.ts";
@@ -8,7 +10,7 @@ export type { KeyName, KeyRange, KeySelection } from "./keys/key-space.ts";
 export type { CallOptions, Duration, ReadOptions } from "./keys/options.ts";
 export type { Lease, LeaseOptions, LeaseState } from "./lease/lease.ts";
 export type { ListOptions, Page, ReadAllOptions } from "./list/list.ts";
-export type { TlsOptions } from "./machine/machine.ts";
+export type { TlsOptions } from "./machine/node-platform.ts";
 export type { Replica, ReplicaOptions } from "./replica/replica.ts";
 export type { Store } from "./store.ts";
 export {
@@ -39,5 +41,4 @@ export {
 } from "./txn/operation.ts";
 export type { AllWritten, NamedValues, PutAllOptions } from "./txn/put-all.ts";
 export type { ResultsOf, Txn, TxnResult } from "./txn/txn.ts";
-export type { UpdateOptions } from "./update.ts";
 export type { Batch, DeleteEvent, Event, PutEvent, Watch, WatchEvent, WatchOptions } from "./watch/watch.ts";

@@ -1,5 +1,6 @@
 /** A key with the type of its value, made by `store.key`. */
-import { deleteRange, put as putMethod, range } from "./cluster/methods.ts";
+import { deleteRange, put as putMethod, range } from "./cluster/rpc-methods.ts";
+import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
 import { ConflictError } from "./errors.ts";
 import { type Codec, encodeValue } from "./keys/codec.ts";
@@ -21,7 +22,6 @@ import {
   written,
 } from "./txn/operation.ts";
 import { Txn } from "./txn/txn.ts";
-import { type UpdateOptions, updateKey } from "./update.ts";
 import { Watch, type WatchOptions } from "./watch/watch.ts";
 
 export interface WriteOptions extends CallOptions, PutOptions {

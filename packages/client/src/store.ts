@@ -2,7 +2,7 @@
 
 import type { Bound } from "@quorate/api";
 import type { Cluster } from "./cluster/cluster.ts";
-import { compact } from "./cluster/methods.ts";
+import { compact } from "./cluster/rpc-methods.ts";
 import { type ClientCore, coreOn } from "./core.ts";
 import { type DeleteOptions, Key, type WriteOptions } from "./key.ts";
 import { type Codec, text } from "./keys/codec.ts";

@@ -6,7 +6,7 @@ import {
   StoreError,
   UnavailableError,
   UnknownOutcomeError,
-} from "@quorate/client/foundation";
+} from "@quorate/client/internal-api";
 import {
   ClientClosedError,
   castGrpcError,

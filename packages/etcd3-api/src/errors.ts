@@ -3,7 +3,7 @@
  * the client's own error, which also names the member.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
-import { ClosedError, type StatusName, StoreError, UnknownOutcomeError } from "@quorate/client/foundation";
+import { ClosedError, type StatusName, StoreError, UnknownOutcomeError } from "@quorate/client/internal-api";
 
 /** Marks errors after which the same call may succeed, and does no harm if it is made again. */
 export const RecoverableError: unique symbol = Symbol("RecoverableError");

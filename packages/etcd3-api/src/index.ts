@@ -9,7 +9,7 @@ export { type ILeaseOptions, Lease, LeaseState } from "./lease.ts";
 export { Lock } from "./lock.ts";
 export type { IOptions } from "./options.ts";
 export { type IOperation, type Rangable, Range } from "./range.ts";
-export { DeleteBuilder, MultiRangeBuilder, PutBuilder, RangeBuilder, SingleRangeBuilder } from "./requests.ts";
+export { DeleteBuilder, MultiRangeBuilder, PutBuilder, RangeBuilder, SingleRangeBuilder } from "./request-builders.ts";
 export * from "./services/index.ts";
 export { type ISTMOptions, Isolation, SoftwareTransaction } from "./stm.ts";
 export {

@@ -3,7 +3,7 @@
 import { type ILeaseOptions, Lease } from "./lease.ts";
 import type { Pool } from "./pool.ts";
 import { ByteSpace } from "./range.ts";
-import { DeleteBuilder, MultiRangeBuilder, PutBuilder, SingleRangeBuilder } from "./requests.ts";
+import { DeleteBuilder, MultiRangeBuilder, PutBuilder, SingleRangeBuilder } from "./request-builders.ts";
 import { KVClient } from "./services/kv.ts";
 import { type COMPARATORS, type COMPARE_TARGETS, ComparatorBuilder } from "./transaction.ts";
 import { WatchBuilder } from "./watch.ts";

@@ -1,11 +1,11 @@
 /** Leases: keys written with one end with it. `client.lease(10).put("hosts/a").value("")`. */
 import { EventEmitter } from "node:events";
-import { grantLease, LeaseLostError, type Lease as RenewingLease } from "@quorate/client/foundation";
+import { grantLease, LeaseLostError, type Lease as RenewingLease } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { castGrpcError, EtcdLeaseInvalidError, GRPCDeadlineExceededError } from "./errors.ts";
 import { type Pool, tell } from "./pool.ts";
 import type { ByteSpace, KeyCalls } from "./range.ts";
-import { PutBuilder } from "./requests.ts";
+import { PutBuilder } from "./request-builders.ts";
 import { KVClient } from "./services/kv.ts";
 import { type ILeaseKeepAliveResponse, LeaseClient } from "./services/lease.ts";
 

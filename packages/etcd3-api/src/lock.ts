@@ -1,5 +1,5 @@
 /** Locks: `client.lock("job").do(() => …)`, and keys that one program may have. Such a key is there as long as somebody holds it. */
-import { UnknownOutcomeError } from "@quorate/client/foundation";
+import { UnknownOutcomeError } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { EtcdLockFailedError } from "./errors.ts";
 import type { KeyView } from "./key-view.ts";

@@ -13,12 +13,12 @@ import {
   type StreamHandler,
   stopListening,
 } from "@quorate/client/cluster";
-import { type ClientCore, ClosedError, coreOn } from "@quorate/client/foundation";
+import { type ClientCore, ClosedError, coreOn } from "@quorate/client/internal-api";
 import type { Occupation } from "@quorate/client/machine";
 import type { CallContext, ICallable, ServiceName } from "./call-context.ts";
 import type { CallOptions, IDuplexStream } from "./calls.ts";
-import { fromWire, toWire } from "./convert.ts";
 import { ClientRuntimeError, castGrpcError, isRecoverableError } from "./errors.ts";
+import { fromWire, toWire } from "./message-conversion.ts";
 import { clusterFor, type IOptions } from "./options.ts";
 
 type AnyMethod = methods.Method<object, object>;

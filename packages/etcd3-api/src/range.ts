@@ -1,5 +1,5 @@
 /** Which keys a request is for: by their bytes, and as they are in the store if a namespace stands before them. */
-import { type KeyRange, KeySpace, prefixRange } from "@quorate/client/foundation";
+import { type KeyRange, KeySpace, prefixRange } from "@quorate/client/internal-api";
 import { castGrpcError } from "./errors.ts";
 import type { IRequestOp, KVClient } from "./services/kv.ts";
 

@@ -6,7 +6,7 @@
 import type { CallOptions } from "./calls.ts";
 import { ClientRuntimeError, STMConflictError } from "./errors.ts";
 import { type ByteSpace, inSpace, type KeyCalls, Range, toBuffer } from "./range.ts";
-import { DeleteBuilder, PutBuilder, SingleRangeBuilder } from "./requests.ts";
+import { DeleteBuilder, PutBuilder, SingleRangeBuilder } from "./request-builders.ts";
 import type {
   ICompare,
   IDeleteRangeRequest,

@@ -1,5 +1,5 @@
 /** Transactions: `client.if("a", "Value", "==", "1").then(client.put("a").value("2")).commit()`. */
-import { oneOf } from "@quorate/client/foundation";
+import { oneOf } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { ClientRuntimeError } from "./errors.ts";
 import { type ByteSpace, type IOperation, inSpace, type KeyCalls, toBuffer } from "./range.ts";

@@ -4,9 +4,9 @@
  */
 import { EventEmitter } from "node:events";
 import { Event, ResponseHeader } from "@quorate/api/messages";
-import { ClosedError, type Receiver, type StoreError, Subscription } from "@quorate/client/foundation";
-import { fromWire } from "./convert.ts";
+import { ClosedError, type Receiver, type StoreError, Subscription } from "@quorate/client/internal-api";
 import { ClientClosedError, castGrpcErrorMessage, EtcdWatchStreamEnded } from "./errors.ts";
+import { fromWire } from "./message-conversion.ts";
 import { type Pool, tell } from "./pool.ts";
 import { type ByteSpace, inSpace, type Rangable, Range, toBuffer } from "./range.ts";
 import type { IKeyValue, IResponseHeader } from "./services/kv.ts";

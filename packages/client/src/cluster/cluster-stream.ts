@@ -3,12 +3,12 @@ import { AGE } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import type { ClientCall, ClientStreamHandler, Metadata, RpcError } from "@quorate/rpc";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
-import { answerError, refusalToRead, refusalToSend, unreadable, verdictOn } from "./answer-error.ts";
-import { AgeChecks, type StreamAge, withMaxAge } from "./bounds.ts";
 import type { Credentials } from "./credentials.ts";
-import type { Member } from "./member.ts";
-import type { Members, Waiter } from "./members.ts";
-import type { Method } from "./methods.ts";
+import { answerError, refusalToRead, refusalToSend, unreadable, verdictOn } from "./error-mapping.ts";
+import type { Member } from "./member-connection.ts";
+import type { Members, Waiter } from "./member-failover.ts";
+import type { Method } from "./rpc-methods.ts";
+import { AgeChecks, type StreamAge, withMaxAge } from "./staleness-bounds.ts";
 
 export interface StreamHandler {
   /** One message of the member, borrowed until return. */

@@ -6,7 +6,7 @@ import { type Answer, FakeMember, FakeWorld } from "../testing/fake-members.ts";
 import { Cluster } from "./cluster.ts";
 import type { IssuedToken, User } from "./credentials.ts";
 import { readEndpoints } from "./endpoints.ts";
-import { leaseLeases, type Method, put, range, rangeStream, status } from "./methods.ts";
+import { leaseLeases, type Method, put, range, rangeStream, status } from "./rpc-methods.ts";
 import type { CallLimits } from "./unary-call.ts";
 
 const [A, B, C] = ["http://a:2379", "http://b:2379", "http://c:2379"] as const;

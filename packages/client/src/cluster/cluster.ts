@@ -1,14 +1,14 @@
 /** Calls to a cluster, whichever of its members answers. */
 import type { Init } from "@quorate/api/messages";
 import { ClosedError } from "../errors.ts";
-import { answerError, refusalToSend } from "./answer-error.ts";
-import { BoundedRead, UNBOUNDED } from "./bounds.ts";
+import type { ClientPlatform } from "./client-platform.ts";
 import { ClusterStream, type StreamHandler, type StreamOptions } from "./cluster-stream.ts";
 import { Credentials, type IssuedToken, type User } from "./credentials.ts";
-import { Members, type MembersOptions } from "./members.ts";
-import { type Method, range } from "./methods.ts";
+import { answerError, refusalToSend } from "./error-mapping.ts";
+import { Members, type MembersOptions } from "./member-failover.ts";
+import { type Method, range } from "./rpc-methods.ts";
+import { BoundedRead, UNBOUNDED } from "./staleness-bounds.ts";
 import { type CallLimits, UnaryCall } from "./unary-call.ts";
-import type { ClientPlatform } from "./world.ts";
 
 export interface ClusterOptions extends MembersOptions {
   readonly user: User | IssuedToken | null;

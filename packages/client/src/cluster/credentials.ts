@@ -4,10 +4,10 @@
  */
 import type { Init } from "@quorate/api/messages";
 import { type Metadata, type RpcError, StatusCode } from "@quorate/rpc";
-import { kindOf, verdictOn } from "./answer-error.ts";
-import { GREETING_MS, HAS_LEADER, type Member } from "./member.ts";
-import { authenticate, type Method } from "./methods.ts";
-import type { ClientPlatform } from "./world.ts";
+import type { ClientPlatform } from "./client-platform.ts";
+import { kindOf, verdictOn } from "./error-mapping.ts";
+import { GREETING_MS, HAS_LEADER, type Member } from "./member-connection.ts";
+import { authenticate, type Method } from "./rpc-methods.ts";
 
 export interface User {
   readonly name: string;

@@ -7,13 +7,13 @@ import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
 import { type ClientCall, type Metadata, RpcError, StatusCode } from "@quorate/rpc";
 import { ClosedError, type StoreError } from "../errors.ts";
-import { answerError, isAloneOnly, isBehind, kindOf, readAnswer, refusalToRead, verdictOn } from "./answer-error.ts";
-import type { BoundedRead } from "./bounds.ts";
+import { type Abortable, listen, stopListening, type WaitLimits } from "./abortable-wait.ts";
 import type { Credentials } from "./credentials.ts";
-import type { Member } from "./member.ts";
-import type { Members, Waiter } from "./members.ts";
-import type { Method } from "./methods.ts";
-import { type Abortable, listen, stopListening, type WaitLimits } from "./waits.ts";
+import { answerError, isAloneOnly, isBehind, kindOf, readAnswer, refusalToRead, verdictOn } from "./error-mapping.ts";
+import type { Member } from "./member-connection.ts";
+import type { Members, Waiter } from "./member-failover.ts";
+import type { Method } from "./rpc-methods.ts";
+import type { BoundedRead } from "./staleness-bounds.ts";
 
 export interface CallLimits extends WaitLimits {
   /** The call may be answered by a member without a leader, from what that member has. */

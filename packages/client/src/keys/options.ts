@@ -4,9 +4,9 @@
  */
 import type { Bound } from "@quorate/api";
 import { parseDurationMs } from "@quorate/platform";
+import { pause } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
-import { pause } from "../cluster/waits.ts";
 import { StoreError } from "../errors.ts";
 
 export interface CallOptions {

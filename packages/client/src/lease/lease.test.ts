@@ -6,7 +6,7 @@ import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import type { ClientCore } from "../core.ts";
 import { LeaseLostError, StoreError } from "../errors.ts";
 import { grantLease, type Lease, type LeaseState } from "./lease.ts";
-import { LeaseKeeper } from "./lease-keeper.ts";
+import { LeaseKeeper } from "./lease-keepalive.ts";
 
 /** A stream as the cluster gives it. The test answers what was sent. */
 class FakeStream {

@@ -10,12 +10,12 @@
  * store has ended for lack of renewal.
  */
 import type { Timer } from "@quorate/platform";
-import { leaseGrant, leaseRevoke } from "../cluster/methods.ts";
+import { leaseGrant, leaseRevoke } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError, LeaseLostError, NotFoundError, StoreError } from "../errors.ts";
 import { atCaller, type CallOptions, type Duration, durationMs, limitsOf } from "../keys/options.ts";
-import type { KeptLease } from "./lease-keeper.ts";
+import type { KeptLease } from "./lease-keepalive.ts";
 
 /**
  * "safe": renewed as planned. "jeopardy": a renewal is overdue, and the lease may still be saved: begin nothing that cannot be

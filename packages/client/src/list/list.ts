@@ -1,6 +1,6 @@
 /** Many keys, all as they were at one revision: page by page, one by one, or in one array; and how many there are. */
 import type { KeyValue } from "@quorate/api/messages";
-import { range } from "../cluster/methods.ts";
+import { range } from "../cluster/rpc-methods.ts";
 import type { ClientCore } from "../core.ts";
 import type { Codec } from "../keys/codec.ts";
 import { Entry } from "../keys/entry.ts";
@@ -14,7 +14,7 @@ import {
   selected,
   selectRequest,
 } from "../txn/operation.ts";
-import { Selection } from "./selection.ts";
+import { Selection } from "./range-reader.ts";
 
 export interface ListOptions extends ReadOptions {
   /** The most keys of a page, which has fewer if their values are large. Default: 1000. */

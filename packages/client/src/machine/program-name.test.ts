@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { machineWorld, scriptNameOf } from "./machine.ts";
+import { machineWorld, scriptNameOf } from "./node-platform.ts";
 
 test("a program is named after its script, and after its project if the script's name says nothing", () => {
   const paths = ["/srv/jobs/report.js", "/srv/billing/dist/index.js", "C:\\shop\\main.mjs", "/app.js", undefined];

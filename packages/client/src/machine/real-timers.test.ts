@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import timers from "node:timers";
-import { machineWorld } from "./machine.ts";
+import { machineWorld } from "./node-platform.ts";
 
 /** What tools for tests replace, and their own functions in its place: nothing fires, and time stands still. */
 const REPLACED = ["setTimeout", "clearTimeout", "setInterval", "setImmediate"] as const;

@@ -17,9 +17,9 @@ import {
 import { type Method, RpcServer } from "@quorate/rpc";
 import { without } from "../../../../tests/harness/programs.ts";
 import { CertificateMaker } from "../../../server/src/testing/certificates.ts";
-import { authStatus, put } from "../cluster/methods.ts";
+import { authStatus, put } from "../cluster/rpc-methods.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
-import { machineWorld, type TlsOptions } from "./machine.ts";
+import { machineWorld, type TlsOptions } from "./node-platform.ts";
 
 describe("TLS", { skip: without("openssl") }, () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-client-tls-"));

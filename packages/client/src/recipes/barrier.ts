@@ -21,7 +21,7 @@ import {
   untilChanged,
   type WaitOptions,
   withPatience,
-} from "./patience.ts";
+} from "./timeouts-and-retries.ts";
 
 /**
  * A barrier that one process holds, and all others wait at until it is released.

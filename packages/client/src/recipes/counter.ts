@@ -11,6 +11,7 @@
  * Writers may have different second keys, as those of earlier releases do: each only asks whether its own write came first.
  */
 
+import { pauseAfter } from "../compare-and-swap.ts";
 import { AccessError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import type { Codec } from "../keys/codec.ts";
@@ -19,8 +20,7 @@ import { type Duration, durationMs, type ReadOptions, upToDate } from "../keys/o
 import type { Store } from "../store.ts";
 import { compare } from "../txn/condition.ts";
 import { get, put } from "../txn/operation.ts";
-import { pauseAfter } from "../update.ts";
-import { pause, uniqueText, type WaitOptions, withinTimeout, withPatience } from "./patience.ts";
+import { pause, uniqueText, type WaitOptions, withinTimeout, withPatience } from "./timeouts-and-retries.ts";
 
 /**
  * A counter under the key `name`, 0 if there is none yet. The number is stored as text, "42", for everybody to read; the key

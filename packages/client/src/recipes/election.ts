@@ -3,16 +3,16 @@
  * `concurrency.Election` of etcd's Go client, or `etcdctl elect`. `whileLeader` is for work that the leader alone does.
  */
 
-import { listen, stopListening } from "../cluster/waits.ts";
+import { listen, stopListening } from "../cluster/abortable-wait.ts";
 import { CompactedError, LeaseLostError } from "../errors.ts";
 import { type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import { type CallOptions, type Duration, type ReadOptions, upToDate } from "../keys/options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
-import { Hold, type HoldOptions, prefixOf, takeTurn } from "./hold.ts";
-import type { Ahead, Place } from "./line.ts";
-import { isPassing, type SharedLeaseOptions, steadily } from "./patience.ts";
+import { Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
+import { isPassing, type SharedLeaseOptions, steadily } from "./timeouts-and-retries.ts";
+import type { Ahead, Place } from "./wait-queue.ts";
 
 /** With `lease` and `ttl` as its candidates have them that do not say. */
 export interface ElectionOptions<Value> extends SharedLeaseOptions {

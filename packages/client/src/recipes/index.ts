@@ -20,9 +20,7 @@ export {
   type FlagValue,
   featureFlags,
   type Rollout,
-} from "./flags.ts";
-export type { Hold, HoldOptions } from "./hold.ts";
-export type { Ahead } from "./line.ts";
+} from "./feature-flags.ts";
 export {
   acquire,
   type Lock,
@@ -34,6 +32,7 @@ export {
   tryLock,
   writeLock,
 } from "./lock.ts";
+export type { Hold, HoldOptions } from "./lock-holder.ts";
 export {
   type Instance,
   type JoinOptions,
@@ -46,7 +45,8 @@ export {
   watchGroup,
   watchService,
 } from "./membership.ts";
-export { type LastRun, type OncePerResult, oncePer } from "./once-per.ts";
-export type { SharedLeaseOptions, WaitOptions } from "./patience.ts";
+export { type LastRun, type OncePerResult, oncePer } from "./once-per-period.ts";
 export { type AddOptions, priorityQueue, type Queue, type QueueItem, queue } from "./queue.ts";
 export type { Registration } from "./registration.ts";
+export type { SharedLeaseOptions, WaitOptions } from "./timeouts-and-retries.ts";
+export type { Ahead } from "./wait-queue.ts";

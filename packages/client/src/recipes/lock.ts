@@ -5,8 +5,8 @@
  */
 import { text } from "../keys/codec.ts";
 import type { Store } from "../store.ts";
-import { Hold, type HoldOptions, type Line, prefixOf, takeTurn, tryTurn } from "./hold.ts";
-import type { Place } from "./line.ts";
+import { Hold, type HoldOptions, type Line, prefixOf, takeTurn, tryTurn } from "./lock-holder.ts";
+import type { Place } from "./wait-queue.ts";
 
 export interface LockOptions extends HoldOptions {
   /** What those who wait see of this holder, such as its host and the time. Default: "". */

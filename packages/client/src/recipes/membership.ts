@@ -9,8 +9,8 @@ import type { Entry } from "../keys/entry.ts";
 import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
-import { pause, type SharedLeaseOptions, uniqueText, withPatience } from "./patience.ts";
 import { Registration } from "./registration.ts";
+import { pause, type SharedLeaseOptions, uniqueText, withPatience } from "./timeouts-and-retries.ts";
 
 export interface JoinOptions<Data> extends SharedLeaseOptions, CallOptions {
   /** What the others know this process by. A second process with the same id takes the place of the first. Default: a new one. */

@@ -18,7 +18,7 @@ import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { absent, unchangedSince } from "../txn/condition.ts";
 import { get, type Operation, put, remove, type TypedKey } from "../txn/operation.ts";
-import { joinLine, type Place } from "./line.ts";
+import { HELD, QueueFront, type QueueOrder, QueueReturns, TAKEN } from "./queue-maintenance.ts";
 import {
   endLease,
   leaseFor,
@@ -29,8 +29,8 @@ import {
   type WaitOptions,
   withinTimeout,
   withPatience,
-} from "./patience.ts";
-import { HELD, QueueFront, type QueueOrder, QueueReturns, TAKEN } from "./queue-upkeep.ts";
+} from "./timeouts-and-retries.ts";
+import { joinLine, type Place } from "./wait-queue.ts";
 
 export interface AddOptions extends CallOptions {
   /** For a priority queue: from 0, which comes first, to 65535. Default: 0. */

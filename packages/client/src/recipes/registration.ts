@@ -6,14 +6,21 @@
  * The object holds what the store should say, and one loop at a time writes that until the store has confirmed it. Each write
  * replaces only what was seen last, so one that was held up on its way cannot undo a newer one.
  */
-import { type Abortable, listen, stopListening } from "../cluster/waits.ts";
+import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import type { CallOptions } from "../keys/options.ts";
 import type { Lease, LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { get, put, remove, type TypedKey } from "../txn/operation.ts";
-import { endLease, leaseFor, lifeOn, type SharedLeaseOptions, steadily, withinTimeout } from "./patience.ts";
+import {
+  endLease,
+  leaseFor,
+  lifeOn,
+  type SharedLeaseOptions,
+  steadily,
+  withinTimeout,
+} from "./timeouts-and-retries.ts";
 
 /** What a process tells others of itself while it lives. Made by `joinGroup` and `registerService`. */
 export class Registration<Value> {

@@ -8,9 +8,9 @@
  */
 import type { Event as EventMessage } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
-import { range } from "../cluster/methods.ts";
+import { type Abortable, listen, stopListening, Wait } from "../cluster/abortable-wait.ts";
+import { range } from "../cluster/rpc-methods.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
-import { type Abortable, listen, stopListening, Wait } from "../cluster/waits.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
@@ -25,7 +25,7 @@ import {
   durationMs,
   limitsOf,
 } from "../keys/options.ts";
-import { type Changes, Feed, type FeedReceiver } from "../watch/feed.ts";
+import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.ts";
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
 export interface ReplicaOptions {

@@ -9,9 +9,9 @@ import type { Timer, Timers } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { type Method as RpcMethod, RpcServer, type ServerCall } from "@quorate/rpc";
 import { FakeSocket } from "@quorate/rpc/testing";
+import type { ClientPlatform } from "../cluster/client-platform.ts";
 import type { Endpoint } from "../cluster/endpoints.ts";
-import * as methods from "../cluster/methods.ts";
-import type { ClientPlatform } from "../cluster/world.ts";
+import * as methods from "../cluster/rpc-methods.ts";
 
 /**
  * What a member does with a call: answers with a message or with bytes as they are, refuses it, keeps it for ever, or loses the

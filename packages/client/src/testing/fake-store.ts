@@ -1,12 +1,12 @@
 /** Stores without members, for tests of what reads, watches and waits. */
 import type { Init, KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
-import type { Method } from "../cluster/methods.ts";
+import type { Method } from "../cluster/rpc-methods.ts";
 import type { ClientCore } from "../core.ts";
 import { UnknownOutcomeError } from "../errors.ts";
 import { KeySpace } from "../keys/key-space.ts";
 import { Lease } from "../lease/lease.ts";
-import { joinLine, type LineOptions, type Place } from "../recipes/line.ts";
+import { joinLine, type LineOptions, type Place } from "../recipes/wait-queue.ts";
 import { Store } from "../store.ts";
 import { WatchStreams } from "../watch/watch-streams.ts";
 import { FakeCluster, type Faults } from "./fake-cluster.ts";

@@ -1,9 +1,9 @@
 /** Transactions: conditions, and what is done if all of them hold, or if one does not. All of it happens at one revision. */
 import type { Init, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
-import { kindOf } from "../cluster/answer-error.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { txn } from "../cluster/methods.ts";
+import { kindOf } from "../cluster/error-mapping.ts";
+import { txn } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import { StoreError } from "../errors.ts";
 import type { KeySpace } from "../keys/key-space.ts";

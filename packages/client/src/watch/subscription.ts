@@ -13,8 +13,8 @@
  */
 import { watchCancelReasons } from "@quorate/api";
 import type { Event, Init, ResponseHeader, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
-import { UNBOUNDED } from "../cluster/bounds.ts";
-import { range } from "../cluster/methods.ts";
+import { range } from "../cluster/rpc-methods.ts";
+import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import { AccessError, CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
 import type { Subscriber, Watcher, WatchStreams } from "./watch-streams.ts";

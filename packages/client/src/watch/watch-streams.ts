@@ -11,10 +11,10 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
+import { pauseWithin } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
-import { status, watch } from "../cluster/methods.ts";
-import { pauseWithin } from "../cluster/waits.ts";
+import { status, watch } from "../cluster/rpc-methods.ts";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
 
 export class WatchStreams {

@@ -5,15 +5,15 @@
  */
 
 import type { Event as EventMessage } from "@quorate/api/messages";
+import { type Abortable, listen, stopListening, Wait } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { type Abortable, listen, stopListening, Wait } from "../cluster/waits.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
 import { Entry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
 import { boundOf, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
-import { type Changes, Feed } from "./feed.ts";
+import { type Changes, Feed } from "./resyncing-feed.ts";
 
 export interface WatchOptions {
   /**

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RangeRequest, ResponseOp, TxnRequest, WatchResponse } from "@quorate/api/messages";
-import { fromWire, toWire } from "./convert.ts";
+import { fromWire, toWire } from "./message-conversion.ts";
 
 test("numbers may be given as text, and enums by name or number", () => {
   const given = { key: Buffer.from("a"), limit: "5", revision: 7, sort_order: "Descend", sort_target: 3 };

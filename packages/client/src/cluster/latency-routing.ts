@@ -11,9 +11,9 @@
 
 import { Backoff, NO_BYTES, type Timer } from "@quorate/platform";
 import { StatusCode } from "@quorate/rpc";
+import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
-import { HEALTH, Member } from "./member.ts";
-import type { ClientPlatform } from "./world.ts";
+import { HEALTH, Member } from "./member-connection.ts";
 
 const PAUSE_MS_MAX = 60_000;
 const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });

@@ -4,11 +4,11 @@
  * gets no calls unless it is that member, by its ids, and knows the {@link Mark} of this client.
  */
 import type { Clock, Random } from "@quorate/platform";
+import type { ClientPlatform } from "./client-platform.ts";
 import type { Credentials } from "./credentials.ts";
 import { type Endpoint, isOfThisMachine } from "./endpoints.ts";
-import type { Member } from "./member.ts";
-import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./methods.ts";
-import type { ClientPlatform } from "./world.ts";
+import type { Member } from "./member-connection.ts";
+import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./rpc-methods.ts";
 
 /** The member that has answered at an address. Its ids are 0n for etcd before 3.5. */
 export interface Identity {

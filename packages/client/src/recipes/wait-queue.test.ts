@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { carryOut } from "../testing/fake-cluster.ts";
 import { FakeLine } from "../testing/fake-store.ts";
-import { joinLine, type Place } from "./line.ts";
+import { joinLine, type Place } from "./wait-queue.ts";
 
 test("places have their turn in the order in which they came, and each watches only the one before", async () => {
   const line = new FakeLine();

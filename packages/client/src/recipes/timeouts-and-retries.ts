@@ -1,5 +1,5 @@
 /** How long a recipe lives and waits: by its lease, and until its caller has had enough. */
-import { listen, pause as pauseWith, stopListening } from "../cluster/waits.ts";
+import { listen, pause as pauseWith, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
 import type { KeySelection } from "../keys/key-space.ts";
 import { atCaller, type Duration, durationMs } from "../keys/options.ts";

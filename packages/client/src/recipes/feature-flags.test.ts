@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { FakeStore } from "../testing/fake-store.ts";
-import { featureFlags, shareOf } from "./flags.ts";
+import { featureFlags, shareOf } from "./feature-flags.ts";
 
 const DEFAULTS = { dark: false, size: 20, theme: "light" };
 

@@ -6,7 +6,7 @@ import { LeaseKeepAliveResponse } from "@quorate/api/messages";
 import { Backoff, type Timer } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
-import { leaseKeepAlive } from "../cluster/methods.ts";
+import { leaseKeepAlive } from "../cluster/rpc-methods.ts";
 import { ClosedError, type StoreError } from "../errors.ts";
 
 /** A lease that wants to be renewed. */

@@ -1,7 +1,7 @@
 /**
  * Knows which member serves this client. All calls go to one member, until its connection is lost, it loses its leader, or it no
  * longer accepts the client's token. Calls wait meanwhile, each until its own deadline. A client that prefers near members also moves
- * while it is served (nearness.ts). Reads that need no leader do not wait: they try the member that was left, if that still answers.
+ * while it is served (latency-routing.ts). Reads that need no leader do not wait: they try the member that was left, if that still answers.
  *
  *              somebody needs a member             ready                   token refused
  *     idle ────────────────────────────▶ searching ─────▶ serving ─────────────────────────▶ renewing
@@ -15,17 +15,17 @@
 import { Backoff, type Timer } from "@quorate/platform";
 import type { Metadata, RpcError } from "@quorate/rpc";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
-import { answerError, isAloneOnly, isBehind } from "./answer-error.ts";
-import type { Seen } from "./bounds.ts";
+import { pauseWithin } from "./abortable-wait.ts";
+import type { ClientPlatform } from "./client-platform.ts";
 import { type Credentials, isLoginRefused } from "./credentials.ts";
-import { Directory, Mark } from "./directory.ts";
+import { Directory, Mark } from "./endpoint-directory.ts";
 import { type Endpoint, readEndpoints } from "./endpoints.ts";
-import type { Member } from "./member.ts";
-import { memberList } from "./methods.ts";
-import { Nearness, type NearnessOwner } from "./nearness.ts";
-import { Search, type SearchOwner } from "./search.ts";
-import { pauseWithin } from "./waits.ts";
-import type { ClientPlatform } from "./world.ts";
+import { answerError, isAloneOnly, isBehind } from "./error-mapping.ts";
+import { Nearness, type NearnessOwner } from "./latency-routing.ts";
+import type { Member } from "./member-connection.ts";
+import { Search, type SearchOwner } from "./member-search.ts";
+import { memberList } from "./rpc-methods.ts";
+import type { Seen } from "./staleness-bounds.ts";
 
 /** How old the list of members may become while one serves. `quorate cluster resize` keeps the last old member for longer than this. */
 const LIST_AGE_MS = 5_000;

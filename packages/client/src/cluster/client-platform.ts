@@ -1,4 +1,4 @@
-/** What this package uses of the machine. machine/machine.ts has the real one; tests and the simulator pass their own. */
+/** What this package uses of the machine. machine/node-platform.ts has the real one; tests and the simulator pass their own. */
 import type { Duplex } from "node:stream";
 import type { Clock, Random, Timers } from "@quorate/platform";
 import type { Endpoint } from "./endpoints.ts";

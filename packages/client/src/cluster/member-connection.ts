@@ -6,10 +6,10 @@ import { Duplex } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
 import { NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
-import { connectionProblem, kindOf, readAnswer, verdictOn } from "./answer-error.ts";
+import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
-import { authStatus, type Method, status } from "./methods.ts";
-import type { ClientPlatform } from "./world.ts";
+import { connectionProblem, kindOf, readAnswer, verdictOn } from "./error-mapping.ts";
+import { authStatus, type Method, status } from "./rpc-methods.ts";
 
 /** etcd ends the connection of a client that pings more often than every 5 s. */
 const SILENCE_MS = 5_500;
@@ -28,7 +28,7 @@ export class Member {
   isLost = false;
   /** The newest revision that it has told. */
   revision = 0;
-  /** It has answered without its age, as etcd and earlier releases do (bounds.ts). */
+  /** It has answered without its age, as etcd and earlier releases do (staleness-bounds.ts). */
   ignoresBounds = false;
   readonly pulse: Pulse;
   readonly #world: ClientPlatform;

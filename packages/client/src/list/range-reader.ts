@@ -11,12 +11,12 @@ import {
   RangeStreamResponse,
   type ResponseHeader,
 } from "@quorate/api/messages";
-import { UNBOUNDED } from "../cluster/bounds.ts";
+import { Wait } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
-import { range, rangeStream } from "../cluster/methods.ts";
+import { range, rangeStream } from "../cluster/rpc-methods.ts";
+import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
-import { Wait } from "../cluster/waits.ts";
 import { CompactedError, StoreError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
 import { Deadline, type ReadOptions, readLimitsOf } from "../keys/options.ts";

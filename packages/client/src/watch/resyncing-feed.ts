@@ -8,10 +8,10 @@
 import { type Bound, keyAfter } from "@quorate/api";
 import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
-import { answerError } from "../cluster/answer-error.ts";
-import { futureRevision, UNBOUNDED } from "../cluster/bounds.ts";
-import { range } from "../cluster/methods.ts";
-import { pause } from "../cluster/waits.ts";
+import { pause } from "../cluster/abortable-wait.ts";
+import { answerError } from "../cluster/error-mapping.ts";
+import { range } from "../cluster/rpc-methods.ts";
+import { futureRevision, UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import type { ClientCore } from "../core.ts";
 import { CompactedError, type StoreError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";

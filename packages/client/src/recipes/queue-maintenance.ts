@@ -7,7 +7,7 @@ import { upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
 import { absent, unchangedSince } from "../txn/condition.ts";
 import { put, remove } from "../txn/operation.ts";
-import { lifeOn, pause, steadily } from "./patience.ts";
+import { lifeOn, pause, steadily } from "./timeouts-and-retries.ts";
 
 export type QueueOrder = "created" | "key";
 

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { UnavailableError } from "../errors.ts";
 import { FakeLine } from "../testing/fake-store.ts";
-import type { Ahead } from "./line.ts";
 import { lock, tryLock } from "./lock.ts";
+import type { Ahead } from "./wait-queue.ts";
 
 test("a lock without a name is refused, and not shared by all who forgot theirs", async () => {
   for (const name of ["", undefined, null, 7]) {

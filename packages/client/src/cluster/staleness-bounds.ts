@@ -6,10 +6,10 @@ import { AGE, type Bound, ERRORS, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import { type Init, RangeRequest, type RangeResponse } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
 import { type Metadata, RpcError, StatusCode } from "@quorate/rpc";
-import { kindOf } from "./answer-error.ts";
-import type { Member } from "./member.ts";
-import { range } from "./methods.ts";
-import type { ClientPlatform } from "./world.ts";
+import type { ClientPlatform } from "./client-platform.ts";
+import { kindOf } from "./error-mapping.ts";
+import type { Member } from "./member-connection.ts";
+import { range } from "./rpc-methods.ts";
 
 export const UNBOUNDED: Bound = { maxAgeMs: Number.POSITIVE_INFINITY, minRevision: 0 };
 

@@ -4,7 +4,7 @@
  *     client.get("a").string()                    client.put("a").value("1")
  *     client.getAll().prefix("a/").keys()         client.delete().prefix("a/")
  */
-import { oneOf } from "@quorate/client/foundation";
+import { oneOf } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { type ByteSpace, type IOperation, inSpace, type KeyCalls, type Rangable, Range, toBuffer } from "./range.ts";
 import {

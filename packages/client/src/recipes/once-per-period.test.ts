@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeLine } from "../testing/fake-store.ts";
-import { oncePer, periodAt } from "./once-per.ts";
+import { oncePer, periodAt } from "./once-per-period.ts";
 
 const HOUR_MS = 3_600_000;
 

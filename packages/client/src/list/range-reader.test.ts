@@ -6,7 +6,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
 import { prefixRange } from "../keys/key-space.ts";
-import { Selection } from "./selection.ts";
+import { Selection } from "./range-reader.ts";
 
 const ALL = Array.from({ length: 1000 }, (_, i) => String(i).padStart(4, "0"));
 const REVISION = 9;

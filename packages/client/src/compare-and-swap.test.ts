@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
-import type { Method } from "./cluster/methods.ts";
+import type { Method } from "./cluster/rpc-methods.ts";
 import type { ClientCore } from "./core.ts";
 import { TimeoutError, UnknownOutcomeError } from "./errors.ts";
 import { Key } from "./key.ts";

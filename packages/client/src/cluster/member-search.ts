@@ -4,11 +4,11 @@
  * long as somebody needs a member. The first member that is ready wins, and the other attempts are dropped.
  */
 import type { Timer } from "@quorate/platform";
-import { ConnectionProblem } from "./answer-error.ts";
+import { pauseWithin } from "./abortable-wait.ts";
+import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
-import { Member } from "./member.ts";
-import { pauseWithin } from "./waits.ts";
-import type { ClientPlatform } from "./world.ts";
+import { ConnectionProblem } from "./error-mapping.ts";
+import { Member } from "./member-connection.ts";
 
 const NEXT_ATTEMPT_MS = 250;
 

@@ -5,8 +5,15 @@ import { type CallOptions, type Duration, durationMs } from "../keys/options.ts"
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
-import { type Ahead, joinLine, Lookout, type Place } from "./line.ts";
-import { isPassing, type SharedLeaseOptions, steadily, TTL, type WaitOptions, withPatience } from "./patience.ts";
+import {
+  isPassing,
+  type SharedLeaseOptions,
+  steadily,
+  TTL,
+  type WaitOptions,
+  withPatience,
+} from "./timeouts-and-retries.ts";
+import { type Ahead, joinLine, Lookout, type Place } from "./wait-queue.ts";
 
 /** The others wait for a holder that is no longer heard of until its lease has ended. */
 export interface HoldOptions extends WaitOptions, SharedLeaseOptions {

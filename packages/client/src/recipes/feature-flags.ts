@@ -7,7 +7,7 @@
  *     flags/dark-mode    true
  *     flags/checkout     {"value":"new","percent":25}
  */
-import { type Abortable, listen, stopListening } from "../cluster/waits.ts";
+import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, TimeoutError } from "../errors.ts";
 import { type Codec, json } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
@@ -15,7 +15,7 @@ import { type CallOptions, upToDate } from "../keys/options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { Reader } from "../watch/watch.ts";
-import { lifeOn, pause, withinTimeout } from "./patience.ts";
+import { lifeOn, pause, withinTimeout } from "./timeouts-and-retries.ts";
 
 export interface FlagsOptions {
   /** Ends the updates. */

@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { RpcError, StatusCode } from "@quorate/rpc";
 import * as errors from "../errors.ts";
-import { answerError, ConnectionProblem, connectionProblem, verdictOn } from "./answer-error.ts";
 import { readEndpoints } from "./endpoints.ts";
+import { answerError, ConnectionProblem, connectionProblem, verdictOn } from "./error-mapping.ts";
 
 function etcdError(kind: ErrorKind): RpcError {
   return new RpcError(ERRORS[kind].code, ERRORS[kind].message);

@@ -4,8 +4,8 @@
  */
 import { connect as connectTcp, type NetConnectOpts, Socket } from "node:net";
 import { Duplex } from "node:stream";
+import type { ClientPlatform } from "../cluster/client-platform.ts";
 import type { Endpoint } from "../cluster/endpoints.ts";
-import type { ClientPlatform } from "../cluster/world.ts";
 import { REAL_TIMERS } from "./real-timers.ts";
 import { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 

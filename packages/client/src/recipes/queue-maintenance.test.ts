@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeStore } from "../testing/fake-store.ts";
-import { QueueFront } from "./queue-upkeep.ts";
+import { QueueFront } from "./queue-maintenance.ts";
 
 test("the front of a queue is that of the store, however much is added, taken, compacted or cut off", async () => {
   for (let seed = 1; seed <= 5; seed++) {

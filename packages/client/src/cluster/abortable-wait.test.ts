@@ -4,9 +4,9 @@ import { test } from "node:test";
 import { barrier, counter, featureFlags, lock, queue, whileLeader } from "../recipes/index.ts";
 import { storeOn } from "../store.ts";
 import { FakeWorld } from "../testing/fake-members.ts";
+import { pause } from "./abortable-wait.ts";
 import { Cluster } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
-import { pause } from "./waits.ts";
 
 test("a signal has one listener, whatever a program gives it to, and none when that has ended", async () => {
   const world = new FakeWorld();

@@ -12,16 +12,16 @@
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, RangeRequest, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { Backoff, NO_BYTES } from "@quorate/platform";
-import { txn } from "../cluster/methods.ts";
+import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
+import { txn } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
-import { type Abortable, listen, stopListening } from "../cluster/waits.ts";
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { bytes } from "../keys/codec.ts";
 import { type CallOptions, limitsOf, upToDate } from "../keys/options.ts";
 import { type Lease, timely } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
-import { pause, steadily, untilChanged, withPatience } from "./patience.ts";
+import { pause, steadily, untilChanged, withPatience } from "./timeouts-and-retries.ts";
 
 export interface LineOptions extends CallOptions {
   /** The keys that have to go first if they were created before, by their prefix. Default: all of the line. */

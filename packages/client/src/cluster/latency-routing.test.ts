@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { FakeMember, FakeWorld } from "../testing/fake-members.ts";
 import { Cluster } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
-import { put, range } from "./methods.ts";
+import { put, range } from "./rpc-methods.ts";
 
 /** A client, and members with these round trips, of which it is given the first `givenCount`. */
 function setUp(tripsMs: readonly number[], { givenCount = tripsMs.length, prefersNear = true } = {}) {

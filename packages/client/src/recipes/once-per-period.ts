@@ -20,7 +20,7 @@ import { type CallOptions, type Duration, durationMs, upToDate } from "../keys/o
 import type { Store } from "../store.ts";
 import { put } from "../txn/operation.ts";
 import { type Lock, type LockOptions, lock } from "./lock.ts";
-import { steadily, withinTimeout } from "./patience.ts";
+import { steadily, withinTimeout } from "./timeouts-and-retries.ts";
 
 /** The last time that the work was done. Times are texts such as "2026-12-24T02:00:00.000Z". */
 export interface LastRun {
