@@ -2,12 +2,10 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
-import net from "node:net";
 import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
 import { DirectoryLock, isLockName } from "./directory-lock.ts";
-import { EarlierLock } from "./testing/earlier-lock.ts";
 
 const HOLDER = path.join(import.meta.dirname, "testing/lock-holder.ts");
 const root = fs.mkdtempSync(path.join(os.tmpdir(), "quorate-lock-"));
@@ -26,8 +24,8 @@ interface Starter {
   line(): Promise<string>;
 }
 
-function start(directory: string, release: "this" | "earlier" = "this"): Starter {
-  const child = spawn(process.execPath, [HOLDER, directory, release], { stdio: ["pipe", "pipe", "inherit"] });
+function start(directory: string): Starter {
+  const child = spawn(process.execPath, [HOLDER, directory], { stdio: ["pipe", "pipe", "inherit"] });
   const lines: string[] = [];
   const waiting: ((line: string) => void)[] = [];
   let rest = "";
@@ -72,7 +70,7 @@ test("a directory is locked once; after release it can be locked again", async (
   assert.deepEqual(fs.readdirSync(directory), ["lock"]);
 });
 
-test("a directory with a path longer than a socket's can be locked", async () => {
+test("a directory with a long path can be locked", async () => {
   const directory = `${newDirectory()}/${"deep".repeat(40)}`;
   fs.mkdirSync(directory);
   const lock = await DirectoryLock.acquire(directory);
@@ -84,16 +82,12 @@ test("locking and releasing leaves no open file behind", async () => {
   const directory = newDirectory();
   if (!fs.existsSync("/proc/self/fd")) return;
   const opened = (): number => fs.readdirSync("/proc/self/fd").length;
-  // Sockets of earlier tests may still be closing, hence "not more".
-  await new Promise((resolve) => setTimeout(resolve, 50));
   const before = opened();
   for (let i = 0; i < 5; i++) {
     const lock = await DirectoryLock.acquire(directory);
     await assert.rejects(DirectoryLock.acquire(directory));
     lock.release();
   }
-  const deadline = performance.now() + 60_000;
-  while (opened() > before && performance.now() < deadline) await new Promise((resolve) => setTimeout(resolve, 10));
   assert.ok(opened() <= before, `${opened()} instead of ${before}`);
 });
 
@@ -131,21 +125,6 @@ test("of several processes that start concurrently exactly one gets the lock, ev
   }
   const lock = await DirectoryLock.acquire(directory);
   lock.release();
-});
-
-test("a killed process's directory can be locked even if the event loop stalls for seconds", {
-  timeout: 20_000,
-}, async (t) => {
-  const directory = newDirectory();
-  fs.writeFileSync(`${directory}/lock.1000000000000000`, "");
-  const { connect } = net;
-  t.mock.method(net, "connect", (socketPath: string) => {
-    process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500));
-    return connect(socketPath);
-  });
-  // From here on, timers fire before the connect result is delivered.
-  await new Promise((resolve) => setImmediate(resolve));
-  (await DirectoryLock.acquire(directory)).release();
 });
 
 test("the lock's files are plain files for the owner alone, which any tool can copy", async () => {
@@ -223,46 +202,4 @@ test("links that others have left under the lock's names are not followed", asyn
   const lock = await DirectoryLock.acquire(directory);
   lock.release();
   assert.equal(fs.readFileSync(victim, "utf8"), "precious");
-});
-
-test("a directory held by a pre-0.1.0 build cannot be locked until that process exits", async () => {
-  const directory = newDirectory();
-  const earlier = start(directory, "earlier");
-  await earlier.line();
-  earlier.child.stdin!.write("go\n");
-  assert.equal(await earlier.line(), "held");
-  await assert.rejects(DirectoryLock.acquire(directory), new RegExp(`in use by process ${earlier.child.pid}$`));
-  earlier.child.kill("SIGSTOP");
-  await assert.rejects(DirectoryLock.acquire(directory), /in use by process unknown/);
-  await kill(earlier.child);
-  const lock = await DirectoryLock.acquire(directory);
-  for (const name of fs.readdirSync(directory)) assert.ok(fs.lstatSync(`${directory}/${name}`).isFile(), name);
-  lock.release();
-});
-
-test("a pre-0.1.0 build cannot lock a held directory, leaves no socket, and succeeds after the release", async () => {
-  const directory = newDirectory();
-  const lock = await DirectoryLock.acquire(directory);
-  const names = fs.readdirSync(directory);
-  await assert.rejects(EarlierLock.acquire(directory), { kind: "DirectoryLock" });
-  assert.deepEqual(fs.readdirSync(directory), names);
-  lock.release();
-  const earlier = await EarlierLock.acquire(directory);
-  earlier.release();
-});
-
-test("this release and a pre-0.1.0 build that start concurrently never both get the lock", async () => {
-  const directory = newDirectory();
-  for (let round = 0; round < 5; round++) {
-    const starters = [start(directory), start(directory, "earlier"), start(directory, "earlier")];
-    try {
-      for (const starter of starters) assert.equal(await starter.line(), "ready");
-      for (const starter of starters) starter.child.stdin!.write("go\n");
-      const answers = await Promise.all(starters.map((starter) => starter.line()));
-      assert.ok(answers.filter((answer) => answer === "held").length <= 1, answers.join(" | "));
-    } finally {
-      for (const starter of starters) await kill(starter.child);
-    }
-    for (const name of fs.readdirSync(directory)) fs.rmSync(`${directory}/${name}`);
-  }
 });
