@@ -11,7 +11,7 @@ export {
   isConversionUnfinished,
 } from "./directory/etcd-conversion.ts";
 export type { Files } from "./directory/file-operations.ts";
-export { asideDirectoryOf, layoutProblem, needsSwap } from "./directory/in-place-swap.ts";
+export { layoutProblem, needsSwap, quarantineDirectoryOf } from "./directory/in-place-swap.ts";
 export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
 export { readMarker, removeMarker, writeMarker } from "./directory/markers.ts";

@@ -15,12 +15,12 @@ interface WitnessOptions {
 }
 
 /** Far more than the members of one cluster. */
-const HEARD_MAX = 24;
+const CLAIMED_URLS_MAX = 24;
 
 export class MoveWitness {
   readonly #options: WitnessOptions;
   /** The new URLs of the members that have asked, by their IDs. Members that move at the same time find each other by these. */
-  readonly #heard = new Map<string, string>();
+  readonly #claimedUrls = new Map<string, string>();
 
   constructor(options: WitnessOptions) {
     this.#options = options;
@@ -29,7 +29,7 @@ export class MoveWitness {
   /** Peer URLs at which other members have claimed to be. */
   get newUrls(): string[] {
     const recorded = Object.values(this.#options.identity.record.others).map(({ peerUrl }) => peerUrl);
-    return [...new Set([...this.#heard.values(), ...recorded.slice(-HEARD_MAX)])];
+    return [...new Set([...this.#claimedUrls.values(), ...recorded.slice(-CLAIMED_URLS_MAX)])];
   }
 
   /** `mover` belongs to this member's cluster and history. */
@@ -38,8 +38,8 @@ export class MoveWitness {
     const members = member()
       .state.membership.members()
       .map(({ id, isLearner, peerUrls }) => ({ id: idText(id), isLearner, peerUrls }));
-    if (this.#heard.size < HEARD_MAX || this.#heard.has(mover.memberId))
-      this.#heard.set(mover.memberId, mover.claim.peerUrl);
+    if (this.#claimedUrls.size < CLAIMED_URLS_MAX || this.#claimedUrls.has(mover.memberId))
+      this.#claimedUrls.set(mover.memberId, mover.claim.peerUrl);
     const finding = await this.#find(mover, request);
     return { finding, number: identity.record.others[mover.memberId]?.number ?? 0, members, newUrls: this.newUrls };
   }

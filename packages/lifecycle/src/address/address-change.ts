@@ -17,7 +17,7 @@ import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff, sleep } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { duplicateOf, type IdentityMonitor } from "../identity/identity-monitor.ts";
-import type { MoveFinding, MoveRequest, Seat } from "../identity/identity-protocol.ts";
+import type { MemberEntry, MoveFinding, MoveRequest } from "../identity/identity-protocol.ts";
 import type { MemberIdentity, MoveStage } from "../identity/member-identity.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 
@@ -44,7 +44,7 @@ export interface MoveOptions {
 }
 
 /** What the members have said in one round. */
-interface Survey {
+interface WitnessResults {
   /** By the ID of the witness. */
   readonly findings: ReadonlyMap<string, MoveFinding>;
   /** The highest number that a witness has recorded for this member. */
@@ -53,7 +53,7 @@ interface Survey {
 
 /** A witness connects, shakes hands and asks at the old URL before it answers. */
 const WITNESS_ROUND_TRIPS = 5;
-const SURVEY_BACKOFF = new Backoff({ minMs: 100, maxMs: 1000 });
+const QUERY_BACKOFF = new Backoff({ minMs: 100, maxMs: 1000 });
 /** Far more than the members of one cluster. */
 const LEARNED_URLS_MAX = 64;
 /** Nothing listens at this port. A member is listed there for a moment if it swaps addresses with another. */
@@ -84,13 +84,13 @@ export class Move {
   readonly #options: MoveOptions;
   readonly #learnedUrls = new Set<string>();
   /** The newest member list that is known, and the index of the entry up to which it counts. */
-  #seats: readonly Seat[];
-  #seatsIndex: number;
+  #members: readonly MemberEntry[];
+  #membersIndex: number;
 
   constructor(options: MoveOptions) {
     this.#options = options;
-    this.#seats = options.members.map(({ id, isLearner, peerUrls }) => ({ id: idText(id), isLearner, peerUrls }));
-    this.#seatsIndex = options.member.consensus.lastEntry.index;
+    this.#members = options.members.map(({ id, isLearner, peerUrls }) => ({ id: idText(id), isLearner, peerUrls }));
+    this.#membersIndex = options.member.consensus.lastEntry.index;
   }
 
   /** Call before the member starts. Resolves with why it must not start; otherwise with null, also if it is ending. */
@@ -114,15 +114,17 @@ export class Move {
       identity.record.incarnation?.peerUrl === identity.peerUrl && identity.record.incarnation.stage === "claimed";
     for (let roundCount = 1; !isEnding(); roundCount++) {
       const step = isClaimed() ? "record" : "look";
-      const { findings, number } = await (step === "look" ? this.#look(oldUrls) : this.#survey({ step }));
+      const { findings, number } = await (step === "look"
+        ? this.#probeOldUrls(oldUrls)
+        : this.#queryWitnesses({ step }));
       if (isEnding()) break;
-      const refusal = this.#refusalBy(findings);
+      const refusal = this.#rejectionFrom(findings);
       if (refusal !== null) return refusal;
-      const lack = this.#lackText(findings, step === "look" ? "absent" : "recorded");
+      const lack = this.#missingWitnessesText(findings, step === "look" ? "absent" : "recorded");
       const own = identity.record.incarnation?.number ?? 0;
       if (lack !== null) {
         waiting(lack);
-        await sleep(timers, SURVEY_BACKOFF.delayMs(roundCount));
+        await sleep(timers, QUERY_BACKOFF.delayMs(roundCount));
       } else if (step === "look") this.#store(Math.max(own, number) + 1, "claimed");
       else {
         this.#store(own, "recorded");
@@ -157,11 +159,11 @@ export class Move {
       throw new Error("cannot write this member's new address into its data directory");
   }
 
-  async #look(oldUrls: readonly string[]): Promise<Survey> {
+  async #probeOldUrls(oldUrls: readonly string[]): Promise<WitnessResults> {
     const { identity, monitor } = this.#options;
     const { memberId } = identity.record;
     const [survey, ...processes] = await Promise.all([
-      this.#survey({ step: "look", oldUrls }),
+      this.#queryWitnesses({ step: "look", oldUrls }),
       ...oldUrls.map((url) => monitor.processAt(url, memberId)),
     ]);
     const at = processes.findIndex((process) => process !== null && process !== identity.claim.process);
@@ -170,10 +172,10 @@ export class Move {
     return { ...survey, findings: new Map([...survey.findings, [memberId, found]]) };
   }
 
-  async #survey(request: MoveRequest): Promise<Survey> {
+  async #queryWitnesses(request: MoveRequest): Promise<WitnessResults> {
     const { identity, monitor, newUrls, seeds } = this.#options;
     const { memberId } = identity.record;
-    const listed = this.#seats.flatMap(({ id, peerUrls }) => (id === memberId ? [] : peerUrls));
+    const listed = this.#members.flatMap(({ id, peerUrls }) => (id === memberId ? [] : peerUrls));
     const urls = new Set([...listed, ...newUrls, ...seeds, ...monitor.witness.newUrls, ...this.#learnedUrls]);
     urls.delete(identity.peerUrl);
     const outcomes = await Promise.all([...urls].map((url) => monitor.ask(url, request, WITNESS_ROUND_TRIPS)));
@@ -188,14 +190,14 @@ export class Move {
       if (findings.get(from.memberId)?.kind !== "elsewhere") findings.set(from.memberId, testimony.finding);
       number = Math.max(number, testimony.number);
       for (const url of testimony.newUrls) if (this.#learnedUrls.size < LEARNED_URLS_MAX) this.#learnedUrls.add(url);
-      if (from.position.appliedIndex <= this.#seatsIndex) continue;
-      this.#seats = testimony.members;
-      this.#seatsIndex = from.position.appliedIndex;
+      if (from.position.appliedIndex <= this.#membersIndex) continue;
+      this.#members = testimony.members;
+      this.#membersIndex = from.position.appliedIndex;
     }
     return { findings, number };
   }
 
-  #refusalBy(findings: Survey["findings"]): Interruption | null {
+  #rejectionFrom(findings: WitnessResults["findings"]): Interruption | null {
     const { member } = this.#options;
     for (const finding of findings.values())
       if (finding.kind === "elsewhere") return duplicateOf(member.id, finding.peerUrl);
@@ -204,15 +206,15 @@ export class Move {
     return removers.length > others.length / 2 ? { kind: "removed" } : null;
   }
 
-  #otherVoters(): Seat[] {
-    return this.#seats.filter(({ id, isLearner }) => !isLearner && id !== this.#options.identity.record.memberId);
+  #otherVoters(): MemberEntry[] {
+    return this.#members.filter(({ id, isLearner }) => !isLearner && id !== this.#options.identity.record.memberId);
   }
 
   /** Null if enough voters have the `wanted` finding. */
-  #lackText(findings: Survey["findings"], wanted: MoveFinding["kind"]): string | null {
+  #missingWitnessesText(findings: WitnessResults["findings"], wanted: MoveFinding["kind"]): string | null {
     const { identity, newUrls } = this.#options;
     const others = this.#otherVoters();
-    const voterCount = this.#seats.filter(({ isLearner }) => !isLearner).length;
+    const voterCount = this.#members.filter(({ isLearner }) => !isLearner).length;
     const isVoter = voterCount > others.length;
     const missing = others.filter(({ id }) => findings.get(id)?.kind !== wanted);
     const count = others.length - missing.length;

@@ -5,7 +5,7 @@ import { BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { sleep } from "@quorate/platform";
-import type { DiscoveryWorld, MemberList, NameService } from "./discovery-deps.ts";
+import type { DiscoveryDeps, MemberList, NameService } from "./discovery-deps.ts";
 import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";
 import { replaceAdvice } from "./operator-advice.ts";
 
@@ -36,7 +36,7 @@ export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly
  * Throws {@link BootstrapError} if the cluster knows this member as one that has run: its log is lost then, or an old copy, and with
  * it the memory of its votes and entries. A member publishes its client URLs only once its log has entries.
  */
-export function refuseIfRunning(
+export function rejectIfAlreadyStarted(
   members: readonly Member[],
   memberId: bigint,
   own: ClusterMember,
@@ -52,14 +52,14 @@ export function refuseIfRunning(
  * Refuses the start if another member knows this one as running. Silence counts as no: a member that does not answer must not keep
  * a new cluster from beginning.
  */
-export async function refuseKnown(
+export async function rejectIfKnownToPeers(
   memberId: bigint,
   own: ClusterMember,
   urls: readonly string[],
-  world: DiscoveryWorld,
+  deps: DiscoveryDeps,
 ): Promise<void> {
-  const knowing = (await listsOfMembers(urls, world)).find(({ members }) => isRunning(members, memberId));
-  if (knowing !== undefined) refuseIfRunning(knowing.members, memberId, own);
+  const knowing = (await listsOfMembers(urls, deps)).find(({ members }) => isRunning(members, memberId));
+  if (knowing !== undefined) rejectIfAlreadyStarted(knowing.members, memberId, own);
 }
 
 /** Whether the cluster knows `memberId` as a member that has run. */
@@ -68,7 +68,7 @@ function isRunning(members: readonly Member[], memberId: bigint): boolean {
 }
 
 /** What the members at these URLs say of their cluster. All are asked at once; those that do not answer soon are left out. */
-export async function listsOfMembers(urls: readonly string[], { peers }: DiscoveryWorld): Promise<MemberList[]> {
+export async function listsOfMembers(urls: readonly string[], { peers }: DiscoveryDeps): Promise<MemberList[]> {
   const { answers } = await fanOut(urls, (url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null));
   return [...answers.values()];
 }

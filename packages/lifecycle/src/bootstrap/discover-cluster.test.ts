@@ -10,7 +10,7 @@ import {
 } from "../../../member/src/startup/bootstrap.ts";
 import { type Config, configOf } from "../../../server/src/config/config.ts";
 import { discoverAgain, discoverCluster } from "./discover-cluster.ts";
-import { FakeDiscoveryWorld } from "./testing/fake-discovery-deps.ts";
+import { FakeDiscoveryDeps } from "./testing/fake-discovery-deps.ts";
 
 const A = "http://10.0.0.1:2380";
 const B = "http://10.0.0.2:2380";
@@ -23,12 +23,12 @@ function config(settings: Record<string, string> = {}): Config {
   return configOf(new Map(Object.entries(given)), true);
 }
 
-function discover(settings: Record<string, string>, world = new FakeDiscoveryWorld()): Promise<Bootstrap> {
-  return world.run(discoverCluster(config(settings), world));
+function discover(settings: Record<string, string>, deps = new FakeDiscoveryDeps()): Promise<Bootstrap> {
+  return deps.run(discoverCluster(config(settings), deps));
 }
 
-async function refuses(settings: Record<string, string>, message: string, world?: FakeDiscoveryWorld): Promise<void> {
-  await assert.rejects(discover(settings, world), new BootstrapError(message));
+async function refuses(settings: Record<string, string>, message: string, deps?: FakeDiscoveryDeps): Promise<void> {
+  await assert.rejects(discover(settings, deps), new BootstrapError(message));
 }
 
 function member(id: bigint, peerUrls: readonly string[], fields: Partial<Member> = {}): Member {
@@ -108,33 +108,33 @@ test("a cluster that does not contain us as we are is refused in etcd's words", 
 });
 
 test("advertised URLs are the configured ones if their hosts have the same addresses", async () => {
-  const world = new FakeDiscoveryWorld();
-  world.hosts.set("a.example", ["fd00::1", "10.0.0.1"]);
-  const found = await discover({ "initial-cluster": "a=http://a.example:2380" }, world);
+  const deps = new FakeDiscoveryDeps();
+  deps.hosts.set("a.example", ["fd00::1", "10.0.0.1"]);
+  const found = await discover({ "initial-cluster": "a=http://a.example:2380" }, deps);
   // The id comes from the configured URLs, which the others see.
   assert.equal(found.memberId, memberIdOf(["http://a.example:2380"], "etcd-cluster"));
-  world.hosts.set("a.example", ["10.0.0.7"]);
+  deps.hosts.set("a.example", ["10.0.0.7"]);
   await refuses(
     { "initial-cluster": "a=http://a.example:2380" },
     `--initial-cluster has a=http://a.example:2380 but missing from --initial-advertise-peer-urls=${A} ` +
       `(resolved urls: "${A}" != "http://10.0.0.7:2380")`,
-    world,
+    deps,
   );
 });
 
 // covers: LI-09 (etcd#14573)
 test("a name that does not resolve is asked for again for half a minute", async () => {
-  const world = new FakeDiscoveryWorld();
-  const began = world.clock.nowMs;
+  const deps = new FakeDiscoveryDeps();
+  const began = deps.clock.nowMs;
   await refuses(
     { "initial-cluster": "a=http://nowhere:2380" },
     `--initial-cluster has a=http://nowhere:2380 but missing from --initial-advertise-peer-urls=${A} ` +
       `(failed to resolve "http://nowhere:2380" (lookup nowhere: no such host))`,
-    world,
+    deps,
   );
-  assert.equal(world.clock.nowMs - began, 29_000);
-  assert.equal(world.lookedUp.length, 30);
-  const late = new FakeDiscoveryWorld();
+  assert.equal(deps.clock.nowMs - began, 29_000);
+  assert.equal(deps.lookedUp.length, 30);
+  const late = new FakeDiscoveryDeps();
   late.clock.after(5_500, () => late.hosts.set("late", ["10.0.0.1"]));
   assert.equal((await discover({ "initial-cluster": "a=http://late:2380" }, late)).kind, "new");
 });
@@ -161,26 +161,26 @@ test("a member that has been running does not begin again on an empty disk", asy
     member(ids[1]!, [B]),
     member(ids[0]!, [A], { name: "a", clientUrls }),
   ];
-  const world = new FakeDiscoveryWorld();
-  world.fakePeers.set(B, { clusterId: 1n, members: [] });
-  world.fakePeers.set(C, { clusterId: 1n, members: listed(["http://a:1"]) });
-  await refuses({ "initial-cluster": THREE }, `member ${idText(ids[0]!)} has already been bootstrapped`, world);
-  assert.deepEqual(world.asked, [`members ${B} 1000`, `members ${C} 1000`]);
+  const deps = new FakeDiscoveryDeps();
+  deps.fakePeers.set(B, { clusterId: 1n, members: [] });
+  deps.fakePeers.set(C, { clusterId: 1n, members: listed(["http://a:1"]) });
+  await refuses({ "initial-cluster": THREE }, `member ${idText(ids[0]!)} has already been bootstrapped`, deps);
+  assert.deepEqual(deps.asked, [`members ${B} 1000`, `members ${C} 1000`]);
   // A member that the others know, but that has never published its URLs, has not run yet.
-  world.fakePeers.set(C, { clusterId: 1n, members: listed([]) });
-  assert.equal((await discover({ "initial-cluster": THREE }, world)).kind, "new");
+  deps.fakePeers.set(C, { clusterId: 1n, members: listed([]) });
+  assert.equal((await discover({ "initial-cluster": THREE }, deps)).kind, "new");
 });
 
 /** Members 11 and 12 run at A' and B; 13 was added for C and is us, called "c". */
-function running(cluster = "3.7.0", downgrade = false): FakeDiscoveryWorld {
+function running(cluster = "3.7.0", downgrade = false): FakeDiscoveryDeps {
   const members = [
     member(13n, [C]),
     member(11n, [A], { name: "a", clientUrls: ["http://a:1"] }),
     member(12n, [B], { name: "b", clientUrls: ["http://b:1"] }),
   ];
-  const world = new FakeDiscoveryWorld();
-  for (const url of [A, B]) world.fakePeers.set(url, { clusterId: 0xcafen, members, cluster, downgrade });
-  return world;
+  const deps = new FakeDiscoveryDeps();
+  for (const url of [A, B]) deps.fakePeers.set(url, { clusterId: 0xcafen, members, cluster, downgrade });
+  return deps;
 }
 
 const joining = {
@@ -191,9 +191,9 @@ const joining = {
 };
 
 test("a member that joins takes its ids from the running cluster", async () => {
-  const world = running();
-  world.fakePeers.delete(A);
-  const found = await discover(joining, world);
+  const deps = running();
+  deps.fakePeers.delete(A);
+  const found = await discover(joining, deps);
   assert.equal(found.kind, "join");
   assert.equal(found.memberId, 13n);
   assert.equal(found.clusterId, 0xcafen);
@@ -201,7 +201,7 @@ test("a member that joins takes its ids from the running cluster", async () => {
     found.members.map((each) => each.id),
     [11n, 12n, 13n],
   );
-  assert.deepEqual(world.asked, [
+  assert.deepEqual(deps.asked, [
     `members ${A} 10000`,
     `members ${B} 10000`,
     `members ${A} 1000`,
@@ -209,13 +209,13 @@ test("a member that joins takes its ids from the running cluster", async () => {
     `version ${A} 7000`,
     `version ${B} 7000`,
   ]);
-  assert.deepEqual(world.warnings, ["failed to get cluster response", "failed to get version"]);
+  assert.deepEqual(deps.warnings, ["failed to get cluster response", "failed to get version"]);
 });
 
 test("a member that joins asks about a downgrade only if the others have a quorum without it", async () => {
-  const asked = async (world: FakeDiscoveryWorld, settings: Record<string, string> = joining): Promise<string[]> => {
-    await discover(settings, world);
-    return world.asked.filter((question) => question.startsWith("downgrade"));
+  const asked = async (deps: FakeDiscoveryDeps, settings: Record<string, string> = joining): Promise<string[]> => {
+    await discover(settings, deps);
+    return deps.asked.filter((question) => question.startsWith("downgrade"));
   };
   assert.deepEqual(await asked(running()), [`downgrade ${A} 7000`], "two of three are a quorum");
   const half = running();
@@ -223,33 +223,33 @@ test("a member that joins asks about a downgrade only if the others have a quoru
   assert.deepEqual(await asked(half), [], "one of three is none");
 
   const second = { ...joining, "initial-cluster": `a=${A},c=${C}` };
-  const pair = (isLearner: boolean): FakeDiscoveryWorld => {
-    const world = new FakeDiscoveryWorld();
+  const pair = (isLearner: boolean): FakeDiscoveryDeps => {
+    const deps = new FakeDiscoveryDeps();
     const members = [{ ...member(13n, [C]), isLearner }, member(11n, [A], { name: "a", clientUrls: ["http://a:1"] })];
-    world.fakePeers.set(A, { clusterId: 0xcafen, members, cluster: "3.7.0" });
-    return world;
+    deps.fakePeers.set(A, { clusterId: 0xcafen, members, cluster: "3.7.0" });
+    return deps;
   };
   assert.deepEqual(await asked(pair(false), second), [], "a single member waits for the second");
   assert.deepEqual(await asked(pair(true), second), [`downgrade ${A} 7000`], "but not for a learner");
 });
 
 test("members are matched by their URLs in any order, by name only if that has to be", async () => {
-  const world = running();
-  const [old] = world.fakePeers.values();
+  const deps = running();
+  const [old] = deps.fakePeers.values();
   const members = [member(13n, ["http://c2:1", C]), member(11n, ["http://a.example:2380"]), member(12n, [B])];
-  for (const url of [A, B]) world.fakePeers.set(url, { ...old, members });
-  world.hosts.set("a.example", ["10.0.0.1"]);
+  for (const url of [A, B]) deps.fakePeers.set(url, { ...old, members });
+  deps.hosts.set("a.example", ["10.0.0.1"]);
   const cluster = `c=${C},b=${B},a=${A},c=http://c2:1`;
-  const found = await discover({ ...joining, "initial-cluster": cluster }, world);
+  const found = await discover({ ...joining, "initial-cluster": cluster }, deps);
   assert.equal(found.memberId, 13n);
-  assert.deepEqual(world.lookedUp, ["a.example"]);
+  assert.deepEqual(deps.lookedUp, ["a.example"]);
 });
 
 test("a cluster that is not the one configured is refused in etcd's words", async () => {
   await refuses(
     joining,
     "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs",
-    new FakeDiscoveryWorld(),
+    new FakeDiscoveryDeps(),
   );
   const empty = running();
   for (const url of [A, B]) empty.fakePeers.set(url, { clusterId: 1n, members: [] });
@@ -311,12 +311,12 @@ test("a cluster at another version is joined only if we can follow it", async ()
 });
 
 test("more learners than we allow are refused", async () => {
-  const world = running();
-  const [old] = world.fakePeers.values();
+  const deps = running();
+  const [old] = deps.fakePeers.values();
   const members = old!.members!.map((each) => ({ ...each, isLearner: each.id !== 11n }));
-  for (const url of [A, B]) world.fakePeers.set(url, { ...old, members });
-  await refuses(joining, "membership: too many learner members in cluster", world);
-  const found = await discover({ ...joining, "max-learners": "2" }, world);
+  for (const url of [A, B]) deps.fakePeers.set(url, { ...old, members });
+  await refuses(joining, "membership: too many learner members in cluster", deps);
+  const found = await discover({ ...joining, "max-learners": "2" }, deps);
   assert.deepEqual(
     found.members.map((each) => each.isLearner),
     [false, true, true],
@@ -325,61 +325,61 @@ test("more learners than we allow are refused", async () => {
 
 // covers: MB-07
 test("a member that has been running does not join again on an empty disk", async () => {
-  const world = running();
-  const [old] = world.fakePeers.values();
+  const deps = running();
+  const [old] = deps.fakePeers.values();
   const members = old!.members!.map((each) => ({ ...each, clientUrls: ["http://x:1"] }));
-  for (const url of [A, B]) world.fakePeers.set(url, { ...old, members });
-  await refuses(joining, "member d has already been bootstrapped", world);
+  for (const url of [A, B]) deps.fakePeers.set(url, { ...old, members });
+  await refuses(joining, "member d has already been bootstrapped", deps);
 });
 
 test("a member joins although another newcomer, which lists nobody yet, answers first", async () => {
-  const world = running();
-  world.fakePeers.set(A, { clusterId: 0xcafen, members: [] });
-  assert.equal((await discover(joining, world)).memberId, 13n);
+  const deps = running();
+  deps.fakePeers.set(A, { clusterId: 0xcafen, members: [] });
+  assert.equal((await discover(joining, deps)).memberId, 13n);
 });
 
 test("a member joins although the first that answers has not heard that it was added", async () => {
-  const world = running();
-  const knowing = world.fakePeers.get(A)!;
-  world.fakePeers.set(B, knowing);
-  world.fakePeers.set(A, { ...knowing, members: knowing.members!.filter(({ id }) => id !== 13n) });
-  assert.equal((await discover(joining, world)).memberId, 13n);
+  const deps = running();
+  const knowing = deps.fakePeers.get(A)!;
+  deps.fakePeers.set(B, knowing);
+  deps.fakePeers.set(A, { ...knowing, members: knowing.members!.filter(({ id }) => id !== 13n) });
+  assert.equal((await discover(joining, deps)).memberId, 13n);
 });
 
 // covers: MB-07
 test("a member that has been running is refused although the first that answers has not heard of that", async () => {
-  const world = running();
-  const lagging = world.fakePeers.get(A)!;
+  const deps = running();
+  const lagging = deps.fakePeers.get(A)!;
   const members = lagging.members!.map((each) => ({ ...each, clientUrls: ["http://x:1"] }));
-  world.fakePeers.set(B, { ...lagging, members });
-  await refuses(joining, "member d has already been bootstrapped", world);
+  deps.fakePeers.set(B, { ...lagging, members });
+  await refuses(joining, "member d has already been bootstrapped", deps);
 });
 
 test("a member whose log says who it is joins on, with any flags and without an answer", async () => {
   const stored = { kind: "join", memberId: 13n, clusterId: 0xcafen } as const;
-  const world = running();
-  const [old] = world.fakePeers.values();
+  const deps = running();
+  const [old] = deps.fakePeers.values();
   const members = old!.members!.map((each) => ({ ...each, clientUrls: each.id === 13n ? [] : ["http://x:1"] }));
-  world.fakePeers.set(A, { clusterId: 0xcafen, members: members.filter(({ id }) => id !== 13n) });
-  world.fakePeers.set(B, { clusterId: 0xcafen, members });
-  const again = (flags: Record<string, string>, peers = world): Promise<Bootstrap> =>
+  deps.fakePeers.set(A, { clusterId: 0xcafen, members: members.filter(({ id }) => id !== 13n) });
+  deps.fakePeers.set(B, { clusterId: 0xcafen, members });
+  const again = (flags: Record<string, string>, peers = deps): Promise<Bootstrap> =>
     peers.run(discoverAgain(stored, config({ ...joining, ...flags }), peers));
   for (const state of ["new", "existing"]) {
     assert.deepEqual(await again({ "initial-cluster-state": state }), { ...stored, members, token: "etcd-cluster" });
   }
-  const strangers = new FakeDiscoveryWorld();
+  const strangers = new FakeDiscoveryDeps();
   strangers.fakePeers.set(A, { clusterId: 1n, members });
   assert.deepEqual((await again({}, strangers)).members, []);
-  assert.deepEqual((await again({}, new FakeDiscoveryWorld())).members, []);
+  assert.deepEqual((await again({}, new FakeDiscoveryDeps())).members, []);
 });
 
 // covers: MB-07
 test("a member that has been running does not go on from an empty log, also if the others answer late", async () => {
   const stored = { kind: "join", memberId: 13n, clusterId: 0xcafen } as const;
   const members = [11n, 12n, 13n].map((id) => member(id, [`http://${id}:2380`], { clientUrls: ["http://x:1"] }));
-  const world = new FakeDiscoveryWorld();
-  world.clock.after(5000, () => world.fakePeers.set(B, { clusterId: 0xcafen, members }));
-  await assert.rejects(world.run(discoverAgain(stored, config(joining), world)), {
+  const deps = new FakeDiscoveryDeps();
+  deps.clock.after(5000, () => deps.fakePeers.set(B, { clusterId: 0xcafen, members }));
+  await assert.rejects(deps.run(discoverAgain(stored, config(joining), deps)), {
     message: "member d has already been bootstrapped",
     advice: /^this member's log is empty, as in an old copy, .* then move its data directory away and start it/,
   });
@@ -388,43 +388,43 @@ test("a member that has been running does not go on from an empty log, also if t
 test("a member that was beginning a cluster begins the same one, although a flag says by now that it exists", async () => {
   const { kind, memberId, clusterId, members } = await discover({ "initial-cluster": THREE });
   const flags = config({ "initial-cluster": THREE, "initial-cluster-state": "existing" });
-  const world = new FakeDiscoveryWorld();
-  const again = await world.run(discoverAgain({ kind, memberId, clusterId }, flags, world));
+  const deps = new FakeDiscoveryDeps();
+  const again = await deps.run(discoverAgain({ kind, memberId, clusterId }, flags, deps));
   assert.deepEqual(again, { kind, memberId, clusterId, members, token: "etcd-cluster" });
 });
 
 const SSL = "_etcd-server-ssl._tcp.example.com";
 const PLAIN = "_etcd-server._tcp.example.com";
 
-function domain(ssl: [string, number][] | null, plain: [string, number][] | null): FakeDiscoveryWorld {
-  const world = new FakeDiscoveryWorld();
+function domain(ssl: [string, number][] | null, plain: [string, number][] | null): FakeDiscoveryDeps {
+  const deps = new FakeDiscoveryDeps();
   const records = (all: [string, number][]) => all.map(([target, port]) => ({ target, port }));
-  if (ssl !== null) world.services.set(SSL, records(ssl));
-  if (plain !== null) world.services.set(PLAIN, records(plain));
-  for (const number of [1, 2, 3]) world.hosts.set(`m${number}.example.com`, [`10.0.0.${number}`]);
-  return world;
+  if (ssl !== null) deps.services.set(SSL, records(ssl));
+  if (plain !== null) deps.services.set(PLAIN, records(plain));
+  for (const number of [1, 2, 3]) deps.hosts.set(`m${number}.example.com`, [`10.0.0.${number}`]);
+  return deps;
 }
 
 const bySrv = { "discovery-srv": "example.com", "initial-advertise-peer-urls": "http://m1.example.com:2380" };
 
 test("members are found by the records of a domain, we among them by our address", async () => {
-  const world = domain(null, [
+  const deps = domain(null, [
     ["m2.example.com.", 2380],
     ["m1.example.com.", 2380],
     ["m3.example.com.", 2380],
   ]);
-  const found = await discover(bySrv, world);
+  const found = await discover(bySrv, deps);
   assert.deepEqual(found.members.map((each) => `${each.name}=${each.peerUrls}`).sort(), [
     "0=http://m2.example.com:2380",
     "1=http://m3.example.com:2380",
     "a=http://m1.example.com:2380",
   ]);
   assert.equal(found.memberId, memberIdOf(["http://m1.example.com:2380"], "etcd-cluster"));
-  assert.deepEqual(world.warnings, ["failed to resolve during SRV discovery"]);
+  assert.deepEqual(deps.warnings, ["failed to resolve during SRV discovery"]);
 });
 
 test("both services count from 0", async () => {
-  const world = domain(
+  const deps = domain(
     [
       ["m1.example.com", 2380],
       ["m2.example.com", 2380],
@@ -432,7 +432,7 @@ test("both services count from 0", async () => {
     [["m3.example.com", 2380]],
   );
   const advertise = "https://m1.example.com:2380";
-  const found = await discover({ ...bySrv, "initial-advertise-peer-urls": advertise }, world);
+  const found = await discover({ ...bySrv, "initial-advertise-peer-urls": advertise }, deps);
   assert.deepEqual(found.members.map((each) => `${each.name}=${each.peerUrls}`).sort(), [
     "0=http://m3.example.com:2380,https://m2.example.com:2380",
     `a=${advertise}`,
@@ -440,9 +440,9 @@ test("both services count from 0", async () => {
 });
 
 test("the service's name can have a suffix", async () => {
-  const world = domain(null, null);
-  world.services.set("_etcd-server-x._tcp.example.com", [{ target: "m1.example.com", port: 2380 }]);
-  assert.equal((await discover({ ...bySrv, "discovery-srv-name": "x" }, world)).members.length, 1);
+  const deps = domain(null, null);
+  deps.services.set("_etcd-server-x._tcp.example.com", [{ target: "m1.example.com", port: 2380 }]);
+  assert.equal((await discover({ ...bySrv, "discovery-srv-name": "x" }, deps)).members.length, 1);
 });
 
 test("a domain that does not name us is refused in etcd's words", async () => {
@@ -469,16 +469,16 @@ test("a domain that does not name us is refused in etcd's words", async () => {
 });
 
 test("members found by v3 discovery have ids from the token", async () => {
-  const world = new FakeDiscoveryWorld();
-  await world.registry.put("/_etcd/registry/tok/_config/size", "2");
-  await world.registry.put("/_etcd/registry/tok/members/77", `b=${B},b=http://b2:1`);
-  const found = await discover({ "discovery-token": "tok", "discovery-endpoints": "e:1" }, world);
+  const deps = new FakeDiscoveryDeps();
+  await deps.registry.put("/_etcd/registry/tok/_config/size", "2");
+  await deps.registry.put("/_etcd/registry/tok/members/77", `b=${B},b=http://b2:1`);
+  const found = await discover({ "discovery-token": "tok", "discovery-endpoints": "e:1" }, deps);
   const ids = [memberIdOf([A], "tok"), memberIdOf([B, "http://b2:1"], "tok")];
   assert.equal(found.memberId, ids[0]);
   assert.equal(found.clusterId, clusterIdOf(ids));
   assert.equal(found.token, "tok");
-  assert.equal(world.registry.rows.get(`/_etcd/registry/tok/members/${idText(ids[0]!)}`)?.value, `a=${A}`);
-  assert.ok(world.registry.isClosed);
+  assert.equal(deps.registry.rows.get(`/_etcd/registry/tok/members/${idText(ids[0]!)}`)?.value, `a=${A}`);
+  assert.ok(deps.registry.isClosed);
 });
 
 test("registered members that make no cluster are refused", async () => {
@@ -487,10 +487,10 @@ test("registered members that make no cluster are refused", async () => {
     [`a=${B}`, `discovery cluster a=${A},a=${B} has another member of the name "a"`],
   ];
   for (const [nodes, message] of table) {
-    const world = new FakeDiscoveryWorld();
-    await world.registry.put("/_etcd/registry/tok/_config/size", "2");
-    await world.registry.put("/_etcd/registry/tok/members/77", nodes);
-    await refuses({ "discovery-token": "tok", "discovery-endpoints": "e:1" }, message, world);
-    assert.ok(world.registry.isClosed);
+    const deps = new FakeDiscoveryDeps();
+    await deps.registry.put("/_etcd/registry/tok/_config/size", "2");
+    await deps.registry.put("/_etcd/registry/tok/members/77", nodes);
+    await refuses({ "discovery-token": "tok", "discovery-endpoints": "e:1" }, message, deps);
+    assert.ok(deps.registry.isClosed);
   }
 });

@@ -26,12 +26,12 @@ import {
   listsOfMembers,
   otherUrls,
   ownMember,
-  refuseIfRunning,
-  refuseKnown,
+  rejectIfAlreadyStarted,
+  rejectIfKnownToPeers,
   UrlComparison,
   type UrlComparisonOptions,
 } from "./configured-cluster.ts";
-import type { DiscoveryWorld, MemberList } from "./discovery-deps.ts";
+import type { DiscoveryDeps, MemberList } from "./discovery-deps.ts";
 import { discoverByDns } from "./dns-discovery.ts";
 import { type ClusterMember, formatClusterMap, parseClusterMap } from "./initial-cluster.ts";
 import { joinCluster } from "./join-existing-cluster.ts";
@@ -42,11 +42,11 @@ const LIST_ATTEMPTS = 10;
 const LIST_PAUSE_MS = 1_000;
 
 /** Rejects with {@link BootstrapError} or DiscoveryError. */
-export async function discoverCluster(config: ClusterConfig, world: DiscoveryWorld): Promise<Bootstrap> {
-  const cluster = await initialCluster(config, world);
+export async function discoverCluster(config: ClusterConfig, deps: DiscoveryDeps): Promise<Bootstrap> {
+  const cluster = await initialCluster(config, deps);
   return config.initialClusterState === "existing"
-    ? joinCluster(config, cluster, world)
-    : beginCluster(config, cluster, world);
+    ? joinCluster(config, cluster, deps)
+    : bootstrapNewCluster(config, cluster, deps);
 }
 
 /**
@@ -57,34 +57,34 @@ export async function discoverCluster(config: ClusterConfig, world: DiscoveryWor
 export async function discoverAgain(
   stored: WalIdentity,
   config: ClusterConfig,
-  world: DiscoveryWorld,
+  deps: DiscoveryDeps,
 ): Promise<Bootstrap> {
-  if (stored.kind === "new") return beginCluster(config, await initialCluster(config, world), world);
-  const cluster = await initialCluster(config, world).catch(() => []);
+  if (stored.kind === "new") return bootstrapNewCluster(config, await initialCluster(config, deps), deps);
+  const cluster = await initialCluster(config, deps).catch(() => []);
   const urls = cluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !config.advertisePeerUrls.includes(url));
-  const lists = (await patientLists(urls, world)).filter(({ clusterId }) => clusterId === stored.clusterId);
+  const lists = (await memberListsWithRetry(urls, deps)).filter(({ clusterId }) => clusterId === stored.clusterId);
   const own = { name: config.name, peerUrls: config.advertisePeerUrls };
-  for (const { members } of lists) refuseIfRunning(members, stored.memberId, own, "an empty log");
+  for (const { members } of lists) rejectIfAlreadyStarted(members, stored.memberId, own, "an empty log");
   // One that lags may not have heard of this member yet.
   const known = lists.find(({ members }) => members.some(({ id }) => id === stored.memberId)) ?? lists[0];
   return { ...stored, members: known?.members ?? [], token: config.initialClusterToken };
 }
 
 /** What the others say of their cluster, of whom the first may need a moment if all were started together. */
-async function patientLists(urls: readonly string[], world: DiscoveryWorld): Promise<MemberList[]> {
+async function memberListsWithRetry(urls: readonly string[], deps: DiscoveryDeps): Promise<MemberList[]> {
   for (let attempt = 1; ; attempt++) {
-    const lists = await listsOfMembers(urls, world);
+    const lists = await listsOfMembers(urls, deps);
     if (lists.length > 0 || urls.length === 0 || attempt === LIST_ATTEMPTS) return lists;
-    await sleep(world.timers, LIST_PAUSE_MS);
+    await sleep(deps.timers, LIST_PAUSE_MS);
   }
 }
 
 /** The members by name and URL, as flags or DNS name them. With v3 discovery only this member is known yet. */
-async function initialCluster(config: ClusterConfig, world: DiscoveryWorld): Promise<readonly ClusterMember[]> {
+async function initialCluster(config: ClusterConfig, deps: DiscoveryDeps): Promise<readonly ClusterMember[]> {
   const { name, advertisePeerUrls, discoverySrv: domain } = config;
   if (config.discovery !== null) return [{ name, peerUrls: advertisePeerUrls }];
   if (domain === null) return config.initialCluster;
-  const { names, log } = world;
+  const { names, log } = deps;
   const serviceName = config.discoverySrvName;
   const { nodes, problems } = await discoverByDns({ domain, serviceName, name, advertisePeerUrls, names, log });
   if (problems.length > 0) log.warn("failed to resolve during SRV discovery", { error: problems.join("\n") });
@@ -109,11 +109,11 @@ async function initialCluster(config: ClusterConfig, world: DiscoveryWorld): Pro
  */
 export async function configuredMember(
   config: Pick<ClusterConfig, "name" | "advertisePeerUrls" | "initialCluster" | "initialClusterToken">,
-  world: UrlComparisonOptions,
+  deps: UrlComparisonOptions,
 ): Promise<Bootstrap> {
   const { initialCluster: cluster, initialClusterToken: token } = config;
   const own = ownMember(config, cluster);
-  await checkAdvertised(config, own, world);
+  await checkAdvertised(config, own, deps);
   checkDuplicates("initial cluster", cluster);
   return {
     kind: "new",
@@ -124,25 +124,25 @@ export async function configuredMember(
 }
 
 /** `cluster`: the members that the configuration or DNS names. Rejects with {@link BootstrapError} or DiscoveryError. */
-async function beginCluster(
+async function bootstrapNewCluster(
   config: ClusterConfig,
   cluster: readonly ClusterMember[],
-  world: DiscoveryWorld,
+  deps: DiscoveryDeps,
 ): Promise<Bootstrap> {
   const own = ownMember(config, cluster);
-  await checkAdvertised(config, own, world);
+  await checkAdvertised(config, own, deps);
   checkDuplicates("initial cluster", cluster);
   const token = config.discovery?.token ?? config.initialClusterToken;
   const memberId = memberIdOf(own.peerUrls, token);
-  await refuseKnown(memberId, own, otherUrls(cluster, own), world);
+  await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
   if (config.discovery === null) return { kind: "new", memberId, token, ...withIds(cluster, token) };
 
-  world.log.info("Bootstrapping cluster using v3 discovery.");
+  deps.log.info("Bootstrapping cluster using v3 discovery.");
   const { discovery } = config;
-  const registry = world.openRegistry(discovery);
+  const registry = deps.openRegistry(discovery);
   let met: readonly ClusterMember[];
   try {
-    const { timers, log } = world;
+    const { timers, log } = deps;
     met = await joinRegistry({ registry, token, memberId, ownNodes: formatClusterMap(cluster), timers, log });
   } finally {
     registry.close();
@@ -162,10 +162,10 @@ async function beginCluster(
 async function checkAdvertised(
   config: Pick<ClusterConfig, "name" | "advertisePeerUrls">,
   own: ClusterMember,
-  world: UrlComparisonOptions,
+  deps: UrlComparisonOptions,
 ): Promise<void> {
   const advertised = [...config.advertisePeerUrls].sort();
-  const difference = await new UrlComparison(world).difference(advertised, [...own.peerUrls].sort());
+  const difference = await new UrlComparison(deps).difference(advertised, [...own.peerUrls].sort());
   if (difference === null) return;
   const listed = (urls: readonly string[]): string => urls.map((url) => `${config.name}=${url}`).join(",");
   const missing = own.peerUrls.filter((url) => !advertised.includes(url));

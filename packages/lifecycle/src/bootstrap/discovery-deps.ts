@@ -6,7 +6,7 @@ import type { Member } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { DiscoveryConfig } from "./initial-cluster.ts";
 
-export interface DiscoveryWorld {
+export interface DiscoveryDeps {
   readonly peers: PeerQueries;
   readonly names: NameService;
   /** A client of the cluster that v3 discovery keeps its keys in. Throws BootstrapError for a bad configuration. */

@@ -12,11 +12,11 @@ import {
   isWrittenTheSame,
   otherUrls,
   ownMember,
-  refuseIfRunning,
-  refuseKnown,
+  rejectIfAlreadyStarted,
+  rejectIfKnownToPeers,
   UrlComparison,
 } from "./configured-cluster.ts";
-import type { DiscoveryWorld } from "./discovery-deps.ts";
+import type { DiscoveryDeps } from "./discovery-deps.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
 import { addAdvice } from "./operator-advice.ts";
 
@@ -27,24 +27,24 @@ const MEMBERS_TIMEOUT_MS = 10_000;
 export async function joinCluster(
   config: ClusterConfig,
   cluster: readonly ClusterMember[],
-  world: DiscoveryWorld,
+  deps: DiscoveryDeps,
 ): Promise<Bootstrap> {
   const own = ownMember(config, cluster);
   checkDuplicates("initial cluster", cluster);
   if (config.discovery !== null) {
     throw new BootstrapError("discovery URL should not be set when joining existing initial cluster");
   }
-  const { clusterId, members, matched } = await runningCluster(cluster, own, world);
+  const { clusterId, members, matched } = await runningCluster(cluster, own, deps);
   const memberId = matched.get(own)!;
   // etcd continues here, and the member may vote a second time in a term. It has to be removed and added again instead.
-  refuseIfRunning(members, memberId, own);
+  rejectIfAlreadyStarted(members, memberId, own);
   // The member that answered may lag behind the entry which says that this one has run.
-  await refuseKnown(memberId, own, otherUrls(cluster, own), world);
+  await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
   await checkVersions(
     config,
     [...matched].filter(([each]) => each !== own),
     members,
-    world,
+    deps,
   );
   checkLearnerCount(members, config.maxLearners);
   const listed = members.find(({ id }) => id === memberId);
@@ -65,13 +65,13 @@ function checkLearnerCount(members: readonly Member[], maxLearners: number): voi
 async function runningCluster(
   cluster: readonly ClusterMember[],
   own: ClusterMember,
-  world: DiscoveryWorld,
+  deps: DiscoveryDeps,
 ): Promise<{ clusterId: bigint; members: readonly Member[]; matched: ReadonlyMap<ClusterMember, bigint> }> {
   let problem = "could not retrieve cluster information from the given URLs";
   let mismatch: BootstrapError | null = null;
   for (const url of otherUrls(cluster, own)) {
-    const answer = await world.peers.members(url, MEMBERS_TIMEOUT_MS).catch((error: unknown) => {
-      world.log.warn("failed to get cluster response", { address: `${url}/members`, error });
+    const answer = await deps.peers.members(url, MEMBERS_TIMEOUT_MS).catch((error: unknown) => {
+      deps.log.warn("failed to get cluster response", { address: `${url}/members`, error });
       return null;
     });
     if (answer === null) continue;
@@ -81,7 +81,7 @@ async function runningCluster(
     }
     const { clusterId } = answer;
     const members = [...answer.members].sort((a, b) => (a.id < b.id ? -1 : 1));
-    const matched = await matchMembers(cluster, members, world);
+    const matched = await matchMembers(cluster, members, deps);
     if (typeof matched !== "string") return { clusterId, members, matched };
     mismatch ??= new BootstrapError(`error validating peerURLs ${clusterText(clusterId, members)}: ${matched}`, {
       advice: addAdvice(own, members),
@@ -94,10 +94,10 @@ async function runningCluster(
 async function matchMembers(
   cluster: readonly ClusterMember[],
   running: readonly Member[],
-  world: DiscoveryWorld,
+  deps: DiscoveryDeps,
 ): Promise<ReadonlyMap<ClusterMember, bigint> | string> {
   if (running.length !== cluster.length) return "member count is unequal";
-  const comparison = new UrlComparison(world);
+  const comparison = new UrlComparison(deps);
   const ids = new Map<ClusterMember, bigint>();
   const unmatched: Member[] = [];
   for (const member of running) {
@@ -141,7 +141,7 @@ export async function checkVersions(
   config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,
   others: readonly (readonly [ClusterMember, bigint])[],
   members: readonly Member[],
-  { peers, log }: DiscoveryWorld,
+  { peers, log }: DiscoveryDeps,
 ): Promise<void> {
   const timeoutMs = 5000 + 2 * config.electionTicks * config.heartbeatMs;
   const { answers } = await fanOut(others, async ([member, id]) => {

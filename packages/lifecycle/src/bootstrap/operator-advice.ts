@@ -7,7 +7,7 @@ import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "./initial-cluster.ts";
 
 /** The way into a cluster with an authority of its own, whatever has happened to a machine. */
-export const BY_INVITATION =
+export const JOIN_TOKEN_ADVICE =
   'run "quorate cluster invite" on the machine of another member, and start this one with the --join that it prints';
 
 const RESIZE = '"quorate cluster resize" with the addresses of all members';
@@ -71,7 +71,7 @@ export function returnAdvice(
             "--force-new-cluster, this one may have writes that they lack, so keep its data directory",
           "move its data directory away",
         ];
-  if (own.isInvited === true) return `${end}; to let it in again, ${BY_INVITATION}`;
+  if (own.isInvited === true) return `${end}; to let it in again, ${JOIN_TOKEN_ADVICE}`;
   return (
     `${end}; to let it in again, run ${RESIZE}, and start it as that says, which keeps its files aside. Or by hand, ${clear}, ` +
     `run: ${addCommand(own, others, false)}; then start it with --initial-cluster-state=existing${tlsNote(others)}`
@@ -112,4 +112,4 @@ function word(text: string): string {
 }
 
 /** How a member begins its answer to a new member that it cannot call back. The new member adds advice about its own flags. */
-export const UNREACHABLE_NEWCOMER = "the cluster cannot reach this machine at";
+export const UNREACHABLE_JOINER = "the cluster cannot reach this machine at";

@@ -45,14 +45,17 @@ export interface AnsweringMember {
 
 const TOKEN_TTL_MS = 24 * 60 * 60_000;
 
-/** A running member's answer. Only a voter with a leader issues a join token. `asker`: the id of the member that asks, or 0n. */
-export function statusOfMember({ host, authority, clock, isServing }: AnsweringMember, asker: bigint): ClusterStatus {
+/** A running member's answer. Only a voter with a leader issues a join token. `requesterId`: the id of the member that asks, or 0n. */
+export function statusOfMember(
+  { host, authority, clock, isServing }: AnsweringMember,
+  requesterId: bigint,
+): ClusterStatus {
   const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
   const urls = voters.flatMap(({ peerUrls }) => peerUrls);
   const canAdmit = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
   return {
     kind: "cluster",
     invitation: canAdmit ? authority.invite(urls, clock.wallMs() + TOKEN_TTL_MS) : null,
-    hasRemoved: host.isRemoved(asker),
+    hasRemoved: host.isRemoved(requesterId),
   };
 }

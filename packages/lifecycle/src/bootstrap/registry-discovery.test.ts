@@ -3,52 +3,52 @@ import { test } from "node:test";
 import { DiscoveryError } from "../../../member/src/startup/bootstrap.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
-import { FakeDiscoveryWorld } from "./testing/fake-discovery-deps.ts";
+import { FakeDiscoveryDeps } from "./testing/fake-discovery-deps.ts";
 
 const SIZE = "/_etcd/registry/t/_config/size";
 const MEMBERS = "/_etcd/registry/t/members";
 
-async function withSize(size: string | null): Promise<FakeDiscoveryWorld> {
-  const world = new FakeDiscoveryWorld();
-  if (size !== null) await world.registry.put(SIZE, size);
-  return world;
+async function withSize(size: string | null): Promise<FakeDiscoveryDeps> {
+  const deps = new FakeDiscoveryDeps();
+  if (size !== null) await deps.registry.put(SIZE, size);
+  return deps;
 }
 
-function join(world: FakeDiscoveryWorld, memberId = 0xabn): Promise<ClusterMember[]> {
-  const { registry, timers, log } = world;
-  return world.run(joinRegistry({ registry, token: "t", memberId, ownNodes: "a=http://a:1", timers, log }));
+function join(deps: FakeDiscoveryDeps, memberId = 0xabn): Promise<ClusterMember[]> {
+  const { registry, timers, log } = deps;
+  return deps.run(joinRegistry({ registry, token: "t", memberId, ownNodes: "a=http://a:1", timers, log }));
 }
 
 const names = (members: readonly ClusterMember[]): string[] => members.map((each) => each.name);
 
 test("a member waits until all expected have registered", async () => {
-  const world = await withSize("3");
-  await world.registry.put(`${MEMBERS}/1`, "b=http://b:1");
+  const deps = await withSize("3");
+  await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
   let waits = 0;
-  world.registry.onWait = () => {
+  deps.registry.onWait = () => {
     waits++;
-    if (waits === 1) void world.registry.put(`${MEMBERS}/2`, "nonsense");
-    if (waits === 2) void world.registry.put(`${MEMBERS}/1`, "b=http://moved:1");
-    if (waits === 3) void world.registry.put(`${MEMBERS}/3`, "c=http://c:1,c=http://c:2");
+    if (waits === 1) void deps.registry.put(`${MEMBERS}/2`, "nonsense");
+    if (waits === 2) void deps.registry.put(`${MEMBERS}/1`, "b=http://moved:1");
+    if (waits === 3) void deps.registry.put(`${MEMBERS}/3`, "c=http://c:1,c=http://c:2");
   };
-  assert.deepEqual(await join(world), [
+  assert.deepEqual(await join(deps), [
     { name: "b", peerUrls: ["http://b:1"] },
     { name: "a", peerUrls: ["http://a:1"] },
     { name: "c", peerUrls: ["http://c:1", "http://c:2"] },
   ]);
-  assert.equal(world.registry.rows.get(`${MEMBERS}/ab`)?.value, "a=http://a:1");
-  assert.equal(world.registry.watchCount, 0);
-  assert.deepEqual(world.warnings, [
+  assert.equal(deps.registry.rows.get(`${MEMBERS}/ab`)?.value, "a=http://a:1");
+  assert.equal(deps.registry.watchCount, 0);
+  assert.deepEqual(deps.warnings, [
     "invalid peer info returned from discovery service",
     "found duplicate peer from discovery service",
   ]);
 });
 
 test("the log names members without the token, by which others could join", async () => {
-  const world = await withSize("2");
-  await world.registry.put(`${MEMBERS}/1`, "b=http://b:1");
-  await join(world);
-  const keys = world.logged.map(({ memberKey }) => memberKey).filter((key) => key !== undefined);
+  const deps = await withSize("2");
+  await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
+  await join(deps);
+  const keys = deps.logged.map(({ memberKey }) => memberKey).filter((key) => key !== undefined);
   assert.deepEqual([...new Set(keys)].sort(), [
     "/_etcd/registry/(hidden)/members/1",
     "/_etcd/registry/(hidden)/members/ab",
@@ -66,47 +66,47 @@ test("a token that cannot be used is refused in etcd's words", async () => {
     ["2", ["b=gopher://b"], "discovery: invalid peer URL"],
   ];
   for (const [size, others, message] of table) {
-    const world = await withSize(size);
-    for (const [at, value] of others.entries()) await world.registry.put(`${MEMBERS}/${at}`, value);
-    await assert.rejects(join(world), new DiscoveryError(`failed to join discovery cluster (${message})`));
+    const deps = await withSize(size);
+    for (const [at, value] of others.entries()) await deps.registry.put(`${MEMBERS}/${at}`, value);
+    await assert.rejects(join(deps), new DiscoveryError(`failed to join discovery cluster (${message})`));
   }
 });
 
 test("a member that registered before takes its place again", async () => {
-  const world = await withSize("2");
-  await world.registry.put(`${MEMBERS}/ab`, "a=http://old:1");
-  await world.registry.put(`${MEMBERS}/1`, "b=http://b:1");
-  assert.deepEqual(names(await join(world)), ["a", "b"]);
+  const deps = await withSize("2");
+  await deps.registry.put(`${MEMBERS}/ab`, "a=http://old:1");
+  await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
+  assert.deepEqual(names(await join(deps)), ["a", "b"]);
 });
 
 test("if too many members register at once, the first ones are in", async () => {
-  const world = await withSize("2");
-  await world.registry.put(`${MEMBERS}/1`, "b=http://b:1");
-  const late = world.registry.put.bind(world.registry);
+  const deps = await withSize("2");
+  await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
+  const late = deps.registry.put.bind(deps.registry);
   // Another one is there before our own registration.
-  world.registry.put = async (key, value) => {
-    world.registry.put = late;
+  deps.registry.put = async (key, value) => {
+    deps.registry.put = late;
     await late(`${MEMBERS}/2`, "c=http://c:1");
     await late(key, value);
   };
-  await assert.rejects(join(world), { message: "failed to join discovery cluster (discovery: cluster is full)" });
+  await assert.rejects(join(deps), { message: "failed to join discovery cluster (discovery: cluster is full)" });
 });
 
 test("a registry that does not answer is asked again, ever more slowly", async () => {
-  const world = await withSize("1");
-  world.registry.failures = 10;
-  const began = world.clock.nowMs;
-  assert.deepEqual(names(await join(world)), ["a"]);
-  assert.equal((world.clock.nowMs - began) / 1000, 2 + 4 + 8 + 16 + 32 + 64 + 128 + 256 + 256 + 256);
+  const deps = await withSize("1");
+  deps.registry.failures = 10;
+  const began = deps.clock.nowMs;
+  assert.deepEqual(names(await join(deps)), ["a"]);
+  assert.equal((deps.clock.nowMs - began) / 1000, 2 + 4 + 8 + 16 + 32 + 64 + 128 + 256 + 256 + 256);
 });
 
 test("no member is missed when a watch breaks", async () => {
-  const world = await withSize("2");
-  world.registry.onWait = () => {
-    world.registry.onWait = () => {};
-    world.registry.breakWatches();
-    void world.registry.put(`${MEMBERS}/1`, "b=http://b:1");
+  const deps = await withSize("2");
+  deps.registry.onWait = () => {
+    deps.registry.onWait = () => {};
+    deps.registry.breakWatches();
+    void deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
   };
-  assert.deepEqual(names(await join(world)), ["a", "b"]);
-  assert.equal(world.registry.watchCount, 0);
+  assert.deepEqual(names(await join(deps)), ["a", "b"]);
+  assert.equal(deps.registry.watchCount, 0);
 });

@@ -57,13 +57,13 @@ class RegistryDiscovery {
   /** Reads the registered members. Throws {@link DiscoveryError} if others have taken all places. */
   async check(): Promise<void> {
     const { registry, token } = this.#options;
-    await this.#untilAnswered("cluster status check", async () => {
+    await this.#retryUntilSuccess("cluster status check", async () => {
       const { rows } = await registry.range(`${PREFIX}/${token}/_config/size`);
       this.#size = sizeOf(rows[0]);
       const view = await registry.range(this.#membersKey, prefixEnd(this.#membersKey));
       this.#members = new Map();
       this.#revision = view.revision;
-      for (const row of view.rows) this.#note(row);
+      for (const row of view.rows) this.#addMember(row);
     });
     const ahead = this.#inOrder().findIndex((row) => row.key === this.#ownKey);
     if ((ahead < 0 ? this.#members.size : ahead) >= this.#size) throw refusal("cluster is full");
@@ -71,8 +71,8 @@ class RegistryDiscovery {
 
   async registerSelf(): Promise<void> {
     const { registry, ownNodes, log } = this.#options;
-    await this.#untilAnswered("register member itself", () => registry.put(this.#ownKey, ownNodes));
-    log.info("register member itself successfully", { memberKey: this.#shown(this.#ownKey), memberInfo: ownNodes });
+    await this.#retryUntilSuccess("register member itself", () => registry.put(this.#ownKey, ownNodes));
+    log.info("register member itself successfully", { memberKey: this.#redacted(this.#ownKey), memberInfo: ownNodes });
   }
 
   async waitForAll(): Promise<ClusterMember[]> {
@@ -98,7 +98,7 @@ class RegistryDiscovery {
     const watch = registry.watch(this.#membersKey, prefixEnd(this.#membersKey), this.#revision + 1);
     try {
       while (this.#members.size < this.#size) {
-        for (const row of await watch.next()) this.#note(row);
+        for (const row of await watch.next()) this.#addMember(row);
       }
       log.info("found all needed peers from discovery service", this.#counts());
       return true;
@@ -110,10 +110,10 @@ class RegistryDiscovery {
     }
   }
 
-  #note(row: RegistryRow): void {
+  #addMember(row: RegistryRow): void {
     const key = row.key.trim();
     const value = row.value.trim();
-    const fields = { memberKey: this.#shown(key), memberInfo: value };
+    const fields = { memberKey: this.#redacted(key), memberInfo: value };
     if (!value.includes("=")) {
       this.#options.log.warn("invalid peer info returned from discovery service", fields);
     } else if (this.#members.has(key)) {
@@ -125,7 +125,7 @@ class RegistryDiscovery {
   }
 
   /** A member's key for the log. Whoever knows the token in it can join the cluster. */
-  #shown(key: string): string {
+  #redacted(key: string): string {
     return `${PREFIX}/${HIDDEN}/members${key.slice(this.#membersKey.length)}`;
   }
 
@@ -138,7 +138,7 @@ class RegistryDiscovery {
     return { clusterSize: this.#size, "found-peers": this.#members.size };
   }
 
-  async #untilAnswered(step: string, ask: () => Promise<void>): Promise<void> {
+  async #retryUntilSuccess(step: string, ask: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
         await ask();

@@ -22,7 +22,7 @@ const TOKEN = encodeJoinToken({ memberId: 1n, replaces: 0n, untilMs: 0, authorit
 /** Three machines behind the name "db". One that bootstraps the cluster issues join tokens from then on. */
 class Machines implements DiscoveryNetwork {
   readonly world = new ManualPlatform();
-  readonly ports = new Map<string, (asker: bigint) => PeerStatus>();
+  readonly ports = new Map<string, (requesterId: bigint) => PeerStatus>();
   readonly results = new Map<string, string | null>();
   /** A member of an old cluster dials db-0. */
   isDialed = false;
@@ -31,10 +31,10 @@ class Machines implements DiscoveryNetwork {
     return host === "db" ? ["db-0", "db-1", "db-2"] : host === "db-0" ? [host] : [];
   }
 
-  async handshake({ host }: { host: string }, asker: bigint): Promise<PeerStatus> {
+  async handshake({ host }: { host: string }, requesterId: bigint): Promise<PeerStatus> {
     const status = this.ports.get(host);
     if (status === undefined) throw Object.assign(new Error("connect"), { code: "ECONNREFUSED" });
-    return status(asker);
+    return status(requesterId);
   }
 
   start(ordinals: readonly number[], more: Partial<SecretDiscoveryOptions> = {}): void {
@@ -49,8 +49,8 @@ class Machines implements DiscoveryNetwork {
         close: () => this.ports.delete(name),
       };
       const own = { name, peerUrl: `https://${name}:2380`, run: name, knowsCluster: false, redeem: async () => {} };
-      const world = { network: this, listener, clock: this.world, timers: this.world, log: silentLog };
-      void discoverBySecret({ ...own, endpoints: ENDPOINTS, count: 3, pod: null, ...more }, world).then((token) => {
+      const deps = { network: this, listener, clock: this.world, timers: this.world, log: silentLog };
+      void discoverBySecret({ ...own, endpoints: ENDPOINTS, count: 3, pod: null, ...more }, deps).then((token) => {
         assert.equal(this.ports.has(name), false, "the peer port is free for the member");
         this.results.set(name, token);
         if (token === null) this.ports.set(name, () => ({ kind: "cluster", invitation: TOKEN }));
@@ -113,7 +113,7 @@ test("a machine that was interrupted while it rejoined asks the peers of its joi
 
 test("a member believes its removal only from a voter of its own cluster that has a leader", async () => {
   const machines = new Machines();
-  machines.ports.set("db-0", (asker) => ({ kind: "cluster", invitation: TOKEN, hasRemoved: asker === 7n }));
+  machines.ports.set("db-0", (requesterId) => ({ kind: "cluster", invitation: TOKEN, hasRemoved: requesterId === 7n }));
   machines.ports.set("db-1", () => ({ kind: "cluster", invitation: null, hasRemoved: true }));
   assert.equal(await wasRemoved(7n, CA, ENDPOINTS, machines), true);
   assert.equal(await wasRemoved(8n, CA, ENDPOINTS, machines), false);

@@ -26,10 +26,10 @@ export interface DiscoveryNetwork {
   /** Resolves a name, or an address to itself. May reject. */
   addresses(host: string): Promise<readonly string[]>;
   /**
-   * Asks the machine at an address for its status. `asker`: this machine's member id, or 0n. Settles within a time limit, and rejects
+   * Asks the machine at an address for its status. `requesterId`: this machine's member id, or 0n. Settles within a time limit, and rejects
    * unless a machine with the same secret answers; the error's `code` or `message` is shown to people.
    */
-  handshake(endpoint: Endpoint, asker: bigint): Promise<PeerStatus>;
+  handshake(endpoint: Endpoint, requesterId: bigint): Promise<PeerStatus>;
 }
 
 /** The peer port of a machine that is no member yet. */
@@ -63,7 +63,7 @@ export interface SecretDiscoveryOptions {
   readonly replicas?: () => Promise<number | null>;
 }
 
-export interface SecretDiscoveryWorld {
+export interface SecretDiscoveryDeps {
   readonly network: DiscoveryNetwork;
   readonly listener: DiscoveryListener;
   readonly clock: Clock;
@@ -83,12 +83,12 @@ const REDIAL_MS = 2000;
  */
 export async function discoverBySecret(
   options: SecretDiscoveryOptions,
-  world: SecretDiscoveryWorld,
+  deps: SecretDiscoveryDeps,
 ): Promise<string | null> {
   const { name, peerUrl, run, pod, knowsCluster, storedToken = null } = options;
   const peers = knowsCluster && storedToken !== null ? decodeJoinToken(storedToken).peers : [];
   const endpoints = [...options.endpoints, ...peers.map((peer) => parseUrl(`https://${peer}`))];
-  const { network, listener, clock, timers, log } = world;
+  const { network, listener, clock, timers, log } = deps;
   const election = new BootstrapElection({ name, peerUrl, run }, knowsCluster);
   const decide = async (): Promise<Decision> => {
     const replicas = (await options.replicas?.()) ?? null;
@@ -165,12 +165,12 @@ export function requiredMachines(
 async function handshakeAll(
   endpoints: readonly Endpoint[],
   network: DiscoveryNetwork,
-  asker = 0n,
+  requesterId = 0n,
 ): Promise<{ statuses: PeerStatus[]; doubts: string[] }> {
   const statuses: PeerStatus[] = [];
   const ask = async (endpoint: Endpoint): Promise<Unreachable | null> => {
     try {
-      statuses.push(await network.handshake(endpoint, asker));
+      statuses.push(await network.handshake(endpoint, requesterId));
       return null;
     } catch (error) {
       throwIfBroken(error);

@@ -85,9 +85,9 @@ export function commitConversion(
   verify();
   const name = unusedName(disk, `${dataDirectory}/aside`, asideName(from, files));
   // A data directory that cannot take the old files fails here, before the commit.
-  files.makeDurably(asidePath(dataDirectory, name));
+  files.makeDurably(quarantinePath(dataDirectory, name));
   disk.rename(built, `${conversionPath(dataDirectory)}/${OUTGOING}${name}`);
-  return asidePath(dataDirectory, name);
+  return quarantinePath(dataDirectory, name);
 }
 
 /**
@@ -110,7 +110,7 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
   // A killed process may have left a rename that is not durable yet.
   disk.syncDirectory(conversion);
   if (outgoing !== undefined) {
-    moveOut(paths, `${asidePath(dataDirectory, outgoing.slice(OUTGOING.length))}/member`, files);
+    moveOut(paths, `${quarantinePath(dataDirectory, outgoing.slice(OUTGOING.length))}/member`, files);
     disk.rename(`${conversion}/${outgoing}`, incoming);
     disk.syncDirectory(conversion);
   }
@@ -224,6 +224,6 @@ function builtPath(dataDirectory: string): string {
   return `${conversionPath(dataDirectory)}/built`;
 }
 
-function asidePath(dataDirectory: string, name: string): string {
+function quarantinePath(dataDirectory: string, name: string): string {
   return `${dataDirectory}/aside/${name}`;
 }

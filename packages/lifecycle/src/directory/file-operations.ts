@@ -67,6 +67,6 @@ export function copyWal(from: string, to: string, files: Files): string[] {
   return names;
 }
 
-export function keptAside(directory: string, log: Log): void {
+export function logQuarantined(directory: string, log: Log): void {
   log.warn("the files of the member that was here are kept aside; delete them when they are not needed", { directory });
 }

@@ -5,7 +5,7 @@ import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
 import type { Files } from "./file-operations.ts";
-import { asideDirectoryOf, layoutProblem } from "./in-place-swap.ts";
+import { layoutProblem, quarantineDirectoryOf } from "./in-place-swap.ts";
 import type { MemberPaths } from "./layout.ts";
 import { adopt, quarantine, stagedIn } from "./staging.ts";
 
@@ -111,7 +111,7 @@ for (const [mounted, walDirectory] of LAYOUTS) {
         assert.deepEqual(listing(walDirectory), wal, `step ${count}`);
         const rest = listing(MEMBER).filter((line) => !/^(wal|log)\//.test(line));
         assert.deepEqual(rest, isStaged ? ["db/data new"] : [], `step ${count}`);
-        const old = listing(asideDirectoryOf("/data", files)).filter((line) => line.endsWith(" old"));
+        const old = listing(quarantineDirectoryOf("/data", files)).filter((line) => line.endsWith(" old"));
         assert.equal(new Set(old.map((line) => line.split("/")[0])).size, 1);
         assert.deepEqual(
           old.map((line) => line.replace(/^[^/]+\/member\/| old$/g, "")),

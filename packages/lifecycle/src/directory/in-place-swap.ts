@@ -23,7 +23,7 @@ import {
   copyWal,
   type Files,
   holdsWal,
-  keptAside,
+  logQuarantined,
   type MountFiles,
   movableNames,
   namesIn,
@@ -47,7 +47,7 @@ export function isSwapUnfinished(dataDirectory: string, disk: Disk): boolean {
 }
 
 /** Where quarantined members are kept: on the volume that has member/. */
-export function asideDirectoryOf(dataDirectory: string, { mounts }: Pick<Files, "mounts">): string {
+export function quarantineDirectoryOf(dataDirectory: string, { mounts }: Pick<Files, "mounts">): string {
   const member = `${dataDirectory}/member`;
   return `${(mounts?.kindOf(member) ?? null) === null ? dataDirectory : member}/aside`;
 }
@@ -59,7 +59,7 @@ export function layoutProblem(paths: MemberPaths, files: Files): string | null {
   const broken = [member, `${member}/wal`].find((path) => mounts?.kindOf(path) === "link" && !mounts.isDirectory(path));
   if (broken !== undefined) return `${broken} is a link that leads to no directory: mount its disk, or remove the link`;
   const moved = needsSwap(paths, files) ? outgoing(paths, files).map((name) => `${member}/${name}`) : [];
-  const aside = asideDirectoryOf(paths.dataDirectory, files);
+  const aside = quarantineDirectoryOf(paths.dataDirectory, files);
   const mounted = [aside, ...moved].find((path) => disk.exists(path) && mounts?.kindOf(path) === "mount");
   if (mounted === undefined) return null;
   return `${mounted} is a mount point, so the member's files cannot be moved to ${aside}: mount volumes only at the data directory, member or member/wal`;
@@ -113,7 +113,7 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   disk.syncDirectory(member);
   const [asideName] = namesIn(disk, `${journal}/old`);
   if (asideName !== undefined) moveOut(paths, asideName, files);
-  for (const directory of [asideDirectoryOf(paths.dataDirectory, files), `${journal}/old`]) {
+  for (const directory of [quarantineDirectoryOf(paths.dataDirectory, files), `${journal}/old`]) {
     if (disk.exists(directory)) disk.syncDirectory(directory);
   }
   assert(
@@ -149,11 +149,11 @@ function moveOut(paths: MemberPaths, asideName: string, files: Files): void {
     }
     disk.syncDirectory(walDirectory);
   }
-  const aside = asideDirectoryOf(dataDirectory, files);
+  const aside = quarantineDirectoryOf(dataDirectory, files);
   files.makeDurably(aside);
   const kept = `${aside}/${unusedName(disk, aside, asideName)}`;
   disk.rename(old, kept);
-  keptAside(kept, files.log);
+  logQuarantined(kept, files.log);
 }
 
 /** The names in member/ that belong to the member which goes. */

@@ -13,23 +13,23 @@ function dataDirectory(): SimDisk {
 
 test("a marker outlasts a power failure, and can be removed twice", () => {
   const disk = dataDirectory();
-  const world = { disk, log: silentLog };
-  writeMarker("/data", "superseded", "restored by Zoë", world);
+  const platform = { disk, log: silentLog };
+  writeMarker("/data", "superseded", "restored by Zoë", platform);
   disk.crash();
   assert.equal(readMarker("/data", "superseded", disk), "restored by Zoë");
-  removeMarker("/data", "superseded", world);
-  removeMarker("/data", "superseded", world);
+  removeMarker("/data", "superseded", platform);
+  removeMarker("/data", "superseded", platform);
   assert.equal(readMarker("/data", "superseded", disk), null);
 });
 
 test("a failed write keeps the earlier text, and does not hinder the next write", () => {
   const disk = dataDirectory();
-  const world = { disk, log: silentLog };
-  writeMarker("/data", "corrupt", "first", world);
+  const platform = { disk, log: silentLog };
+  writeMarker("/data", "corrupt", "first", platform);
   disk.onCall = (call) => (call === "rename" ? new Error("EIO") : null);
-  writeMarker("/data", "corrupt", "second, and longer", world);
+  writeMarker("/data", "corrupt", "second, and longer", platform);
   assert.equal(readMarker("/data", "corrupt", disk), "first");
   disk.onCall = null;
-  writeMarker("/data", "corrupt", "", world);
+  writeMarker("/data", "corrupt", "", platform);
   assert.equal(readMarker("/data", "corrupt", disk), "");
 });

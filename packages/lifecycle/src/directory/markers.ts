@@ -3,13 +3,13 @@ import type { Platform } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { type Marker, markerPath } from "./layout.ts";
 
-type MarkerWorld = Pick<Platform, "disk" | "log">;
+type MarkerDeps = Pick<Platform, "disk" | "log">;
 
 /** A marker's text is a few sentences, or a short record for each member. */
 const MARKER_BYTES_MAX = 64 * 1024;
 
 /** Atomically and durably. A failure is a warning and returns false, because the member is about to exit anyway, or finds the fact out again. */
-export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerWorld): boolean {
+export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerDeps): boolean {
   const path = markerPath(dataDirectory, marker);
   const temporary = `${path}.new`;
   try {
@@ -46,7 +46,7 @@ export function readMarker(dataDirectory: string, marker: Marker, disk: Disk): s
 }
 
 /** The marker may be missing. A failure is a warning: the next start believes the marker. */
-export function removeMarker(dataDirectory: string, marker: Marker, { disk, log }: MarkerWorld): void {
+export function removeMarker(dataDirectory: string, marker: Marker, { disk, log }: MarkerDeps): void {
   const path = markerPath(dataDirectory, marker);
   try {
     if (disk.exists(path)) disk.remove(path);

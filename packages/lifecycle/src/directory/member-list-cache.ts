@@ -5,7 +5,7 @@ import { lineageOf } from "../disaster-recovery/lineage.ts";
 
 const ID_TEXT = /^[0-9a-f]{1,16}$/;
 
-export interface Roster {
+export interface CachedMemberList {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** This one included, unless it was removed. */
@@ -14,25 +14,25 @@ export interface Roster {
   readonly replaces: readonly string[];
 }
 
-export function rosterOf({
+export function cachedMemberListOf({
   id,
   state,
 }: {
   readonly id: bigint;
   readonly state: Pick<MemberView["state"], "backend" | "membership">;
-}): Roster {
+}): CachedMemberList {
   const { membership } = state;
   const replaces = lineageOf(state)?.replaces ?? [];
   return { clusterId: membership.clusterId, memberId: id, members: membership.members(), replaces };
 }
 
-export function encodeRoster({ clusterId, memberId, members, replaces }: Roster): string {
+export function encodeCachedMemberList({ clusterId, memberId, members, replaces }: CachedMemberList): string {
   const ids = { clusterId: idText(clusterId), memberId: idText(memberId) };
   return `${JSON.stringify({ ...ids, members: members.map(encodeMember), replaces })}\n`;
 }
 
 /** Null if the text is no roster. */
-export function decodeRoster(text: string): Roster | null {
+export function decodeCachedMemberList(text: string): CachedMemberList | null {
   try {
     const { clusterId, memberId, members, replaces } = JSON.parse(text) as {
       readonly clusterId: string;

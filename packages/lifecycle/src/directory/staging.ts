@@ -9,7 +9,7 @@
 import { posix } from "node:path";
 import { createWal, ForceNewClusterMarker, type Platform, type WalIdentity } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
-import { asideName, copyWal, type Files, keptAside } from "./file-operations.ts";
+import { asideName, copyWal, type Files, logQuarantined } from "./file-operations.ts";
 import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-swap.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
@@ -50,13 +50,13 @@ export function buildFollower(
   dataDirectory: string,
   { clusterId, memberId }: Omit<WalIdentity, "kind">,
   files: Files,
-  world: Platform,
+  platform: Platform,
 ): string {
   const directory = `${dataDirectory}/${UNFINISHED}`;
   discardFollower(dataDirectory, files);
   files.makeDurably(`${directory}/wal`);
   const identity = { kind: "join", clusterId, memberId, members: [], token: "" } as const;
-  createWal(identity, `${directory}/wal`, { ...world, log: silentLog });
+  createWal(identity, `${directory}/wal`, { ...platform, log: silentLog });
   return directory;
 }
 
@@ -131,5 +131,5 @@ export function quarantine(paths: MemberPaths, why: string, files: Files): void 
   files.makeDurably(aside);
   disk.rename(member, `${aside}/member`);
   for (const directory of [aside, posix.dirname(member)]) disk.syncDirectory(directory);
-  keptAside(aside, files.log);
+  logQuarantined(aside, files.log);
 }

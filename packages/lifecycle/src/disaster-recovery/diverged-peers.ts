@@ -12,15 +12,15 @@ type Members = Pick<Membership, "member" | "isRemoved">;
 export class DivergedPeers {
   readonly #dataDirectory: string;
   readonly #membership: () => Members;
-  readonly #world: Pick<Platform, "disk" | "log">;
+  readonly #platform: Pick<Platform, "disk" | "log">;
   readonly #ids: Set<bigint>;
 
   /** Throws the system's error if the file exists and cannot be read. */
-  constructor(dataDirectory: string, membership: () => Members, world: Pick<Platform, "disk" | "log">) {
+  constructor(dataDirectory: string, membership: () => Members, platform: Pick<Platform, "disk" | "log">) {
     this.#dataDirectory = dataDirectory;
     this.#membership = membership;
-    this.#world = world;
-    const lines = readMarker(dataDirectory, "divergedPeers", world.disk)?.split("\n") ?? [];
+    this.#platform = platform;
+    const lines = readMarker(dataDirectory, "divergedPeers", platform.disk)?.split("\n") ?? [];
     this.#ids = new Set(lines.flatMap((line) => idOf(line) ?? []));
   }
 
@@ -34,7 +34,7 @@ export class DivergedPeers {
     if (member === undefined || this.#ids.has(id)) return;
     this.#ids.add(id);
     this.#save();
-    this.#world.log.error(
+    this.#platform.log.error(
       "another member holds committed entries that this member lacks: the cluster has lost acknowledged writes, as after a revert of a " +
         'VM or disk. Keep that member\'s data directory; "quorate cluster status" tells how to recover the writes',
       { "remote-peer-id": idText(id), "remote-peer-name": member.name },
@@ -50,6 +50,6 @@ export class DivergedPeers {
   }
 
   #save(): void {
-    writeMarker(this.#dataDirectory, "divergedPeers", this.ids.join("\n"), this.#world);
+    writeMarker(this.#dataDirectory, "divergedPeers", this.ids.join("\n"), this.#platform);
   }
 }

@@ -63,7 +63,7 @@ export function storedLineage({ backend }: Pick<MemberView["state"], "backend">)
 }
 
 /** What this member tells the member `memberId` of the cluster `clusterId`, both hexadecimal; null unless its own has replaced that one. */
-export function newsFor(member: MemberView, clusterId: string, memberId: string): Supersession | null {
+export function supersessionFor(member: MemberView, clusterId: string, memberId: string): Supersession | null {
   const { state } = member;
   if (clusterId === "" || clusterId === idText(state.membership.clusterId) || member.isStopping) return null;
   const lineage = lineageOf(state);
@@ -102,13 +102,13 @@ interface LineageInquiryOptions {
 }
 
 /** A question may take an election timeout for each round trip, and at least this long. */
-const ANSWER_MS_MIN = 1000;
+const TIMEOUT_MS_MIN = 1000;
 
 /** Finds out whether another cluster has replaced this member's. */
 export class LineageInquiry {
   readonly #options: LineageInquiryOptions;
   /** The questions under way, by the member that they go to. */
-  readonly #asking = new Map<bigint, Promise<void>>();
+  readonly #pendingRequests = new Map<bigint, Promise<void>>();
   /** The reports of this member's final position, by the member that they go to. */
   readonly #finalReports = new Map<bigint, Promise<unknown>>();
 
@@ -121,7 +121,7 @@ export class LineageInquiry {
     const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
     if (peerUrls === undefined) return;
     if (news === null) this.#ask(id, peerUrls);
-    else this.#heard(news, id, peerUrls);
+    else this.#onSuperseded(news, id, peerUrls);
   }
 
   /** Resolves when each member without a connection has answered or failed to. */
@@ -130,7 +130,7 @@ export class LineageInquiry {
     for (const { id, peerUrls } of member.state.membership.members()) {
       if (id !== member.id && member.network.activeSinceMs(id) === null) this.#ask(id, peerUrls);
     }
-    await Promise.all(this.#asking.values());
+    await Promise.all(this.#pendingRequests.values());
   }
 
   /** Resolves when the cluster that has replaced this one has the member's final position, or has failed to answer. */
@@ -139,23 +139,23 @@ export class LineageInquiry {
   }
 
   #ask(id: bigint, peerUrls: readonly string[]): void {
-    if (this.#asking.has(id)) return;
+    if (this.#pendingRequests.has(id)) return;
     const answered = this.#request(peerUrls).then((answer) => {
-      this.#asking.delete(id);
-      if (answer.kind === "answered") this.#heard(answer.news, id, peerUrls);
+      this.#pendingRequests.delete(id);
+      if (answer.kind === "answered") this.#onSuperseded(answer.news, id, peerUrls);
     });
-    this.#asking.set(id, answered);
+    this.#pendingRequests.set(id, answered);
   }
 
   #request(peerUrls: readonly string[]): ReturnType<LineageInquiryOptions["client"]["supersession"]> {
     const { member, client } = this.#options;
-    const limitMs = Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
+    const limitMs = Math.max(TIMEOUT_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
     const { membership } = member.state;
     const caller = { peerUrls: membership.member(member.id)?.peerUrls ?? [], position: positionText(member) };
     return client.supersession(peerUrls, membership.clusterId, member.id, limitMs, caller);
   }
 
-  #heard(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
+  #onSuperseded(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
     const { member, replaced } = this.#options;
     // The member may have acknowledged writes since the request that the news answers. After a restore, nobody records them.
     if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))

@@ -12,7 +12,7 @@ import type { BackupSettings } from "@quorate/health";
 import type { Bootstrap } from "@quorate/member";
 import { ascending, idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import type { Roster } from "../directory/member-list-cache.ts";
+import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import type { ForcedHistory } from "../identity/history.ts";
 import { type Lineage, lineageRow } from "./lineage.ts";
 import type { Contents } from "./restored-member.ts";
@@ -25,7 +25,7 @@ export interface NewClusterOptions {
   readonly by: Lineage["by"];
   readonly copy: CopyContents;
   /** The cluster whose place is taken; null if none is known. */
-  readonly old: Roster | null;
+  readonly old: CachedMemberList | null;
   /** The member here: one of `old`, or else one by the settings. */
   readonly own: OldMember;
   /** Other members of `old`. */

@@ -43,9 +43,9 @@ export async function buildMember(
   walDirectory: string,
   { snapshotPath, bumpRevision, removedIds = [], rows = [], origin }: Contents,
   bootstrap: Bootstrap,
-  world: Platform & { readonly storage: StoragePlatform },
+  platform: Platform & { readonly storage: StoragePlatform },
 ): Promise<void> {
-  const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`, world.storage);
+  const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`, platform.storage);
   try {
     const revision = latestRevisionOf(storage);
     const id = restoredHistoryId(bootstrap.clusterId, revision + bumpRevision);
@@ -53,10 +53,10 @@ export async function buildMember(
     const history: History = {
       id,
       unusedAtRevision,
-      ...(origin ?? { by: "restore", atMs: world.clock.wallMs(), formerUrls: [] }),
+      ...(origin ?? { by: "restore", atMs: platform.clock.wallMs(), formerUrls: [] }),
     };
-    writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), world.disk);
-    if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, world.log);
+    writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), platform.disk);
+    if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, platform.log);
     await commitRows(storage, newClusterChanges(storage, bootstrap));
     const removals = [...new Set(removedIds)].map(
       (id): TableChange => ({ table: "members_removed", key: Buffer.from(idText(id)), value: Buffer.from("removed") }),
@@ -65,7 +65,7 @@ export async function buildMember(
   } finally {
     await closeDatabase(storage);
   }
-  await buildLog(walDirectory, bootstrap, world);
+  await buildLog(walDirectory, bootstrap, platform);
 }
 
 /** Writes an empty record at the raised revision, and schedules a compaction up to it, which the first start carries out. */
@@ -152,9 +152,9 @@ function bigEndian64(value: number): Uint8Array {
 }
 
 /** Makes a log with a snapshot mark in place of the entries that begin the cluster, which the database has applied already. */
-async function buildLog(directory: string, bootstrap: Bootstrap, world: Platform): Promise<void> {
-  createWal(bootstrap, directory, { ...world, log: silentLog });
-  const { disk, log, segmentBytes } = world;
+async function buildLog(directory: string, bootstrap: Bootstrap, platform: Platform): Promise<void> {
+  createWal(bootstrap, directory, { ...platform, log: silentLog });
+  const { disk, log, segmentBytes } = platform;
   const { wal } = Wal.open({ disk, directory, log, ...(segmentBytes === undefined ? {} : { segmentBytes }) });
   try {
     const entries = bootstrapEntries(bootstrap);

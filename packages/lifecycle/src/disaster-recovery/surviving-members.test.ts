@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SelfReport } from "@quorate/health";
 import type { Timers } from "@quorate/platform";
-import { Callers, findSurvivors, lookForAll, type PeerProbes } from "./surviving-members.ts";
+import { Callers, findSurvivors, type PeerProbes, probeAll } from "./surviving-members.ts";
 
 const MEMBER = { id: 2n, name: "b", peerUrls: ["http://b:2380"], clientUrls: [], isLearner: false };
 const HANGING: PeerProbes = {
@@ -14,14 +14,14 @@ const HANGING: PeerProbes = {
 };
 
 test("a member that hangs is found, and a machine that waits to join at its address is not", async () => {
-  const look = (probes: PeerProbes) => lookForAll([MEMBER], 7n, { probes, ownUrls: [] });
+  const look = (probes: PeerProbes) => probeAll([MEMBER], 7n, { probes, ownUrls: [] });
   assert.deepEqual(await look(HANGING), [{ member: MEMBER, url: "http://b:2380", report: null }]);
   assert.deepEqual(await look({ ...HANGING, isWaitingToJoin: async () => true }), []);
 });
 
 test("only a voter is believed that it has a leader", async () => {
   const probes = { ...HANGING, report: async () => ({ leader: "1" }) as SelfReport };
-  const found = await lookForAll([MEMBER, { ...MEMBER, isLearner: true }], 7n, { probes, ownUrls: [] });
+  const found = await probeAll([MEMBER, { ...MEMBER, isLearner: true }], 7n, { probes, ownUrls: [] });
   assert.deepEqual(
     found.map(({ report }) => report?.leader),
     ["1", null],

@@ -77,7 +77,7 @@ export async function findSurvivors(
   assert(rounds >= 1, "survivors are looked for at least once");
   for (let round = 1; ; round++) {
     const strangers = search.callers.members.filter(({ id }) => others.every((each) => each.id !== id));
-    const found = await lookForAll([...others, ...strangers], clusterId, search);
+    const found = await probeAll([...others, ...strangers], clusterId, search);
     const survivors = found.map(({ member, url, report }) => ({ member, url, revision: report?.revision ?? null }));
     if (survivors.length > 0 || round === rounds) return survivors;
     await sleep(search.timers, PAUSE_MS);
@@ -85,7 +85,7 @@ export async function findSurvivors(
 }
 
 /** A member that runs. */
-export interface Sighting {
+export interface RunningPeer {
   readonly member: Member;
   /** Where it was found. */
   readonly url: string;
@@ -94,19 +94,19 @@ export interface Sighting {
 }
 
 /** Looks once, and resolves with those of `members` that run. */
-export async function lookForAll(
+export async function probeAll(
   members: readonly Member[],
   clusterId: bigint,
   search: Pick<Search, "probes" | "ownUrls">,
-): Promise<Sighting[]> {
-  return [...(await fanOut(members, (member) => lookFor(member, clusterId, search))).answers.values()];
+): Promise<RunningPeer[]> {
+  return [...(await fanOut(members, (member) => probeMember(member, clusterId, search))).answers.values()];
 }
 
-async function lookFor(
+async function probeMember(
   member: Member,
   clusterId: bigint,
   { probes, ownUrls }: Pick<Search, "probes" | "ownUrls">,
-): Promise<Sighting | null> {
+): Promise<RunningPeer | null> {
   for (const url of member.peerUrls) {
     if (ownUrls.includes(url) || !(await probes.isListening(url))) continue;
     const answer = await probes.members(url);

@@ -64,7 +64,7 @@ interface Rescue {
 type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true | undefined };
 
 /** These fields of a copy's Roster (directory/member-list-cache.ts). */
-interface CopyRoster {
+interface CopyMemberList {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
@@ -219,7 +219,7 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
-  { clusterId, memberId, members }: CopyRoster,
+  { clusterId, memberId, members }: CopyMemberList,
   currentIds: readonly string[],
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));

@@ -9,7 +9,7 @@ import type { BackupSettings, LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberResources, type PeerNetwork } from "@quorate/member";
 import { assert } from "@quorate/platform";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
-import { type Roster, rosterOf } from "../directory/member-list-cache.ts";
+import { type CachedMemberList, cachedMemberListOf } from "../directory/member-list-cache.ts";
 import { authVersionOf } from "./auth-differences.ts";
 import { storedBackupSettings } from "./backup-settings.ts";
 import { closeDatabase } from "./database-steps.ts";
@@ -21,7 +21,7 @@ export interface CopyContents {
   /** All of its contents. */
   readonly snapshotPath: string;
   /** Null for a snapshot, which does not say whose it is. */
-  readonly roster: Roster | null;
+  readonly roster: CachedMemberList | null;
   /** It is an observer's, which is none of the roster's members. Its log has committed entries only. Default false. */
   readonly isObservers?: boolean;
   /** The members that it knows of, those removed included. */
@@ -72,7 +72,7 @@ export async function applyWholeLog(
       look();
     });
     const { state } = member;
-    const known = { roster: rosterOf(member), isObservers: parts.isObserver, ...knownOf(state) };
+    const known = { roster: cachedMemberListOf(member), isObservers: parts.isObserver, ...knownOf(state) };
     await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
     return { snapshotPath, lastEntry, committedRevision, ...known, committedAuthVersion };

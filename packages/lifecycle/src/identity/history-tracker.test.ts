@@ -4,7 +4,7 @@ import type { Member } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { bootstrapHistory, type History } from "./history.ts";
-import { HistoryKeeper } from "./history-tracker.ts";
+import { HistoryTracker } from "./history-tracker.ts";
 import type { Profile } from "./identity-protocol.ts";
 import { identityOn, newDisk } from "./testing/identities.ts";
 
@@ -26,7 +26,7 @@ function scene(history: History | null, others: readonly (History | null)[] = []
     },
   };
   const member = { id: 1n, upstream: null, consensus, state, options: { clock: new ManualPlatform(), log: silentLog } };
-  const keeper = new HistoryKeeper({
+  const keeper = new HistoryTracker({
     identity,
     member: () => member as unknown as Member,
     gate: { urlWithClaimOf: (id) => (id - 2n < others.length ? `${id}` : null) },

@@ -16,7 +16,7 @@ import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import type { PeerGate } from "./peer-gate.ts";
 
-interface HistoryKeeperOptions {
+interface HistoryTrackerOptions {
   readonly identity: MemberIdentity;
   readonly member: () => Member;
   readonly gate: Pick<PeerGate, "urlWithClaimOf">;
@@ -27,8 +27,8 @@ const ASK_BACKOFF = new Backoff({ minMs: 250, maxMs: 15_000 });
 /** A history with more revisions than this counts as used, whatever has made them. */
 const EXPIRIES_MAX = 100_000;
 
-export class HistoryKeeper {
-  readonly #options: HistoryKeeperOptions;
+export class HistoryTracker {
+  readonly #options: HistoryTrackerOptions;
   #isUsed = false;
   /** Up to here, the history's revisions are expiries of leases. */
   #checkedRevision = 0;
@@ -36,7 +36,7 @@ export class HistoryKeeper {
   /** Infinity while a question is under way. */
   #dueMs = 0;
 
-  constructor(options: HistoryKeeperOptions) {
+  constructor(options: HistoryTrackerOptions) {
     this.#options = options;
   }
 

@@ -9,7 +9,7 @@ import type { Lineage } from "../disaster-recovery/lineage.ts";
 import { bootstrapHistory, type History } from "./history.ts";
 import { IdentityMonitor } from "./identity-monitor.ts";
 import { MemberIdentity } from "./member-identity.ts";
-import { newDisk, worldOn } from "./testing/identities.ts";
+import { depsOn, newDisk } from "./testing/identities.ts";
 
 const urlOf = (id: bigint): string => `https://m${id}:2380`;
 const UP_TO = { term: 2, index: 10 };
@@ -56,7 +56,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     store: { revision: 1_000_000 },
     auth: { revision: 1, isEnabled: false },
   };
-  const world = worldOn(cast.disk ?? newDisk());
+  const deps = depsOn(cast.disk ?? newDisk());
   const connected = new Set<bigint>();
   const member = {
     id,
@@ -65,9 +65,9 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     isStopping: false,
     consensus: { isLeader: members.length === 1, leader: 0n, lastEntry: { term: 3, index: 20 }, appliedIndex: 20 },
     network: { activeSinceMs: (each: bigint) => (connected.has(each) ? 0 : null) },
-    options: { ...world, heartbeatMs: 100, electionTicks: 10 },
+    options: { ...deps, heartbeatMs: 100, electionTicks: 10 },
   } as unknown as Member;
-  const identity = new MemberIdentity({ id, state } as unknown as MemberResources, url, "/data", world);
+  const identity = new MemberIdentity({ id, state } as unknown as MemberResources, url, "/data", deps);
   identity.update({ history });
   const [records, interruptions]: [UnmergedWrites[], string[]] = [[], []];
   const monitor = new IdentityMonitor({

@@ -18,8 +18,15 @@ import { hasRescuedMore, positionOf, unmergedOfRival, withCaller } from "../disa
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 import { areRivals, type History, originText, useAgainst, yieldsTo } from "./history.ts";
-import { HistoryKeeper } from "./history-tracker.ts";
-import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./identity-protocol.ts";
+import { HistoryTracker } from "./history-tracker.ts";
+import type {
+  IdentityRequest,
+  IdentityResponse,
+  Inquire,
+  InquiryOutcome,
+  MoveRequest,
+  Profile,
+} from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
 import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
@@ -40,7 +47,7 @@ export interface IdentityMonitorOptions {
 }
 
 /** A question may take an election timeout for each round trip, and at least this long. */
-const ANSWER_MS_MIN = 1000;
+const TIMEOUT_MS_MIN = 1000;
 /** Peer traffic shows a conflict many times a second. One URL is asked once in this time. */
 const ASK_EVERY_MS = 1000;
 /** Two recoveries of one cluster have no peer traffic with each other. So each asks at the former members' URLs, for this long. */
@@ -52,7 +59,7 @@ export class IdentityMonitor {
   readonly gate: PeerGate;
   readonly witness: MoveWitness;
   readonly #options: IdentityMonitorOptions;
-  readonly #keeper: HistoryKeeper;
+  readonly #tracker: HistoryTracker;
   /** The last comparison with each URL. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
   #finalReport: Promise<unknown> = Promise.resolve();
@@ -70,7 +77,7 @@ export class IdentityMonitor {
       metHistory: (url) => void this.#compareSoon(url),
       duplicate: (peerUrl) => options.interrupt(duplicateOf(this.#member.id, peerUrl)),
     });
-    this.#keeper = new HistoryKeeper({ ...options, gate: this.gate, ask: (url) => this.ask(url) });
+    this.#tracker = new HistoryTracker({ ...options, gate: this.gate, ask: (url) => this.ask(url) });
     this.witness = new MoveWitness({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
   }
 
@@ -87,7 +94,7 @@ export class IdentityMonitor {
       isForked: lineage?.fork && true,
       isStranded: this.#isStranded || undefined,
       history: record.history,
-      use: this.#keeper.use,
+      use: this.#tracker.use,
       // A learner remembers a leader that is gone.
       hasLeader: this.#isReady && (isLeader || member.network.activeSinceMs(leader) !== null),
       claim,
@@ -108,7 +115,7 @@ export class IdentityMonitor {
     const unconnected = others.filter(({ id }) => member.network.activeSinceMs(id) === null);
     const urls = [
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
-      ...(this.#keeper.use === "used" ? [] : this.#formerUrls),
+      ...(this.#tracker.use === "used" ? [] : this.#formerUrls),
     ];
     // An earlier comparison has not known whether this history is used.
     await Promise.all(urls.map((url) => this.#compare(url)));
@@ -129,7 +136,7 @@ export class IdentityMonitor {
     if (this.#member.isStopping) return;
     void this.#checkStranded();
     if (!this.#isReady) return;
-    void this.#keeper.learn();
+    void this.#tracker.learn();
     const nowMs = this.#member.options.clock.monotonicMs();
     if (nowMs < this.#formerDueMs) return;
     this.#formerDueMs = nowMs + FORMER_BACKOFF.delayMs(++this.#formerRoundCount);
@@ -137,7 +144,7 @@ export class IdentityMonitor {
   }
 
   /** May be called before the member starts, and not once it is stopping. */
-  async answer({ from, move }: Question): Promise<Answer> {
+  async answer({ from, move }: IdentityRequest): Promise<IdentityResponse> {
     const own = this.profile;
     if (own.replaces.includes(from.clusterId)) this.#recordReplaced(from, from.claim.peerUrl);
     else if (from.isStranded && from.clusterId !== own.clusterId) this.#record(own, from, from.claim.peerUrl);
@@ -152,7 +159,7 @@ export class IdentityMonitor {
   ask(url: string, move?: MoveRequest, roundTripCount = 1): Promise<InquiryOutcome> {
     const { heartbeatMs, electionTicks } = this.#member.options;
     if (this.#member.isStopping) return Promise.resolve({ kind: "unreachable" });
-    const limitMs = roundTripCount * Math.max(ANSWER_MS_MIN, heartbeatMs * electionTicks);
+    const limitMs = roundTripCount * Math.max(TIMEOUT_MS_MIN, heartbeatMs * electionTicks);
     return this.#options.inquire(url, { from: this.profile, move }, limitMs);
   }
 
@@ -187,7 +194,7 @@ export class IdentityMonitor {
       !member.isStopping &&
       !consensus.isLeader &&
       network.activeSinceMs(consensus.leader) === null &&
-      (identity.record.history === null || this.#keeper.use === "undecided");
+      (identity.record.history === null || this.#tracker.use === "undecided");
     if (!canMove || !isLost() || options.clock.monotonicMs() < this.#strandedDueMs) return;
     const listed = member.state.membership.members();
     const members = listed.some(({ id }) => id === member.id) ? listed : firstPeers;
@@ -216,7 +223,7 @@ export class IdentityMonitor {
   #completeRecord(): void {
     const { identity, canMove } = this.#options;
     const { record, peerUrl } = identity;
-    const history = this.#keeper.completed();
+    const history = this.#tracker.completed();
     const incarnation = record.incarnation ?? (canMove ? ({ number: 0, peerUrl, stage: "listed" } as const) : null);
     if (history !== record.history || incarnation !== record.incarnation || record.forced !== null)
       identity.update({ history, incarnation, forced: null });

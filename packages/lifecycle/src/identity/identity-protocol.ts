@@ -19,7 +19,7 @@ export interface Profile extends HistoryView {
   readonly isStranded?: true | undefined;
 }
 
-export interface Question {
+export interface IdentityRequest {
   readonly from: Profile;
   /** The asking member moves to the peer URL of its claim (address/address-change.ts). */
   readonly move?: MoveRequest | undefined;
@@ -31,7 +31,7 @@ export type MoveRequest =
   /** Asks to record the incarnation of the claim. */
   | { readonly step: "record" };
 
-export interface Answer {
+export interface IdentityResponse {
   readonly from: Profile;
   /** Only if the question has a move, and the two members have one history. */
   readonly testimony?: Testimony | undefined;
@@ -42,12 +42,12 @@ export interface Testimony {
   /** The number of the asking member's incarnation as the witness has recorded it; 0 for none. */
   readonly number: number;
   /** The witness's member list. IDs are hexadecimal. */
-  readonly members: readonly Seat[];
+  readonly members: readonly MemberEntry[];
   /** Further peer URLs at which the witness has heard of members. */
   readonly newUrls: readonly string[];
 }
 
-export interface Seat {
+export interface MemberEntry {
   readonly id: string;
   readonly isLearner: boolean;
   readonly peerUrls: readonly string[];
@@ -59,25 +59,25 @@ export type MoveFinding =
   | { readonly kind: "elsewhere"; readonly peerUrl: string };
 
 export type InquiryOutcome =
-  | { readonly kind: "answered"; readonly answer: Answer }
+  | { readonly kind: "answered"; readonly answer: IdentityResponse }
   /** A member of an earlier release, or etcd. `memberId` is null unless it belongs to the asking member's cluster and tells its ID. */
   | { readonly kind: "earlierRelease"; readonly memberId: string | null }
   | { readonly kind: "unreachable" };
 
 /** Asks the process at a peer URL. `limitMs` applies to each round trip. Never rejects. */
-export type Inquire = (url: string, question: Question, limitMs: number) => Promise<InquiryOutcome>;
+export type Inquire = (url: string, question: IdentityRequest, limitMs: number) => Promise<InquiryOutcome>;
 
 /** The most bytes of a question or an answer. */
 export const INQUIRY_BYTES_MAX: number = 64 * 1024;
 
-/** Null unless `text` is a {@link Question}. */
-export function questionIn(text: string): Question | null {
+/** Null unless `text` is a {@link IdentityRequest}. */
+export function parseIdentityRequest(text: string): IdentityRequest | null {
   const isMove = either(shape({ step: oneOf("look"), oldUrls: listOf(isUrl) }), shape({ step: oneOf("record") }));
   return parsed(text, shape({ from: isProfile, move: optional(isMove) }));
 }
 
-/** Null unless `text` is an {@link Answer}. */
-export function answerIn(text: string): Answer | null {
+/** Null unless `text` is an {@link IdentityResponse}. */
+export function parseIdentityResponse(text: string): IdentityResponse | null {
   const finding = either(
     shape({ kind: oneOf("absent", "recorded", "notRecorded", "removed") }),
     shape({ kind: oneOf("elsewhere"), peerUrl: isUrl }),

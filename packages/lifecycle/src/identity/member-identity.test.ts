@@ -3,9 +3,9 @@ import { test } from "node:test";
 import type { ForceNewClusterPlan } from "@quorate/member";
 import { property } from "@quorate/platform/testing";
 import { decodeClaim, encodeClaim, isOutdated } from "./identity-header.ts";
-import { answerIn, type Profile, questionIn } from "./identity-protocol.ts";
+import { type Profile, parseIdentityRequest, parseIdentityResponse } from "./identity-protocol.ts";
 import { decodeIdentity, encodeIdentity, recordForcedStart } from "./member-identity.ts";
-import { identityOn, newDisk, OWN_URL, worldOn } from "./testing/identities.ts";
+import { depsOn, identityOn, newDisk, OWN_URL } from "./testing/identities.ts";
 
 const MOVED = { number: 3, peerUrl: OWN_URL, stage: "listed" } as const;
 
@@ -40,15 +40,15 @@ test("the record outlasts the process, and counts only for the member that has w
 test("a forced start names its former members only if it runs at its own address, and keeps them over a crash", () => {
   const formerAt = (url: string): readonly string[] | undefined => {
     const disk = newDisk();
-    recordForcedStart(forcing(["http://b:2380"]), [url], "/data", worldOn(disk));
-    recordForcedStart(forcing([]), [url], "/data", worldOn(disk));
+    recordForcedStart(forcing(["http://b:2380"]), [url], "/data", depsOn(disk));
+    recordForcedStart(forcing([]), [url], "/data", depsOn(disk));
     return identityOn(disk).record.forced?.formerUrls;
   };
   assert.deepEqual([formerAt(OWN_URL), formerAt("http://elsewhere:2380")], [["http://b:2380"], []]);
 });
 
 test("a forced start fails if its history cannot be stored", () => {
-  const start = (): void => recordForcedStart(forcing(["http://b:2380"]), [OWN_URL], "/missing", worldOn(newDisk()));
+  const start = (): void => recordForcedStart(forcing(["http://b:2380"]), [OWN_URL], "/missing", depsOn(newDisk()));
   assert.throws(start, /has changed nothing, because it cannot write \/missing\/member\/identity/);
 });
 
@@ -62,10 +62,10 @@ test("a member that has moved keeps its incarnation with etcd's flags, whichever
 test("a second forced start that removes nobody keeps the history of the first, unless it runs at another address", () => {
   const beginsHistoryAt = (url: string): boolean => {
     const disk = newDisk();
-    recordForcedStart(forcing(["http://b:2380"]), [OWN_URL], "/data", worldOn(disk));
+    recordForcedStart(forcing(["http://b:2380"]), [OWN_URL], "/data", depsOn(disk));
     const identity = identityOn(disk);
     identity.update({ history: identity.record.forced, forced: null });
-    recordForcedStart(forcing([]), [url], "/data", worldOn(disk));
+    recordForcedStart(forcing([]), [url], "/data", depsOn(disk));
     return identityOn(disk).record.forced !== null;
   };
   assert.deepEqual([beginsHistoryAt(OWN_URL), beginsHistoryAt("http://elsewhere:2380")], [false, true]);
@@ -108,11 +108,14 @@ property("a question or an answer that is accepted has IDs and numbers that can 
     from,
     testimony: { finding: { kind: "elsewhere", peerUrl: OWN_URL }, number: 1, members, newUrls: [] },
   };
-  assert.deepEqual([questionIn(JSON.stringify(question)), answerIn(JSON.stringify(answer))], [question, answer]);
+  assert.deepEqual(
+    [parseIdentityRequest(JSON.stringify(question)), parseIdentityResponse(JSON.stringify(answer))],
+    [question, answer],
+  );
   for (const chance of round.cases(300)) {
     const changed = [
-      questionIn(chance.mutatedText(JSON.stringify(question))),
-      answerIn(chance.mutatedText(JSON.stringify(answer))),
+      parseIdentityRequest(chance.mutatedText(JSON.stringify(question))),
+      parseIdentityResponse(chance.mutatedText(JSON.stringify(answer))),
     ];
     for (const read of changed.filter((each) => each !== null)) {
       assert.ok(BigInt(`0x${read.from.memberId}`) < 2n ** 64n);

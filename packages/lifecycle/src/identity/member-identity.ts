@@ -35,7 +35,7 @@ export interface IdentityRecord {
   readonly copies?: readonly string[];
 }
 
-export type IdentityWorld = Pick<Platform, "clock" | "disk" | "log" | "random">;
+export type IdentityDeps = Pick<Platform, "clock" | "disk" | "log" | "random">;
 type Ids = Pick<ForceNewClusterPlan, "clusterId" | "memberId">;
 
 export class MemberIdentity {
@@ -44,7 +44,7 @@ export class MemberIdentity {
   readonly peerUrl: string;
   readonly #canMove: boolean;
   readonly #dataDirectory: string;
-  readonly #world: IdentityWorld;
+  readonly #deps: IdentityDeps;
   #record: IdentityRecord;
   #header = "";
 
@@ -53,16 +53,16 @@ export class MemberIdentity {
     parts: Pick<MemberResources, "hasBootstrapped" | "id" | "state">,
     peerUrl: string,
     dataDirectory: string,
-    world: IdentityWorld,
+    deps: IdentityDeps,
     canMove = true,
   ) {
     const { clusterId } = parts.state.membership;
-    this.process = randomId(world);
+    this.process = randomId(deps);
     this.peerUrl = peerUrl;
     this.#canMove = canMove;
     this.#dataDirectory = dataDirectory;
-    this.#world = world;
-    this.#record = readIdentity(dataDirectory, { clusterId, memberId: parts.id }, world);
+    this.#deps = deps;
+    this.#record = readIdentity(dataDirectory, { clusterId, memberId: parts.id }, deps);
     // The record is written when the member is ready.
     if (parts.hasBootstrapped) this.#record = { ...this.#record, history: bootstrapHistory(clusterId) };
   }
@@ -96,7 +96,7 @@ export class MemberIdentity {
     this.#record = { ...this.#record, ...change };
     assert((this.#record.incarnation?.number ?? 0) >= before, "an incarnation's number never falls");
     this.#header = "";
-    return writeMarker(this.#dataDirectory, "identity", encodeIdentity(this.#record), this.#world);
+    return writeMarker(this.#dataDirectory, "identity", encodeIdentity(this.#record), this.#deps);
   }
 }
 
@@ -105,10 +105,10 @@ export function recordForcedStart(
   forcing: ForceNewClusterPlan,
   peerUrls: readonly string[],
   dataDirectory: string,
-  world: IdentityWorld,
+  deps: IdentityDeps,
 ): void {
   const { own, others, lastEntry: upTo, uncommittedCount } = forcing;
-  const record = readIdentity(dataDirectory, forcing, world);
+  const record = readIdentity(dataDirectory, forcing, deps);
   // A crash has come between the forced entries and the first client.
   if (others.length === 0 && record.forced !== null) return;
   // A copy at another address, as for a test, is no successor of the cluster, and must not call its members.
@@ -116,9 +116,9 @@ export function recordForcedStart(
   // Forcing a forced member again removes nobody. A new history would count as unused, and forget the members that were left out.
   if (isInPlace && others.length === 0 && record.history?.fork !== undefined) return;
   const forced: History = {
-    id: idText(randomId(world)),
+    id: idText(randomId(deps)),
     by: "force",
-    atMs: Math.max(world.clock.wallMs(), (record.history?.atMs ?? 0) + 1),
+    atMs: Math.max(deps.clock.wallMs(), (record.history?.atMs ?? 0) + 1),
     formerUrls: isInPlace ? others.flatMap((each) => each.peerUrls.slice(0, 1)) : [],
     fork: {
       formerId: record.history?.id ?? "",
@@ -130,12 +130,12 @@ export function recordForcedStart(
     },
   };
   // With its old history ID, the member would neither fence the others nor report their writes.
-  if (!writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), world)) {
+  if (!writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), deps)) {
     const path = markerPath(dataDirectory, "identity");
     throw new Error(`--force-new-cluster has changed nothing, because it cannot write ${path}`);
   }
   if (isInPlace || others.length === 0) return;
-  world.log.warn(
+  deps.log.warn(
     "this member does not advertise its listed peer URL, so the forced cluster counts as a copy: it may never learn that the " +
       "removed members still take writes. Unless it is only for a test, make sure that they stay stopped",
     { "removed-peer-urls": forced.fork!.removedUrls },
@@ -143,8 +143,8 @@ export function recordForcedStart(
 }
 
 /** The fork of the history in a data directory; undefined unless a forced start has begun it. */
-export function storedFork(dataDirectory: string, ids: Ids, world: IdentityWorld): ForcedHistory | undefined {
-  const { forced, history } = readIdentity(dataDirectory, ids, world);
+export function storedFork(dataDirectory: string, ids: Ids, deps: IdentityDeps): ForcedHistory | undefined {
+  const { forced, history } = readIdentity(dataDirectory, ids, deps);
   const { fork, formerUrls, unusedAtRevision } = forced ?? history ?? {};
   return fork && { fork, formerUrls: formerUrls!, unusedAtRevision };
 }
@@ -178,7 +178,7 @@ export function decodeIdentity(text: string): IdentityRecord | null {
   return JSON.parse(json) as IdentityRecord;
 }
 
-function readIdentity(dataDirectory: string, ids: Ids, { disk, log }: IdentityWorld): IdentityRecord {
+function readIdentity(dataDirectory: string, ids: Ids, { disk, log }: IdentityDeps): IdentityRecord {
   const empty = newIdentity(ids, null);
   const path = markerPath(dataDirectory, "identity");
   try {
@@ -197,6 +197,6 @@ function checksumOf(text: string): string {
   return crc32c(new TextEncoder().encode(text)).toString(16).padStart(8, "0");
 }
 
-function randomId({ random }: IdentityWorld): bigint {
+function randomId({ random }: IdentityDeps): bigint {
   return (BigInt(random.below(2 ** 32)) << 32n) | BigInt(random.below(2 ** 32)) | 1n;
 }

@@ -34,7 +34,7 @@ export interface GatedConnections {
   moved(id: bigint): void;
 }
 
-export interface GateOwner {
+export interface GateCallbacks {
   isRemoved(id: bigint): boolean;
   /** Asks which process answers as the member at `url`; "" for etcd and earlier releases, null if none does. Never rejects. */
   processAt(url: string, id: bigint): Promise<string | null>;
@@ -62,13 +62,13 @@ const UNDECIDED: Verdict = { kind: "undecided" };
 
 export class PeerGate {
   readonly #identity: MemberIdentity;
-  readonly #owner: GateOwner;
+  readonly #callbacks: GateCallbacks;
   readonly #counterparts = new Map<bigint, Counterpart>();
   #connections: GatedConnections | null = null;
 
-  constructor(identity: MemberIdentity, owner: GateOwner) {
+  constructor(identity: MemberIdentity, owner: GateCallbacks) {
     this.#identity = identity;
-    this.#owner = owner;
+    this.#callbacks = owner;
   }
 
   /** The transport calls this once, when it is made. */
@@ -113,7 +113,7 @@ export class PeerGate {
   acceptsStream(id: bigint, header: string, url: string): boolean {
     const claim = decodeClaim(header, url);
     const { kind } = this.#judgeClaim(id, claim);
-    if (kind === "otherHistory") this.#owner.metHistory(url);
+    if (kind === "otherHistory") this.#callbacks.metHistory(url);
     if (kind !== "admitted") return false;
     const counterpart = this.#talkTo(id, claim);
     counterpart.url = url;
@@ -129,9 +129,9 @@ export class PeerGate {
 
   /** The process at `url` has rejected a dial. `header` is its claim, and `duplicateOf` the URL in DUPLICATE_HEADER or "". */
   dialRejected(url: string, header: string, duplicateOf: string): void {
-    if (duplicateOf !== "") return this.#owner.duplicate(duplicateOf);
+    if (duplicateOf !== "") return this.#callbacks.duplicate(duplicateOf);
     const { historyId } = decodeClaim(header, url);
-    if (historyId !== "" && historyId !== this.#identity.claim.historyId) this.#owner.metHistory(url);
+    if (historyId !== "" && historyId !== this.#identity.claim.historyId) this.#callbacks.metHistory(url);
   }
 
   /** Records where a member has moved, and cuts off its earlier incarnation. Returns whether the record is durable. */
@@ -139,7 +139,7 @@ export class PeerGate {
     const { others } = this.#identity.record;
     const known = others[idText(id)];
     assert(!isOutdated({ number, peerUrl }, known), "an outdated incarnation is not recorded");
-    const kept = Object.entries(others).filter(([each]) => !this.#owner.isRemoved(BigInt(`0x${each}`)));
+    const kept = Object.entries(others).filter(([each]) => !this.#callbacks.isRemoved(BigInt(`0x${each}`)));
     if (known === undefined && kept.length >= RECORDS_MAX) return false;
     const moved = { number: Math.max(number, known?.number ?? 0), peerUrl };
     const isDurable = this.#identity.update({ others: { ...Object.fromEntries(kept), [idText(id)]: moved } });
@@ -154,7 +154,7 @@ export class PeerGate {
     if (history !== null && claim.historyId !== "" && claim.historyId !== history.id) return { kind: "otherHistory" };
     const known = others[idText(id)];
     if (isOutdated(claim, known)) return { kind: "duplicate", peerUrl: known!.peerUrl };
-    if (claim.number > (known?.number ?? 0) && !this.#owner.isRemoved(id)) this.recordMove(id, claim);
+    if (claim.number > (known?.number ?? 0) && !this.#callbacks.isRemoved(id)) this.recordMove(id, claim);
     return ADMITTED;
   }
 
@@ -174,7 +174,7 @@ export class PeerGate {
   /** A stream outlives its process if the machine has lost power, so only a new answer shows that the process runs. */
   async #askAgain(id: bigint, known: Counterpart, rival: string): Promise<void> {
     known.isAsked = true;
-    const process = await this.#owner.processAt(known.url, id);
+    const process = await this.#callbacks.processAt(known.url, id);
     known.isAsked = false;
     if (process === null || this.#counterparts.get(id) !== known || known.dialedCount === 0) return;
     if (process !== known.process) this.#connections?.disconnect(id);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
-import type { Roster } from "../directory/member-list-cache.ts";
+import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import { withDismissal, withOpen } from "../disaster-recovery/unmerged-ledger.ts";
 import { mayBeOfCopy } from "../disaster-recovery/unmerged-writes.ts";
 import { awaitedIdentity, heldText, switchProblem, switchRequestIn, unmergedOfLeft } from "./cluster-switch.ts";
@@ -15,7 +15,7 @@ const memberAt = (url: string, id: bigint, hasRun = true): Member => ({
   clientUrls: hasRun ? ["http://m:2379"] : [],
   isLearner: false,
 });
-const LONE: Roster = { clusterId: 1n, memberId: 1n, members: [memberAt(HERE, 1n)], replaces: [] };
+const LONE: CachedMemberList = { clusterId: 1n, memberId: 1n, members: [memberAt(HERE, 1n)], replaces: [] };
 
 test("only the sole member of a cluster may leave it, for a cluster that admits members in the same way", () => {
   const [token, urls] = [{ token: "q1-" }, switchRequestIn("http://m2:2380, http://m3:2380")];

@@ -7,7 +7,7 @@
  */
 import type { UnmergedWrites } from "@quorate/health";
 import { idText } from "@quorate/membership";
-import type { Roster } from "../directory/member-list-cache.ts";
+import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import { UNUSED_VERSION } from "../disaster-recovery/auth-differences.ts";
 import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";
@@ -28,7 +28,7 @@ export function switchRequestIn(text: string): SwitchRequest {
  * `hasSecret`: also with a join secret, for which the other cluster issues a join token.
  */
 export function switchProblem(
-  roster: Roster | null,
+  roster: CachedMemberList | null,
   request: SwitchRequest,
   hasOwnCa: boolean,
   hasSecret = false,
@@ -47,7 +47,7 @@ export function switchProblem(
 }
 
 /** What the data of a cluster that is left holds, as an object for "holds". `revision` is null if it cannot be read. */
-export function heldText(revision: number | null, { replaces }: Pick<Roster, "replaces">): string {
+export function heldText(revision: number | null, { replaces }: Pick<CachedMemberList, "replaces">): string {
   if (revision === null) return "an unknown number of changes";
   // A restore or rescue skips revisions.
   if (replaces.length > 0) return `keys up to revision ${revision}`;
@@ -60,7 +60,7 @@ export function heldText(revision: number | null, { replaces }: Pick<Roster, "re
  */
 export function unmergedOfLeft(
   copy: Pick<CopyContents, "revision" | "lastEntry" | "committedAuthVersion"> | null,
-  { clusterId }: Pick<Roster, "clusterId">,
+  { clusterId }: Pick<CachedMemberList, "clusterId">,
   peerUrl: string,
   leftAtMs: number,
 ): UnmergedWrites | null {
@@ -79,10 +79,10 @@ export function unmergedOfLeft(
  * An ID that has run has voted, so one list that says so outweighs those of members that lag.
  */
 export function awaitedIdentity(
-  lists: readonly Pick<Roster, "clusterId" | "members">[],
-  own: Pick<Roster, "clusterId">,
+  lists: readonly Pick<CachedMemberList, "clusterId" | "members">[],
+  own: Pick<CachedMemberList, "clusterId">,
   ownUrls: readonly string[],
-): Pick<Roster, "clusterId" | "memberId"> | null {
+): Pick<CachedMemberList, "clusterId" | "memberId"> | null {
   const here = lists
     .filter(({ clusterId }) => clusterId !== own.clusterId)
     .flatMap(({ clusterId, members }) => members.map((member) => ({ clusterId, ...member })))

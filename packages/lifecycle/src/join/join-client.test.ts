@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLog, type Timers } from "@quorate/platform";
-import { UNREACHABLE_NEWCOMER } from "../bootstrap/operator-advice.ts";
+import { UNREACHABLE_JOINER } from "../bootstrap/operator-advice.ts";
 import { JoinClient } from "./join-client.ts";
 import type { JoinAnswer } from "./join-service.ts";
 
@@ -28,8 +28,8 @@ function clientOf(outcomes: readonly (JoinAnswer | Error)[], peers = ["a:1"], is
     if (outcome instanceof Error) throw outcome;
     return outcome;
   };
-  const world = { clock, timers: { after } as unknown as Timers, log: silentLog, isPatient };
-  return { client: new JoinClient(peers, post, world), asked, elapsedMs: clock.monotonicMs };
+  const deps = { clock, timers: { after } as unknown as Timers, log: silentLog, isPatient };
+  return { client: new JoinClient(peers, post, deps), asked, elapsedMs: clock.monotonicMs };
 }
 
 test("a redirect is followed at once, and the members of the token stay as a fallback", async () => {
@@ -76,7 +76,7 @@ test("an observer gives up at once only if every member is of a release without 
 });
 
 test("a machine that waits for its place outlasts probes that time out, and gives up after three in a row", async () => {
-  const unreached: JoinAnswer = { kind: "refused", why: `${UNREACHABLE_NEWCOMER} ${OWN.peerUrl}: request timed out` };
+  const unreached: JoinAnswer = { kind: "refused", why: `${UNREACHABLE_JOINER} ${OWN.peerUrl}: request timed out` };
   assert.equal(await clientOf([unreached, unreached, LATER, unreached, unreached, PLACED]).client.ask(PLACE), PLACED);
   const { client, asked } = clientOf([unreached]);
   await assert.rejects(client.ask(PLACE), { message: unreached.why });

@@ -6,11 +6,11 @@
  */
 import { BootstrapError } from "@quorate/member";
 import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
-import { UNREACHABLE_NEWCOMER } from "../bootstrap/operator-advice.ts";
+import { UNREACHABLE_JOINER } from "../bootstrap/operator-advice.ts";
 import { timeText } from "../time-text.ts";
 import type { JoinAnswer, JoinRequest, ObserverRequest } from "./join-service.ts";
 
-export interface JoinClientWorld {
+export interface JoinClientDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -23,21 +23,21 @@ export interface JoinClientWorld {
 /** Sends a request to `host:port`, within a time limit. Rejects with the TLS or system error, or with one whose `cause` is the HTTP status. */
 export type PostJoin = (peer: string, request: JoinRequest | ObserverRequest) => Promise<JoinAnswer>;
 
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 /** Before anything has changed, silence ends the start: a wrong address does not become right. */
-const SILENCE_MS = 10_000;
-const PATIENT_SILENCE_MS = 120_000;
+const NO_RESPONSE_TIMEOUT_MS = 10_000;
+const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
  * A request for a place is given up only after so many failures in a row. A member probes this machine at each request, and on busy machines
  * a probe or the request may time out. A request that has timed out may also have added the learner, which would block other joins.
  */
-const PLACE_ATTEMPTS = 3;
+const ADD_LEARNER_ATTEMPTS = 3;
 
 const SILENCE_ADVICE =
   "If the members run, open their peer port in the firewall, or start them with an --address that this machine can reach, and make a new join token";
 
 /** The member of the join token was removed before it had any data. */
-class RemovedNewcomer extends BootstrapError {
+class JoinerRemovedError extends BootstrapError {
   readonly wasRemoved = true;
 }
 
@@ -45,50 +45,50 @@ class RemovedNewcomer extends BootstrapError {
 const UNKNOWN_REQUEST = 400;
 const TOO_OLD = "its release has no observers: upgrade the members first";
 
-type Question = Omit<JoinRequest, "nowMs"> | Omit<ObserverRequest, "nowMs">;
+type JoinQuery = Omit<JoinRequest, "nowMs"> | Omit<ObserverRequest, "nowMs">;
 type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
 
 export class JoinClient {
   readonly #tokenPeers: readonly string[];
   readonly #post: PostJoin;
-  readonly #world: JoinClientWorld;
+  readonly #deps: JoinClientDeps;
   /** The peers to which a member has last referred the caller; null if none has. */
   #referred: readonly string[] | null = null;
   /** Why members have not answered the last question. */
   #problems: readonly string[] = [];
 
   /** `peers`: the members that the join token names, as `host:port`. */
-  constructor(peers: readonly string[], post: PostJoin, world: JoinClientWorld) {
+  constructor(peers: readonly string[], post: PostJoin, deps: JoinClientDeps) {
     this.#tokenPeers = peers;
     this.#post = post;
-    this.#world = world;
+    this.#deps = deps;
   }
 
   /**
    * Rejects with {@link BootstrapError} if the question is refused, or no member answers for `silenceMs`. `choosePeers` is given the join
    * token's peers before each attempt, and returns whom to ask.
    */
-  async ask<Asked extends Question>(
+  async ask<Asked extends JoinQuery>(
     question: Asked,
-    silenceMs: number = this.#world.isPatient === true ? PATIENT_SILENCE_MS : SILENCE_MS,
+    silenceMs: number = this.#deps.isPatient === true ? UNATTENDED_TIMEOUT_MS : NO_RESPONSE_TIMEOUT_MS,
     choosePeers = (named: readonly string[]): readonly string[] => named,
   ): Promise<Wanted<Asked["wants"]>> {
     const { wants } = question;
     assert(wants !== "vote" || silenceMs === Number.POSITIVE_INFINITY, "a learner outwaits silent members");
-    const { clock, timers, log } = this.#world;
+    const { clock, timers, log } = this.#deps;
     let told = "";
     let isRedirected = false;
     let failureCount = 0;
     for (let heardMs = clock.monotonicMs(); ; ) {
       const peers = new Set([...(this.#referred ?? []), ...choosePeers(this.#tokenPeers)]);
       const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() }, peers);
-      if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
+      if (this.#deps.isStopping?.() === true) throw new BootstrapError("the member has stopped");
       if (answer.kind === wants) return answer as Wanted<Asked["wants"]>;
-      const isUnreached = answer.kind === "refused" && answer.why.startsWith(UNREACHABLE_NEWCOMER);
+      const isUnreached = answer.kind === "refused" && answer.why.startsWith(UNREACHABLE_JOINER);
       failureCount = isUnreached || answer.kind === "silence" ? failureCount + 1 : 0;
-      const mustRetry = wants === "place" && failureCount > 0 && failureCount < PLACE_ATTEMPTS;
+      const mustRetry = wants === "place" && failureCount > 0 && failureCount < ADD_LEARNER_ATTEMPTS;
       if (answer.kind === "refused" && !mustRetry)
-        throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
+        throw new (answer.isRemoved === true ? JoinerRemovedError : BootstrapError)(answer.why);
       const isNews = answer.kind === "elsewhere" && answer.peers.join() !== (this.#referred ?? [...peers]).join();
       if (answer.kind === "elsewhere") this.#referred = answer.peers;
       const why =
@@ -101,7 +101,7 @@ export class JoinClient {
       if (isRedirected) continue;
       if (why !== told) log.info("this new member has to wait", { for: wants, why });
       told = why;
-      await sleep(timers, AGAIN_MS);
+      await sleep(timers, RETRY_MS);
     }
   }
 
@@ -118,7 +118,7 @@ export class JoinClient {
         // The join token vouches for the CA, so it is not the certificate that is wrong.
         const { code } = error as NodeJS.ErrnoException;
         if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
-          const now = timeText(this.#world.clock.wallMs());
+          const now = timeText(this.#deps.clock.wallMs());
           return { kind: "refused", why: clockText(code, peer, now) };
         }
         const isTooOld = asked.wants === "observer" && (error as Error).cause === UNKNOWN_REQUEST;

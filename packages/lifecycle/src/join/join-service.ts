@@ -24,11 +24,11 @@ import {
 } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
-import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/operator-advice.ts";
+import { JOIN_TOKEN_ADVICE, UNREACHABLE_JOINER } from "../bootstrap/operator-advice.ts";
 import {
   clockProblem,
   decodeJoinToken,
-  endedText,
+  expiredText,
   FOR_OBSERVERS,
   isGenuine,
   NOT_GENUINE,
@@ -163,16 +163,18 @@ export class JoinService {
     if (!isGenuine(asked.code, authority.joinTokenSecret)) return refused(NOT_GENUINE);
     const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
     if (memberId === FOR_OBSERVERS) {
-      return refused(`this invitation is for observers: add --observer, or for a member that votes ${BY_INVITATION}`);
+      return refused(
+        `this invitation is for observers: add --observer, or for a member that votes ${JOIN_TOKEN_ADVICE}`,
+      );
     }
     if (host.isRemoved(memberId))
       return {
         kind: "refused",
-        why: `this invitation was used by a member that has been removed or replaced since: ${BY_INVITATION}`,
+        why: `this invitation was used by a member that has been removed or replaced since: ${JOIN_TOKEN_ADVICE}`,
         isRemoved: true,
       };
     const known = host.members().find(({ id }) => id === memberId);
-    if (known === undefined && clock.wallMs() > untilMs) return refused(endedText(untilMs));
+    if (known === undefined && clock.wallMs() > untilMs) return refused(expiredText(untilMs));
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
     if (there !== undefined && asked.wants === "certificate" && host.isConnected(there.id)) {
@@ -186,7 +188,7 @@ export class JoinService {
         case "certificate":
           return this.#certify(asked, known);
         case "place":
-          return await this.#place(asked.peerUrl, memberId, known, there);
+          return await this.#addLearner(asked.peerUrl, memberId, known, there);
         case "vote":
           return await this.#vote(asked.peerUrl, replaces, known);
         default:
@@ -202,7 +204,7 @@ export class JoinService {
   #certify({ peerUrl, publicKey = "", nowMs }: JoinRequest, known: Member | undefined): JoinAnswer {
     const { authority, host, clock } = this.#options;
     if (known !== undefined && known.clientUrls.length > 0) {
-      return refused(`the member of this invitation has run and lost its data: ${BY_INVITATION}`);
+      return refused(`the member of this invitation has run and lost its data: ${JOIN_TOKEN_ADVICE}`);
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
@@ -220,12 +222,17 @@ export class JoinService {
     };
   }
 
-  async #place(peerUrl: string, id: bigint, known: Member | undefined, there: Member | undefined): Promise<JoinAnswer> {
+  async #addLearner(
+    peerUrl: string,
+    id: bigint,
+    known: Member | undefined,
+    there: Member | undefined,
+  ): Promise<JoinAnswer> {
     const { host, client } = this.#options;
     if (known === undefined) {
       const reached = await client.members([peerUrl], REACH_MS);
       if (reached.kind === "unreachable" && reached.isOtherService !== true) {
-        const why = `${UNREACHABLE_NEWCOMER} ${peerUrl}: ${reached.message}`;
+        const why = `${UNREACHABLE_JOINER} ${peerUrl}: ${reached.message}`;
         // A new name, or its new address, takes a while to get around.
         return isIP(parseUrl(peerUrl).host) === 0 ? { kind: "later", why } : refused(why);
       }
@@ -233,7 +240,7 @@ export class JoinService {
       if (there !== undefined) {
         // The newcomer answers that it has not started. Any list of members is somebody else's.
         if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
-        const waiting = await this.#reshape({ toAdd: [], toRemove: [idText(there.id)] });
+        const waiting = await this.#changeMembership({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;
       }
       const member = { id, peerUrls: [peerUrl], isLearner: true, name: "", clientUrls: [] };
@@ -253,12 +260,12 @@ export class JoinService {
   async #vote(peerUrl: string, replaces: bigint, known: Member | undefined): Promise<JoinAnswer> {
     if (known === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
     if (!known.isLearner) return { kind: "vote" };
-    const goes = replaces === 0n ? [] : [idText(replaces)];
-    return (await this.#reshape({ toAdd: [peerUrl], toRemove: goes })) ?? { kind: "vote" };
+    const toRemove = replaces === 0n ? [] : [idText(replaces)];
+    return (await this.#changeMembership({ toAdd: [peerUrl], toRemove })) ?? { kind: "vote" };
   }
 
   /** Resolves with null when the change is made, or else with whom or when to ask again. */
-  async #reshape(change: Change): Promise<JoinAnswer | null> {
+  async #changeMembership(change: Change): Promise<JoinAnswer | null> {
     const { host } = this.#options;
     const outcome = await new Promise<MembershipChangeOutcome>((resolve) => host.reshape(change, resolve));
     if (outcome.kind === "not leader") return this.#elsewhere((member) => member.id === host.leader());

@@ -39,8 +39,8 @@ export const FOR_OBSERVERS = 0n;
 const PREFIX = "q1-";
 const FINGERPRINT_BYTES = 16;
 const PROOF_BYTES = 16;
-const AUTHORITY_AT = 8 + 8 + 4;
-const PROOF_AT = AUTHORITY_AT + FINGERPRINT_BYTES;
+const FINGERPRINT_AT = 8 + 8 + 4;
+const PROOF_AT = FINGERPRINT_AT + FINGERPRINT_BYTES;
 const PEERS_AT = PROOF_AT + PROOF_BYTES;
 /** More would only make the code longer: one that answers names the others. */
 const PEERS_MAX = 3;
@@ -55,7 +55,7 @@ export function fingerprintOf(publicKey: KeyObject): Buffer {
 
 /** `secret`: the voters' key for proofs. Of `peers` the first three are named. */
 export function encodeJoinToken({ memberId, replaces, untilMs, authority, peers }: JoinToken, secret: Buffer): string {
-  const head = Buffer.alloc(AUTHORITY_AT);
+  const head = Buffer.alloc(FINGERPRINT_AT);
   head.writeBigUInt64BE(memberId, 0);
   head.writeBigUInt64BE(replaces, 8);
   head.writeUInt32BE(Math.floor(untilMs / 1000), 16);
@@ -90,7 +90,7 @@ export function decodeJoinToken(text: string): JoinToken {
     memberId: bytes.readBigUInt64BE(0),
     replaces: bytes.readBigUInt64BE(8),
     untilMs: bytes.readUInt32BE(16) * 1000,
-    authority: bytes.subarray(AUTHORITY_AT, PROOF_AT),
+    authority: bytes.subarray(FINGERPRINT_AT, PROOF_AT),
     peers,
   };
 }
@@ -107,7 +107,7 @@ export function isGenuine(code: string, secret: Buffer): boolean {
 
 export const NOT_GENUINE = "the invitation is not by a member of this cluster, or was changed on its way";
 
-export function endedText(untilMs: number): string {
+export function expiredText(untilMs: number): string {
   return `the invitation was good until ${timeText(untilMs)}; make a new one`;
 }
 

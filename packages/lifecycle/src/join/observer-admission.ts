@@ -11,7 +11,7 @@ import { createPublicKey, type KeyObject } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import type { Validity } from "../pki/renewal.ts";
 import type { ObserverAnswer, ObserverRequest } from "./join-service.ts";
-import { clockProblem, decodeJoinToken, endedText, isGenuine, NOT_GENUINE } from "./join-token.ts";
+import { clockProblem, decodeJoinToken, expiredText, isGenuine, NOT_GENUINE } from "./join-token.ts";
 
 /** An observer's public key, and the validity of the certificate that it has; null if it has none. */
 export interface Subject {
@@ -72,6 +72,6 @@ function subjectByToken(
   // People take a used token for worthless, and leave it in unit files and lists of processes.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
     return 'the invitation was used by a member: "quorate cluster invite --observer" makes one for observers';
-  if (clock.wallMs() > untilMs) return endedText(untilMs);
+  if (clock.wallMs() > untilMs) return expiredText(untilMs);
   return clockProblem(nowMs, clock.wallMs()) ?? { key: createPublicKey(publicKey), previous: null };
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import type { DiscoveryWorld } from "../bootstrap/discovery-deps.ts";
+import type { DiscoveryDeps } from "../bootstrap/discovery-deps.ts";
 import { observeCluster, type Search } from "./discovery.ts";
 import { joinAsLearner, type MembersApi } from "./learner.ts";
 
@@ -42,7 +42,7 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
       url!.includes("down") ? down : { kind: url!.includes("quorate") ? "feeds" : "does not feed" },
   };
   const peers = { version: async () => ({ server: "3.7.1", cluster }), downgradeEnabled: async () => false };
-  const world = { peers, log: silentLog } as unknown as DiscoveryWorld;
+  const deps = { peers, log: silentLog } as unknown as DiscoveryDeps;
   const becomeLearner = async (): Promise<string> => "learner";
   const outcome = await observeCluster({
     config: configWith(),
@@ -51,7 +51,7 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
     seeds: ["x"],
     clusterId: "",
     client,
-    world,
+    deps,
     becomeLearner,
   });
   return typeof outcome === "string" ? outcome : outcome.kind;

@@ -12,7 +12,7 @@
 import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-deps.ts";
+import type { DiscoveryDeps, MemberList } from "../bootstrap/discovery-deps.ts";
 import { checkVersions } from "../bootstrap/join-existing-cluster.ts";
 import { isOwnLearner, type ObserverAddress } from "./learner.ts";
 
@@ -45,7 +45,7 @@ export interface Search {
   /** The cluster to prefer where the seeds lead to several, hexadecimal; "" for none. */
   readonly clusterId: string;
   readonly client: ObserverQueries;
-  readonly world: DiscoveryWorld;
+  readonly deps: DiscoveryDeps;
   /** Resolves as {@link observeCluster} does. */
   readonly becomeLearner: (list: MemberList) => Promise<Bootstrap | string>;
 }
@@ -91,7 +91,7 @@ async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList 
 async function hasFittingVersion(
   answering: readonly Member[],
   members: readonly Member[],
-  { config, client, world }: Search,
+  { config, client, deps }: Search,
 ): Promise<boolean> {
   const { answers } = await fanOut(answering, ({ peerUrls }) => client.version(peerUrls, ANSWER_MS));
   const versions = [...answers.values()].flatMap(({ cluster }) => cluster ?? []);
@@ -102,7 +102,7 @@ async function hasFittingVersion(
       config,
       answering.map((each) => [each, each.id]),
       members,
-      world,
+      deps,
     );
     return true;
   } catch (error) {

@@ -2,7 +2,7 @@
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { Backoff, sleep } from "@quorate/platform";
 
-export interface Waiting {
+export interface RetryDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -16,7 +16,7 @@ const REPEAT_MS = 30_000;
 /** Repeats `attempt` while it resolves with a text, which says for people why it has to. Rejects as it does. */
 export async function untilDone<T extends object>(
   attempt: () => Promise<T | string>,
-  { clock, timers, log, tell }: Waiting,
+  { clock, timers, log, tell }: RetryDeps,
 ): Promise<T> {
   let told = { text: "", atMs: 0 };
   for (let failureCount = 1; ; failureCount++) {

@@ -1,9 +1,9 @@
 /** Decides which members are asked for an intact database by a member whose own is corrupt, and for how long. */
-import type { Roster } from "../directory/member-list-cache.ts";
+import type { CachedMemberList } from "../directory/member-list-cache.ts";
 
 /** The peer URLs of each donor: the other members of the cached member list, or of --initial-cluster if there is no such list. */
 export function donorsOf(
-  roster: Pick<Roster, "memberId" | "members"> | null,
+  roster: Pick<CachedMemberList, "memberId" | "members"> | null,
   initialCluster: readonly { readonly peerUrls: readonly string[] }[],
   ownUrls: readonly string[],
 ): (readonly string[])[] {

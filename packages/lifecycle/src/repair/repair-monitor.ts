@@ -33,8 +33,8 @@ export class RepairMonitor {
   /** Call periodically. Does nothing while the database is intact, or an earlier call waits for answers. */
   async check(): Promise<void> {
     const { member, askForOffer, offered } = this.#options;
-    const { corruption: damage, membership, backend } = member.state;
-    if (damage.text === null || this.#isAsking || member.options.clock.monotonicMs() < this.#notBeforeMs) return;
+    const { corruption, membership, backend } = member.state;
+    if (corruption.text === null || this.#isAsking || member.options.clock.monotonicMs() < this.#notBeforeMs) return;
     this.#isAsking = true;
     const others = membership.members().filter(({ id }) => id !== member.id);
     const answers: { readonly id: bigint; readonly offer: DatabaseOffer }[] = [];
@@ -44,7 +44,7 @@ export class RepairMonitor {
       const connected = answers.filter(({ id }) => member.network.activeSinceMs(id) !== null);
       const voters = membership.voters().map(({ id }) => id);
       // The leader's snapshot may have replaced the database meanwhile.
-      if (damage.text !== null && mayStopToRepair(member.id, voters, connected)) offered();
+      if (corruption.text !== null && mayStopToRepair(member.id, voters, connected)) offered();
     });
     this.#isAsking = false;
   }

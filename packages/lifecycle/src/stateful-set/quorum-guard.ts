@@ -20,7 +20,7 @@ import { assert, sleep } from "@quorate/platform";
 import { type Pod, podOf, type StatefulSetView } from "./pod.ts";
 import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./stop-decision.ts";
 
-export interface QuorumGuardParts {
+export interface QuorumGuardDeps {
   readonly member: Member;
   readonly client: {
     /** Asks another voter for its {@link QuorumGuard.report}. Never rejects. */
@@ -41,20 +41,20 @@ const NO_LEADER_ELECTIONS = 60;
 const LOG_EVERY_MS = 60_000;
 
 export class QuorumGuard {
-  readonly #parts: QuorumGuardParts;
+  readonly #deps: QuorumGuardDeps;
   #state: "serving" | "waiting" | "stopping" = "serving";
   #signalledMs = 0;
   /** A linearizable read has succeeded since the signal. */
   #hadQuorum = false;
   #loggedMs: number | null = null;
 
-  constructor(parts: QuorumGuardParts) {
-    this.#parts = parts;
+  constructor(parts: QuorumGuardDeps) {
+    this.#deps = parts;
   }
 
   /** Resolves with true if the member may stop, which it then must. Otherwise it resolves with false after a pause; call it again then. */
   async tryToStop(): Promise<boolean> {
-    const { member, electionTimeoutMs, world } = this.#parts;
+    const { member, electionTimeoutMs, world } = this.#deps;
     const startMs = world.clock.monotonicMs();
     if (this.#state === "serving") this.#signalledMs = startMs;
     this.#state = "waiting";
@@ -85,7 +85,7 @@ export class QuorumGuard {
 
   /** For /readyz: why the rollout must not go on to the pods of lower ordinals; null if it may. */
   async rolloutProblem(): Promise<string | null> {
-    const { pod } = this.#parts;
+    const { pod } = this.#deps;
     const others = this.#otherVoters();
     const connected = others.filter((each) => this.#isConnected(each));
     const down = others.filter((each) => !connected.includes(each));
@@ -102,14 +102,14 @@ export class QuorumGuard {
 
   /** Gives this member's state to `tell`, now or later, for another voter that asks. */
   report(tell: (state: VoterState) => void): void {
-    const { member } = this.#parts;
+    const { member } = this.#deps;
     if (this.#state === "stopping" || member.isStopping) tell("stopping");
     else this.#read((succeeded) => tell(succeeded ? this.#state : "down"));
   }
 
   /** 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not answer. */
   async #replicas(): Promise<number | null> {
-    const { set } = this.#parts;
+    const { set } = this.#deps;
     if (await set.isBeingDeleted()) return 0;
     return (await set.replicas()) ?? (set.isDenied ? 0 : null);
   }
@@ -118,19 +118,19 @@ export class QuorumGuard {
     const others = this.#otherVoters();
     const isQuorumConnected = others.filter((each) => this.#isConnected(each)).length + 1 > (others.length + 1) / 2;
     const elections = isQuorumConnected ? NO_LEADER_ELECTIONS : NO_QUORUM_ELECTIONS;
-    return !this.#hadQuorum && nowMs - this.#signalledMs >= elections * this.#parts.electionTimeoutMs;
+    return !this.#hadQuorum && nowMs - this.#signalledMs >= elections * this.#deps.electionTimeoutMs;
   }
 
   #isConnected({ id }: ClusterMember): boolean {
-    return this.#parts.member.network.activeSinceMs(id) !== null;
+    return this.#deps.member.network.activeSinceMs(id) !== null;
   }
 
   #read(done: (succeeded: boolean) => void): void {
-    this.#parts.member.consensus.read({ readReady: () => done(true), readFailed: () => done(false) });
+    this.#deps.member.consensus.read({ readReady: () => done(true), readFailed: () => done(false) });
   }
 
   #otherVoters(): ClusterMember[] {
-    const { member } = this.#parts;
+    const { member } = this.#deps;
     return member.state.membership.voters().filter(({ id }) => id !== member.id);
   }
 
@@ -139,14 +139,14 @@ export class QuorumGuard {
   }
 
   async #ask(other: ClusterMember): Promise<VoterState> {
-    const { client, electionTimeoutMs } = this.#parts;
+    const { client, electionTimeoutMs } = this.#deps;
     const state = await client.stopState(other, ANSWER_ELECTIONS * electionTimeoutMs);
     // Any server can answer 404, but only a member has Raft streams.
     return state === "unguarded" && !this.#isConnected(other) ? "down" : state;
   }
 
   #logWait(others: ReadonlyMap<ClusterMember, VoterState>): void {
-    const { clock, log } = this.#parts.world;
+    const { clock, log } = this.#deps.world;
     if (this.#loggedMs !== null && clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;
     this.#loggedMs = clock.monotonicMs();
     log.warn("this member delays its stop, because the cluster would lose its quorum; SIGINT stops it at once", {

@@ -17,7 +17,7 @@ import type { Clock, Intervals, Log, Timers } from "@quorate/platform";
 import { assert, sleep } from "@quorate/platform";
 import { podOf, type StatefulSetView } from "./pod.ts";
 
-interface ScaleDownWorld {
+interface ScaleDownDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -33,12 +33,12 @@ export interface LeaveClient {
   ): Promise<{ readonly kind: "left" } | { readonly kind: "failed" | "unreachable"; readonly message: string }>;
 }
 
-const LOOK_EVERY_MS = 2000;
+const CHECK_EVERY_MS = 2000;
 /** Kubernetes kills a pod 30 seconds after it has told it to stop, unless it is told otherwise. */
 const LEAVE_MS = 20_000;
-const AGAIN_MS = 200;
+const RETRY_MS = 200;
 const ASK_ATTEMPTS = 3;
-const ANSWER_MS = 2000;
+const REQUEST_TIMEOUT_MS = 2000;
 /** A proposal that is lost in an election never has an outcome. */
 const CHANGE_MS = 5000;
 const STOPS = "the member that was asked stops";
@@ -47,44 +47,44 @@ export class ScaleDown {
   readonly #member: Member;
   readonly #client: LeaveClient;
   readonly #set: Pick<StatefulSetView, "name" | "replicas">;
-  readonly #world: ScaleDownWorld;
+  readonly #deps: ScaleDownDeps;
   #isChanging = false;
-  #isLooking = false;
+  #isChecking = false;
 
   constructor(
     member: Member,
     client: LeaveClient,
     set: Pick<StatefulSetView, "name" | "replicas">,
-    world: ScaleDownWorld,
+    world: ScaleDownDeps,
   ) {
     this.#member = member;
     this.#client = client;
     this.#set = set;
-    this.#world = world;
+    this.#deps = world;
   }
 
   start(intervals: Intervals): void {
     // A missing permission is in the log long before it is needed.
     void this.#set.replicas();
-    intervals.every(LOOK_EVERY_MS, () => void this.#removeGone());
+    intervals.every(CHECK_EVERY_MS, () => void this.#removeGone());
   }
 
   /** Call before the member stops. Resolves with whether it has left the cluster. */
   async leave(): Promise<boolean> {
-    const { clock, timers, log } = this.#world;
+    const { clock, timers, log } = this.#deps;
     const member = this.#member;
     const untilMs = clock.monotonicMs() + LEAVE_MS;
     let replicas: number | null = null;
     // A voter that stays a member by mistake may take the majority with it.
     for (let attempt = 0; replicas === null && attempt < ASK_ATTEMPTS; attempt++) {
-      if (attempt > 0) await sleep(timers, AGAIN_MS);
+      if (attempt > 0) await sleep(timers, RETRY_MS);
       replicas = await this.#set.replicas();
     }
     const own = member.state.membership.members().find(({ id }) => id === member.id);
     if (replicas === null || own === undefined || !this.#isSurplus(own, replicas)) return false;
     log.info("this member leaves the cluster, because its StatefulSet has shrunk", { replicas });
     let why = "";
-    for (; clock.monotonicMs() < untilMs; await sleep(timers, AGAIN_MS)) {
+    for (; clock.monotonicMs() < untilMs; await sleep(timers, RETRY_MS)) {
       const { membership } = member.state;
       // A last voter needs this member's vote until the removal is on its disk, which only its answer shows.
       const isFree = membership.isRemoved(member.id) && membership.voters().length > 1;
@@ -113,7 +113,7 @@ export class ScaleDown {
       const transferee = others.find((each) => this.#isConnected(each) && !this.#isSurplus(each, replicas));
       if (transferee === undefined) return "no voter that stays answers";
       await new Promise((resolve) => {
-        member.leadership.transfer(transferee.id, ANSWER_MS, resolve);
+        member.leadership.transfer(transferee.id, REQUEST_TIMEOUT_MS, resolve);
         member.flush();
       });
       return "this member leads";
@@ -124,7 +124,7 @@ export class ScaleDown {
     for (const { peerUrls } of leader === undefined
       ? others.filter((each) => !this.#isSurplus(each, replicas))
       : [leader]) {
-      const answer = await this.#client.leave(peerUrls, member.id, replicas, ANSWER_MS);
+      const answer = await this.#client.leave(peerUrls, member.id, replicas, REQUEST_TIMEOUT_MS);
       if (answer.kind === "left") return null;
       why = answer.message;
     }
@@ -134,8 +134,8 @@ export class ScaleDown {
   async #removeGone(): Promise<void> {
     const member = this.#member;
     // One replica makes the most members surplus. If none of those is gone, Kubernetes need not be asked.
-    if (this.#isLooking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
-    this.#isLooking = true;
+    if (this.#isChecking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
+    this.#isChecking = true;
     const replicas = await this.#set.replicas();
     const gone = replicas === null || member.isStopping ? [] : this.#gone(replicas);
     assert(
@@ -143,26 +143,26 @@ export class ScaleDown {
       "only members that a scale-down has stopped are removed unasked",
     );
     if (gone.length > 0 && (await this.#remove(gone)) === null) {
-      this.#world.log.info("removed members that are gone, because the StatefulSet has shrunk", {
+      this.#deps.log.info("removed members that are gone, because the StatefulSet has shrunk", {
         ids: gone,
         replicas,
       });
     }
-    this.#isLooking = false;
+    this.#isChecking = false;
   }
 
   /** Resolves with why some of them are still members; null if none is, and a crash cannot make this member forget that. */
-  async #remove(goes: readonly string[]): Promise<string | null> {
+  async #remove(toRemove: readonly string[]): Promise<string | null> {
     const member = this.#member;
-    if (goes.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`))))
+    if (toRemove.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`))))
       return this.#untilFlushed();
     if (member.isStopping) return STOPS;
     // Two removals that are each safe need not be so together.
     if (this.#isChanging) return "another member is being removed";
     this.#isChanging = true;
     const why = await new Promise<string | null>((resolve) => {
-      const limit = this.#world.timers.after(CHANGE_MS, () => resolve("the removal is not committed yet"));
-      advanceMembershipChange(member, { toAdd: [], toRemove: goes }, (outcome) => {
+      const limit = this.#deps.timers.after(CHANGE_MS, () => resolve("the removal is not committed yet"));
+      advanceMembershipChange(member, { toAdd: [], toRemove }, (outcome) => {
         limit.cancel();
         resolve(outcome.kind === "done" ? null : outcome.kind === "not yet" ? outcome.why : "no member leads");
       });

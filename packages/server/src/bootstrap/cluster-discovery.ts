@@ -1,7 +1,7 @@
 /** Runs the cluster discovery of lifecycle/src/bootstrap with real sockets and DNS. */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
-import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-deps";
+import type { DiscoveryDeps } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Bootstrap, Platform, WalIdentity } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -22,7 +22,7 @@ export function discover(
   return stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps);
 }
 
-export function discoveryDepsOf(platform: Platform, client: PeerClient): DiscoveryWorld {
+export function discoveryDepsOf(platform: Platform, client: PeerClient): DiscoveryDeps {
   return {
     peers: peerQueriesOf(client),
     names: machineNames,
@@ -33,7 +33,7 @@ export function discoveryDepsOf(platform: Platform, client: PeerClient): Discove
   };
 }
 
-function peerQueriesOf(client: PeerClient): DiscoveryWorld["peers"] {
+function peerQueriesOf(client: PeerClient): DiscoveryDeps["peers"] {
   return {
     members: async (url, timeoutMs) => {
       const answer = await client.members([url], timeoutMs);

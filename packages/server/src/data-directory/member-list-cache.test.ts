@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { encodeRoster, type Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import { type CachedMemberList, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { property } from "@quorate/platform/testing";
 import { readCachedMemberList, writeCachedMemberList } from "./member-list-cache.ts";
 
@@ -11,7 +11,7 @@ const directory = mkdtempSync(join(tmpdir(), "quorate-roster-"));
 mkdirSync(join(directory, "member"));
 after(() => rmSync(directory, { recursive: true }));
 
-function readAs(text: string): Roster | null {
+function readAs(text: string): CachedMemberList | null {
   writeCachedMemberList(directory, text);
   return readCachedMemberList(directory);
 }
@@ -22,8 +22,8 @@ property("a roster is read as it was written, and a damaged one is none or has i
     const member = { id: id(), peerUrls: ["http://a:2380"], isLearner: chance.oneIn(2), name: "a", clientUrls: [] };
     const replaces = chance.list(chance.below(3), () => id().toString(16));
     const roster = { clusterId: id(), memberId: member.id, members: [member], replaces };
-    assert.deepEqual(readAs(encodeRoster(roster)), roster);
-    const read = readAs(chance.mutatedText(encodeRoster(roster)));
+    assert.deepEqual(readAs(encodeCachedMemberList(roster)), roster);
+    const read = readAs(chance.mutatedText(encodeCachedMemberList(roster)));
     if (read === null) continue;
     assert.ok(read.clusterId < 2n ** 64n && read.memberId < 2n ** 64n);
     assert.ok(read.replaces.every((each) => typeof each === "string"));

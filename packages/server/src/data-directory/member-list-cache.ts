@@ -4,7 +4,11 @@
  * the member has those open.
  */
 import { readFileSync } from "node:fs";
-import { decodeRoster, encodeRoster, type Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import {
+  type CachedMemberList,
+  decodeCachedMemberList,
+  encodeCachedMemberList,
+} from "@quorate/lifecycle/directory/member-list-cache";
 import { writePrivateFile } from "../system/private-file.ts";
 
 /**
@@ -13,13 +17,13 @@ import { writePrivateFile } from "../system/private-file.ts";
  */
 export function writeCachedMemberList(dataDirectory: string, encoded: string): void {
   const kept = readCachedMemberList(dataDirectory);
-  if (kept === null || encodeRoster(kept) !== encoded) writePrivateFile(pathIn(dataDirectory), encoded);
+  if (kept === null || encodeCachedMemberList(kept) !== encoded) writePrivateFile(pathIn(dataDirectory), encoded);
 }
 
 /** Reads the cached member list. Returns null if it is missing or unreadable. */
-export function readCachedMemberList(dataDirectory: string): Roster | null {
+export function readCachedMemberList(dataDirectory: string): CachedMemberList | null {
   try {
-    return decodeRoster(readFileSync(pathIn(dataDirectory), "utf8"));
+    return decodeCachedMemberList(readFileSync(pathIn(dataDirectory), "utf8"));
   } catch {
     return null;
   }

@@ -80,7 +80,7 @@ export function quarantine(paths: MemberPaths, why: string, platform: FileDeps):
 
 /** Returns the directory into which {@link quarantine} moves members. */
 export function quarantineDirectoryOf(dataDirectory: string): string {
-  return lifecycle.asideDirectoryOf(dataDirectory, { mounts: MOUNTS });
+  return lifecycle.quarantineDirectoryOf(dataDirectory, { mounts: MOUNTS });
 }
 
 /** Returns why mount points or symbolic links prevent replacing the member's files, or null if they do not. */

@@ -11,7 +11,7 @@
 import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/operator-advice";
+import { JOIN_TOKEN_ADVICE } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
@@ -115,7 +115,7 @@ export class JoinController {
       );
     } else if (plan.kind === "rejectLostData") {
       throw new BootstrapError(
-        `this machine has been a member, and its data is gone: ${BY_INVITATION}. A new cluster begins in another --data-dir`,
+        `this machine has been a member, and its data is gone: ${JOIN_TOKEN_ADVICE}. A new cluster begins in another --data-dir`,
       );
     } else if (plan.kind === "redeemToken") {
       await obtainCertificate(plan.token).catch((error: unknown) => {
@@ -129,7 +129,7 @@ export class JoinController {
       const caller = await callerAt(listenPeerUrls[0]!, deps.timers);
       if (caller !== null) {
         throw new BootstrapError(
-          `this machine has no data, but a member at ${caller} calls it as one of its cluster: if its disk was lost, ${BY_INVITATION}. ` +
+          `this machine has no data, but a member at ${caller} calls it as one of its cluster: if its disk was lost, ${JOIN_TOKEN_ADVICE}. ` +
             "A new cluster can begin here when the members of that one are stopped",
         );
       }

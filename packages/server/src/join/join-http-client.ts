@@ -3,7 +3,7 @@
  * trusts only the CA named in the join token.
  */
 import { Authorities, judge, readCertificate } from "@quorate/certificates";
-import { JoinClient, type JoinClientWorld, type PostJoin } from "@quorate/lifecycle/join/join-client";
+import { JoinClient, type JoinClientDeps, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
 import { parseUrl } from "@quorate/membership";
@@ -17,7 +17,7 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 
 export function joinClientOf(
   { authority: ca, peers }: Pick<JoinToken, "authority" | "peers">,
-  deps: JoinClientWorld,
+  deps: JoinClientDeps,
 ): JoinClient {
   const { clock, timers } = deps;
   const post: PostJoin = async (peer, request) => {

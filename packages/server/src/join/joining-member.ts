@@ -3,7 +3,7 @@
  * and then promotion to voter.
  */
 import { createPublicKey } from "node:crypto";
-import type { JoinClient, JoinClientWorld } from "@quorate/lifecycle/join/join-client";
+import type { JoinClient, JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { promotersOf } from "@quorate/lifecycle/join/start-plan";
@@ -18,7 +18,7 @@ export class JoiningMember {
   readonly #client: JoinClient;
 
   /** Throws BadJoinToken. `peerUrl` is the URL that this member advertises to its peers. */
-  constructor(token: string, peerUrl: string, deps: JoinClientWorld) {
+  constructor(token: string, peerUrl: string, deps: JoinClientDeps) {
     const joinToken = decodeJoinToken(token);
     this.#memberId = joinToken.memberId;
     this.#own = { code: codeIn(token), peerUrl };

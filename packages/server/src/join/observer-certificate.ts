@@ -4,7 +4,7 @@
  * current certificate for renewals, which are due after half of the lifetime.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
-import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
+import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
@@ -21,13 +21,13 @@ const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 export class ObserverCertificate {
   readonly #files: BuiltInCa;
   readonly #hosts: readonly string[];
-  readonly #deps: JoinClientWorld;
+  readonly #deps: JoinClientDeps;
   #isRenewing = false;
   #backoffUntilMs = 0;
   #failureCount = 0;
   #problem = "";
 
-  constructor({ directory, host, givenNames }: BuiltInCaConfig, deps: JoinClientWorld) {
+  constructor({ directory, host, givenNames }: BuiltInCaConfig, deps: JoinClientDeps) {
     this.#files = new BuiltInCa(directory);
     this.#hosts = [host, ...givenNames];
     this.#deps = deps;

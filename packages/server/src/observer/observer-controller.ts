@@ -15,7 +15,7 @@ import { observeCluster } from "@quorate/lifecycle/observer/discovery";
 import { joinAsLearner } from "@quorate/lifecycle/observer/learner";
 import { findReplacement } from "@quorate/lifecycle/observer/resync";
 import { isObserverDirectory, planObserverCertificate } from "@quorate/lifecycle/observer/start";
-import { untilDone, type Waiting } from "@quorate/lifecycle/observer/startup-retry";
+import { type RetryDeps, untilDone } from "@quorate/lifecycle/observer/startup-retry";
 import {
   type Bootstrap,
   BootstrapError,
@@ -58,7 +58,7 @@ const RESPONSE_TIMEOUT_MS = 2000;
 
 export class ObserverController {
   readonly #config: Config;
-  readonly #platform: Platform & Waiting;
+  readonly #platform: Platform & RetryDeps;
   /** Null unless the cluster uses the built-in CA. */
   readonly #certificate: ObserverCertificate | null;
   #state: ObserverState;
@@ -68,7 +68,7 @@ export class ObserverController {
   #hasEntered = false;
   #isCheckingReplacement = false;
 
-  private constructor(config: Config, world: Platform & Waiting) {
+  private constructor(config: Config, world: Platform & RetryDeps) {
     this.#config = config;
     this.#platform = world;
     this.#certificate = config.builtInCa === null ? null : new ObserverCertificate(config.builtInCa, world);
@@ -184,7 +184,7 @@ export class ObserverController {
         seeds,
         clusterId: this.#state.clusterId,
         client,
-        world,
+        deps: world,
         mayBeLearner,
         becomeLearner,
         newId: randomId,

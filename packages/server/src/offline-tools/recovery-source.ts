@@ -8,7 +8,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
-import { type Roster, rosterOf } from "@quorate/lifecycle/directory/member-list-cache";
+import { type CachedMemberList, cachedMemberListOf } from "@quorate/lifecycle/directory/member-list-cache";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { AppliedState, type Platform } from "@quorate/member";
@@ -96,7 +96,7 @@ export function readSnapshot(
   path: string,
   snapshotPath: string,
   { clock, log }: Platform,
-  owner: Pick<Roster, "clusterId" | "memberId"> | null = null,
+  owner: Pick<CachedMemberList, "clusterId" | "memberId"> | null = null,
 ): Copy {
   const source = new SnapshotFile(snapshotPath);
   try {
@@ -109,7 +109,7 @@ export function readSnapshot(
     const state = AppliedState.open(new BboltStorage(path, source), options);
     const { appliedTerm: term, appliedIndex: index } = state.backend;
     const known = { ...knownOf(state), lastEntry: { term, index } };
-    const roster = owner && rosterOf({ id: owner.memberId, state });
+    const roster = owner && cachedMemberListOf({ id: owner.memberId, state });
     return { path, snapshotPath, roster, writtenMs: statSync(path).mtimeMs, ...known };
   } finally {
     source.close();

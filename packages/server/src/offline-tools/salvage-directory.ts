@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import type { MemberPaths } from "@quorate/lifecycle";
-import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { decodeIdentity, type Platform } from "@quorate/member";
 import {
   type Loss,
@@ -74,7 +74,7 @@ export function salvageCopy(
   });
   rmSync(scratchDirectory, { recursive: true });
   const copy = readSnapshot(snapshotPath, snapshotPath, platform, identity);
-  const stored: Roster | null = copy.roster?.members.length ? copy.roster : null;
+  const stored: CachedMemberList | null = copy.roster?.members.length ? copy.roster : null;
   const roster = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;
   return {
     ...copy,

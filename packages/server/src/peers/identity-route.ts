@@ -1,9 +1,9 @@
 /** The handler of POST /members/identity (lifecycle/src/identity/identity-protocol.ts). */
 import {
-  type Answer,
+  type IdentityRequest,
+  type IdentityResponse,
   INQUIRY_BYTES_MAX,
-  type Question,
-  questionIn,
+  parseIdentityRequest,
 } from "@quorate/lifecycle/identity/identity-protocol";
 import { json, text } from "../http/responses.ts";
 import { readSmallBody } from "./dialer.ts";
@@ -12,10 +12,12 @@ import type { PeerCall } from "./router.ts";
 const IDLE_TIMEOUT_MS = 5000;
 
 /** Creates the route handler. `answer` returns null if the member is stopping. */
-export function identityRoute(answer: (question: Question) => Promise<Answer> | null): (call: PeerCall) => void {
+export function identityRoute(
+  answer: (question: IdentityRequest) => Promise<IdentityResponse> | null,
+): (call: PeerCall) => void {
   return ({ request, respond }) => {
     readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS, sizeBytes: INQUIRY_BYTES_MAX }, (body) => {
-      const question = body === null ? null : questionIn(body.toString("utf8"));
+      const question = body === null ? null : parseIdentityRequest(body.toString("utf8"));
       if (question === null) return respond(text(400, "malformed question\n"));
       const answered = answer(question);
       if (answered === null) return respond(text(503, "this member is stopping\n"));

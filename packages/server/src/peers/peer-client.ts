@@ -8,10 +8,10 @@ import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage"
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import {
-  answerIn,
+  type IdentityRequest,
   INQUIRY_BYTES_MAX,
   type InquiryOutcome,
-  type Question,
+  parseIdentityResponse,
 } from "@quorate/lifecycle/identity/identity-protocol";
 import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-brain-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
@@ -235,7 +235,7 @@ export class PeerClient {
   }
 
   /** Implements `Inquire` of lifecycle/src/identity/identity-protocol.ts. */
-  async inquire(url: string, question: Question, timeoutMs: number): Promise<InquiryOutcome> {
+  async inquire(url: string, question: IdentityRequest, timeoutMs: number): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
     const outcome = await this.http.request(
@@ -243,7 +243,7 @@ export class PeerClient {
       { method: "POST", path: ROUTES.identity.path, body, ...limits },
       ({ status, body }) => {
         if (status === 404) return { kind: "earlierRelease" } as const;
-        const answer = status === 200 ? answerIn(body.toString("utf8")) : null;
+        const answer = status === 200 ? parseIdentityResponse(body.toString("utf8")) : null;
         return answer && ({ kind: "answered", answer } as const);
       },
     );

@@ -3,7 +3,7 @@
  * unless bootstrapping from etcd's flags failed. etcd's "discovery failed" follows then, because tools wait for it.
  */
 import { networkInterfaces } from "node:os";
-import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/operator-advice";
+import { UNREACHABLE_JOINER } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BootstrapError } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/platform";
@@ -31,8 +31,7 @@ export function explain(error: unknown, config: Config): string {
   if (error instanceof ListenError) return explainListen(error, config);
   const { message, advice, code, path } = error as NodeJS.ErrnoException & { advice?: string };
   if (advice !== undefined) return advice;
-  if (config.builtInCa !== null && message.startsWith(UNREACHABLE_NEWCOMER))
-    return `${message}. ${reachAdvice(config)}`;
+  if (config.builtInCa !== null && message.startsWith(UNREACHABLE_JOINER)) return `${message}. ${reachAdvice(config)}`;
   const ifCorrupt = formatAdvice(error, config);
   if (ifCorrupt !== null) return `${message}; ${ifCorrupt}`;
   if (lacksSpace(error)) return `${message}. ${spaceAdvice(config)}`;

@@ -12,7 +12,7 @@ import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, r
 import { resolve } from "node:path";
 import { markerPath } from "@quorate/lifecycle";
 import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
-import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import {
   awaitedIdentity,
   heldText,
@@ -186,7 +186,7 @@ async function admissionByToken(
 async function admissionByFlags(
   config: Config,
   peerUrls: readonly string[],
-  own: Roster,
+  own: CachedMemberList,
   platform: Platform,
 ): Promise<Leave> {
   const client = clientOf(config, platform);

@@ -4,8 +4,8 @@
  */
 
 import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
-import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/operator-advice";
-import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import { JOIN_TOKEN_ADVICE } from "@quorate/lifecycle/bootstrap/operator-advice";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
@@ -82,7 +82,7 @@ export function rejoinAdvice(config: Config, cause: RejoinCause): string {
   const wayIn =
     ca === null
       ? `run "quorate cluster ${cause === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
-      : BY_INVITATION;
+      : JOIN_TOKEN_ADVICE;
   if (cause === "cloned") return `to make this machine a new member, ${wayIn}; the copy is quarantined then`;
   if (cause !== "damaged") return `to let it rejoin, ${wayIn}; its files are quarantined then`;
   const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;
@@ -95,7 +95,7 @@ export function rejoinAdvice(config: Config, cause: RejoinCause): string {
   );
 }
 
-async function isAwaited(config: Config, cached: Roster | null, platform: Platform): Promise<boolean> {
+async function isAwaited(config: Config, cached: CachedMemberList | null, platform: Platform): Promise<boolean> {
   const isOwn = (url: string): boolean => config.advertisePeerUrls.includes(url);
   const urls = [...config.initialCluster, ...(cached?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
   const client = clientOf(config, platform);
@@ -110,7 +110,7 @@ async function isAwaited(config: Config, cached: Roster | null, platform: Platfo
  * True if --join has a token for a new member. False for the token with which this member originally joined, which may
  * still be in its unit file.
  */
-function hasUnusedToken({ builtInCa: ca }: Config, cached: Roster | null): boolean {
+function hasUnusedToken({ builtInCa: ca }: Config, cached: CachedMemberList | null): boolean {
   const code = ca?.joinToken ?? null;
   return code !== null && decodeJoinToken(code).memberId !== cached?.memberId;
 }
@@ -121,7 +121,7 @@ function hasUnusedToken({ builtInCa: ca }: Config, cached: Roster | null): boole
  */
 async function issueOwnJoinToken(
   config: Config,
-  cached: Roster | null,
+  cached: CachedMemberList | null,
   platform: Platform,
 ): Promise<ReturnType<typeof whenToRejoin>> {
   const ca = new BuiltInCa(config.builtInCa!.directory);

@@ -3,7 +3,7 @@
  * (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
-import { lookForAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
+import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import type { Platform } from "@quorate/member";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
@@ -16,7 +16,7 @@ export async function cancelRescueIfObsolete(config: Config, platform: Platform)
   const cached = readCachedMemberList(config.dataDirectory);
   if (cached === null) return;
   const deps = { probes: peerProbesOf(clientOf(config, platform), platform.timers), ownUrls: config.advertisePeerUrls };
-  const found = await lookForAll(cached.members, cached.clusterId, deps);
+  const found = await probeAll(cached.members, cached.clusterId, deps);
   const members = cached.members.map(({ id, isLearner }) => {
     const sighting = found.find(({ member }) => member.id === id);
     return { isLearner, isReachable: sighting !== undefined, hasLeader: typeof sighting?.report?.leader === "string" };

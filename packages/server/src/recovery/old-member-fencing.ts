@@ -3,7 +3,7 @@
  * defines the response contents.
  */
 
-import { lineageOf, newsFor } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { lineageOf, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER, positionIn } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
@@ -22,7 +22,7 @@ export function supersededResponse(
   const { headers } = request;
   const clusterId = headerOf(headers, "x-etcd-cluster-id");
   const memberId = headerOf(headers, "x-server-from");
-  const news = newsFor(member, clusterId, memberId);
+  const news = supersessionFor(member, clusterId, memberId);
   if (news === null) return null;
   const position = positionIn(headerOf(headers, POSITION_HEADER));
   const peerUrl = urlsOf([headerOf(headers, "x-peerurls")])?.[0]?.text;

@@ -7,7 +7,7 @@
 
 import { existsSync } from "node:fs";
 import { type Interruption, markerPath, RepairMonitor } from "@quorate/lifecycle";
-import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/member-list-cache";
+import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";
@@ -72,7 +72,7 @@ export class RecoveryMonitor {
 
   saveMemberList(): void {
     const { member, dataDirectory, log } = this.#options;
-    const encoded = encodeRoster(rosterOf(member));
+    const encoded = encodeCachedMemberList(cachedMemberListOf(member));
     if (encoded === this.#writtenMemberList) return;
     this.#writtenMemberList = encoded;
     try {

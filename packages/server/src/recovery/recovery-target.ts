@@ -14,12 +14,12 @@ import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecycle";
-import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { goesOnWithout } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
-import { lookForAll, type Sighting } from "@quorate/lifecycle/disaster-recovery/surviving-members";
+import { probeAll, type RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Bootstrap, fanOut, type Platform } from "@quorate/member";
@@ -61,7 +61,7 @@ import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParen
 import { clientOf } from "./member-rejoin.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
-export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
+export type { CachedMemberList, Copy, Loss, RunningPeer, SalvagedCopy };
 export { isRunningIn, readCachedMemberList };
 
 export interface RecoveryTargetOptions {
@@ -234,15 +234,15 @@ export class RecoveryTarget {
   }
 
   /** Probes all members, including the local one, and resolves with those that are running. */
-  findRunningMembers({ members, clusterId }: Roster): Promise<Sighting[]> {
-    return lookForAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#platform.timers), ownUrls: [] });
+  findRunningMembers({ members, clusterId }: CachedMemberList): Promise<RunningPeer[]> {
+    return probeAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#platform.timers), ownUrls: [] });
   }
 
   /**
    * Resolves with the peer URL of a cluster that has continued without the local member: after a rescue or restore, or
    * under the old cluster ID, as after --force-new-cluster. Resolves with null if there is none.
    */
-  async replacementClusterOf({ members, clusterId, memberId }: Roster): Promise<string | null> {
+  async replacementClusterOf({ members, clusterId, memberId }: CachedMemberList): Promise<string | null> {
     const client = this.#client;
     const goesOn = async ({ id, peerUrls }: Member): Promise<boolean> => {
       const [news, list, told] = await Promise.all([
@@ -351,7 +351,7 @@ export class RecoveryTarget {
     };
   }
 
-  async #untilAdopted(kind: "rescued" | "restored", old: Roster | null): Promise<void> {
+  async #untilAdopted(kind: "rescued" | "restored", old: CachedMemberList | null): Promise<void> {
     const { dataDirectory } = this.config;
     this.#offered = kind;
     for (let waitedMs = 0; stagedIn(dataDirectory) !== null; waitedMs += POLL_INTERVAL_MS) {

@@ -1,7 +1,7 @@
 /** A machine's data directory: its mount point, the server's small state files, and copies of the whole directory. */
 import type { UnmergedWrites } from "@quorate/health";
 import type { Files, MemberPaths } from "@quorate/lifecycle";
-import { decodeRoster, type Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import { type CachedMemberList, decodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SimDisk } from "@quorate/wal/testing";
 import type { SimNode } from "../cluster/node.ts";
@@ -44,8 +44,8 @@ export class DataDirectory {
     return this.#mount !== null;
   }
 
-  get memberCache(): Roster | null {
-    return decodeRoster(this.#read(MEMBER_CACHE) ?? "");
+  get memberCache(): CachedMemberList | null {
+    return decodeCachedMemberList(this.#read(MEMBER_CACHE) ?? "");
   }
 
   saveMemberCache(encoded: string): void {

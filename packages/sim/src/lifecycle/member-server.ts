@@ -16,22 +16,22 @@ import {
   withdraw,
 } from "@quorate/lifecycle";
 import { Move } from "@quorate/lifecycle/address/address-change";
-import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/member-list-cache";
+import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import {
   isForming,
   LineageInquiry,
   lineageOf,
-  newsFor,
   type Supersession,
+  supersessionFor,
 } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { positionIn, positionText, withCaller, withRecord } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
 import {
-  answerIn,
+  type IdentityRequest,
   type InquiryOutcome,
-  type Question,
-  questionIn,
+  parseIdentityRequest,
+  parseIdentityResponse,
 } from "@quorate/lifecycle/identity/identity-protocol";
 import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
 import {
@@ -221,7 +221,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   saveMemberCache(): void {
-    const encoded = encodeRoster(rosterOf(this.member));
+    const encoded = encodeCachedMemberList(cachedMemberListOf(this.member));
     if (encoded !== this.#savedMemberCache) this.#machine.directory.saveMemberCache(encoded);
     this.#savedMemberCache = encoded;
   }
@@ -260,7 +260,7 @@ export class MemberServer implements Routing, Caller {
   /** Returns the rejection for a sender whose cluster this cluster has replaced, or null for any other sender. */
   supersessionFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
     const { directory } = this.#machine;
-    const news = newsFor(this.member, clusterId, memberId);
+    const news = supersessionFor(this.member, clusterId, memberId);
     const reached = positionIn(position);
     if (news !== null && reached !== null) {
       const caller = { ...reached, clusterId, memberId, peerUrl };
@@ -329,10 +329,12 @@ export class MemberServer implements Routing, Caller {
   }
 
   /** Sends an identity query. Requests and responses are serialized, so that they go through the production parsers. */
-  async #inquire(url: string, request: Question, limitMs: number): Promise<InquiryOutcome> {
+  async #inquire(url: string, request: IdentityRequest, limitMs: number): Promise<InquiryOutcome> {
     const text = JSON.stringify(request);
     const answer = await this.#fleet.request(this, [url], limitMs, async ({ openServer }) =>
-      openServer === null ? null : answerIn(JSON.stringify(await openServer.#monitor.answer(questionIn(text)!))),
+      openServer === null
+        ? null
+        : parseIdentityResponse(JSON.stringify(await openServer.#monitor.answer(parseIdentityRequest(text)!))),
     );
     return answer === null ? { kind: "unreachable" } : { kind: "answered", answer };
   }

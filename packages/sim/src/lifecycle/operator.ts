@@ -4,7 +4,7 @@
  */
 import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
-import type { Roster } from "@quorate/lifecycle/directory/member-list-cache";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
@@ -148,14 +148,14 @@ export class Operator {
   }
 
   /** Returns the status reports of the members that respond. */
-  async #collectReports(at: Machine, { clusterId, members }: Roster): Promise<Map<Member, SelfReport>> {
+  async #collectReports(at: Machine, { clusterId, members }: CachedMemberList): Promise<Map<Member, SelfReport>> {
     const report = ({ running }: Machine): SelfReport | null =>
       running?.clusterId === idText(clusterId) ? running.report() : null;
     const reports = await Promise.all(members.map(({ peerUrls }) => this.#request(at, peerUrls, report)));
     return new Map(members.flatMap((member, i) => (reports[i] ? [[member, reports[i]] as const] : [])));
   }
 
-  async #hasSuccessor(at: Machine, { clusterId, memberId, members }: Roster): Promise<boolean> {
+  async #hasSuccessor(at: Machine, { clusterId, memberId, members }: CachedMemberList): Promise<boolean> {
     const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: at.url, position: "" };
     const ask = ({ peerUrls }: Member) =>
       this.#request(at, peerUrls, ({ running }) => running?.supersessionFor(sender) ?? null);

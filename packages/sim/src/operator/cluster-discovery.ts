@@ -5,7 +5,7 @@
  */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
-import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-deps";
+import type { DiscoveryDeps } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { BootstrapError, type WalIdentity } from "@quorate/member";
 import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
 import { silentLog } from "@quorate/platform";
@@ -72,7 +72,7 @@ export async function discover(
 /**
  * Returns the simulated dependencies of discovery. `unanswered` is called with each URL whose request got no response.
  */
-function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: string) => void): DiscoveryWorld {
+function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: string) => void): DiscoveryDeps {
   const { process } = node;
   const { time } = cluster.sim;
   const { network } = cluster;

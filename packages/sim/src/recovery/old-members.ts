@@ -11,7 +11,7 @@
  * (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
-import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { LineageInquiry, type Supersession, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { idText, type Member } from "@quorate/membership";
 import type { Actor, PendingCondition } from "../actor.ts";
 import { probe } from "../clients/liveness-probe.ts";
@@ -139,7 +139,7 @@ export class OldMembers implements Actor {
     const asked = this.#next.runningMembers().find(({ name }) => peerUrls.includes(peerUrlOf(name)));
     if (asked === undefined) return;
     const answer = (): void => {
-      const news = newsFor(asked.member, idText(member.state.membership.clusterId), idText(member.id));
+      const news = supersessionFor(asked.member, idText(member.state.membership.clusterId), idText(member.id));
       if (news !== null) time.after(config.network.delayMs, () => inquiry.rejectedBy(id, news), process);
     };
     time.after(config.network.delayMs, answer, asked.process);
@@ -164,7 +164,7 @@ export class OldMembers implements Actor {
       if (asked === undefined) return;
       const answer = (): void => {
         const { member } = asked;
-        const news = newsFor(member, idText(clusterId), idText(asker.id));
+        const news = supersessionFor(member, idText(clusterId), idText(asker.id));
         const isReached = asked === this.#first && !member.isStopping;
         time.after(delayMs, () => end(news, isReached), process);
       };

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { backupFlags, backupSettingsOf, placeOf, quorumText } from "@quorate/health";
 import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
-import type { Copy, NewClusterPlan, RecoveryTarget, Roster, Sighting } from "@quorate/server/recovery";
+import type { CachedMemberList, Copy, NewClusterPlan, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
@@ -23,7 +23,10 @@ const POLL_INTERVAL_MS = 200;
  * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere. A second
  * recovery would cause a split brain.
  */
-export async function rejectSecondRecovery(recoveryTarget: RecoveryTarget, old: Roster | null): Promise<void> {
+export async function rejectSecondRecovery(
+  recoveryTarget: RecoveryTarget,
+  old: CachedMemberList | null,
+): Promise<void> {
   const url = old === null ? null : await recoveryTarget.replacementClusterOf(old);
   if (url === null) return;
   throw new CommandFailure(
@@ -39,7 +42,7 @@ export async function rejectSecondRecovery(recoveryTarget: RecoveryTarget, old: 
 export function planRecreation(
   { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
   given: Pick<NewClusterPlan, "by" | "copy" | "old">,
-  running: readonly Sighting[],
+  running: readonly RunningPeer[],
   read: readonly Copy[],
 ): NewClusterPlan {
   const { copy } = given;

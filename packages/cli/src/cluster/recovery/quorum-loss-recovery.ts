@@ -9,7 +9,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { compareLogEnds, hasMajority, quorumText } from "@quorate/health";
 import type { Member } from "@quorate/membership";
-import type { Copy, CorruptDirectory, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
+import type { CachedMemberList, Copy, CorruptDirectory, RunningPeer, SalvagedCopy } from "@quorate/server/recovery";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 import { planRecreation, recreateCluster, rejectSecondRecovery } from "./cluster-recreation.ts";
@@ -57,7 +57,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   }
   const ownSalvage = salvaged.find((copy) => copy === own);
   // A member with an intact WAL can fetch the database from any other member that has an intact one.
-  const canStart = (running: readonly Sighting[]): boolean =>
+  const canStart = (running: readonly RunningPeer[]): boolean =>
     own !== null &&
     context.local === null &&
     !recoveryTarget.isRolledBack &&
@@ -158,7 +158,7 @@ async function readCopies(context: RecoveryContext, otherPaths: readonly string[
   return { own, copies, salvaged, leftOut };
 }
 
-function hasIntactDatabase({ report }: Sighting): boolean {
+function hasIntactDatabase({ report }: RunningPeer): boolean {
   return report?.lastEntry !== undefined && report.damage === undefined && report.isObserver !== true;
 }
 
@@ -169,8 +169,8 @@ function hasIntactDatabase({ report }: Sighting): boolean {
  */
 async function hasLeaderStill(
   { recoveryTarget }: RecoveryContext,
-  cachedMembers: Roster,
-  canStart: (running: readonly Sighting[]) => boolean = () => false,
+  cachedMembers: CachedMemberList,
+  canStart: (running: readonly RunningPeer[]) => boolean = () => false,
 ): Promise<boolean> {
   for (const deadlineMs = performance.now() + LEADERLESS_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const running = await recoveryTarget.findRunningMembers(cachedMembers);
@@ -213,7 +213,7 @@ async function hasLeaderStill(
  */
 function rejectIfStartable(
   local: NonNullable<RecoveryContext["local"]>,
-  { members }: Roster,
+  { members }: CachedMemberList,
   copies: readonly Copy[],
 ): void {
   const memberStates = members.map((each) => {
@@ -236,6 +236,9 @@ function rejectIfStartable(
   );
 }
 
-function seatsOf({ members }: Roster, running: readonly Sighting[]): (Member & { readonly isReachable: boolean })[] {
+function seatsOf(
+  { members }: CachedMemberList,
+  running: readonly RunningPeer[],
+): (Member & { readonly isReachable: boolean })[] {
   return members.map((each) => ({ ...each, isReachable: running.some(({ member }) => member.id === each.id) }));
 }

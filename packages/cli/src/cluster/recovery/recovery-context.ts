@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/local-ca";
-import type { Copy, RecoveryTarget, Roster } from "@quorate/server/recovery";
+import type { CachedMemberList, Copy, RecoveryTarget } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
@@ -17,7 +17,7 @@ export interface RecoveryContext {
   readonly values: OptionValues;
   readonly isRunning: boolean;
   /** The cached member list of this machine's member; null if there is none. */
-  readonly cachedMembers: Roster | null;
+  readonly cachedMembers: CachedMemberList | null;
   /** For a cluster of `cluster up`: its directory, and the data directories of all its members by peer URL. */
   readonly local: {
     readonly directory: string;

@@ -5,7 +5,7 @@
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
 import { directoryWithCa, directoryWithData } from "@quorate/server/local-ca";
-import type { Roster } from "@quorate/server/recovery";
+import type { CachedMemberList } from "@quorate/server/recovery";
 import {
   CONFIRMATION_OPTIONS,
   CommandFailure,
@@ -107,7 +107,7 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
  */
 async function replaceAndSwitch(
   directory: string,
-  own: Roster,
+  own: CachedMemberList,
   steps: readonly string[],
   values: OptionValues,
 ): Promise<void> {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Copy, Sighting } from "@quorate/server/recovery";
+import type { Copy, RunningPeer } from "@quorate/server/recovery";
 import { missingText, newerObserverText, ranked, rejectIfNewerMemberRuns } from "./source-selection.ts";
 
 const member = (n: number) => ({ id: BigInt(n), name: "_abcde"[n]!, peerUrls: [], clientUrls: [], isLearner: false });
@@ -58,7 +58,7 @@ test("a backup from before a restore does not count as newer, although its log w
 
 test("no copy is chosen while a running member has newer data, may have newer data, or follows a leader", () => {
   const best = copy("own", 3, 60);
-  const running = (report: object | null) => [{ member: member(2), url: "http://b:2380", report } as Sighting];
+  const running = (report: object | null) => [{ member: member(2), url: "http://b:2380", report } as RunningPeer];
   rejectIfNewerMemberRuns(running({ leader: null, lastEntry: { term: 3, index: 60 } }), best);
   assert.throws(
     () => rejectIfNewerMemberRuns(running({ leader: null, lastEntry: { term: 3, index: 61 } }), best),
@@ -91,7 +91,7 @@ test("an observer that has applied more entries than the best copy contains is r
     { name: "near", appliedIndex: 50 },
     { name: "far", appliedIndex: 60 },
   ];
-  const running = [{ member: member(1), url: "", report: { observers: { listed } } }] as unknown as Sighting[];
+  const running = [{ member: member(1), url: "", report: { observers: { listed } } }] as unknown as RunningPeer[];
   assert.match(newerObserverText(running, copy("own", 3, 55))!, /^The observer "far" has applied entry 60/);
   assert.equal(newerObserverText(running, copy("own", 3, 60)), null);
   assert.equal(newerObserverText([], copy("own", 3, 55)), null);

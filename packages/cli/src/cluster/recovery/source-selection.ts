@@ -5,7 +5,7 @@
 import { nameOf, shortened } from "@quorate/health";
 import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { idText, type Member } from "@quorate/membership";
-import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
+import type { CachedMemberList, Copy, RunningPeer } from "@quorate/server/recovery";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 
@@ -24,7 +24,7 @@ export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
  * Throws {@link CommandFailure} if a running member has, or may have, newer data than `best`, or still follows a
  * leader.
  */
-export function rejectIfNewerMemberRuns(running: readonly Sighting[], best: Copy): void {
+export function rejectIfNewerMemberRuns(running: readonly RunningPeer[], best: Copy): void {
   for (const { member, url, report } of running) {
     const name = `${memberName(member)} at ${url}`;
     const objection = objectionOf(report, best);
@@ -53,7 +53,7 @@ export const NO_REPORT_ADVICE: string =
  * salvage report has then listed the losses.
  */
 export function missingText(
-  { members }: Roster,
+  { members }: CachedMemberList,
   seenIds: readonly bigint[],
   best: Copy,
   isAllRead = true,
@@ -74,7 +74,7 @@ export function missingText(
  * committed entries, so that observer has acknowledged writes that would be lost. The information comes from the
  * members' reports, because the observer cannot be queried directly.
  */
-export function newerObserverText(running: readonly Sighting[], best: Copy): string | null {
+export function newerObserverText(running: readonly RunningPeer[], best: Copy): string | null {
   const [newest] = running
     .flatMap(({ report }) => report?.observers?.listed ?? [])
     .sort((a, b) => b.appliedIndex - a.appliedIndex);

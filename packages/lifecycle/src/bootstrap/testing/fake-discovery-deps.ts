@@ -7,7 +7,7 @@ import type { Member } from "@quorate/membership";
 import { type Log, type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import type {
-  DiscoveryWorld,
+  DiscoveryDeps,
   NameService,
   PeerQueries,
   Registry,
@@ -24,7 +24,7 @@ export interface FakePeer {
   readonly downgrade?: boolean;
 }
 
-export class FakeDiscoveryWorld implements DiscoveryWorld {
+export class FakeDiscoveryDeps implements DiscoveryDeps {
   /** By URL. */
   readonly fakePeers: Map<string, FakePeer> = new Map();
   readonly hosts: Map<string, readonly string[]> = new Map();

@@ -3,7 +3,7 @@ import type { MemberResources } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import { type IdentityWorld, MemberIdentity } from "../member-identity.ts";
+import { type IdentityDeps, MemberIdentity } from "../member-identity.ts";
 
 export const OWN_URL = "https://10.0.0.1:2380";
 
@@ -13,7 +13,7 @@ export function newDisk(): SimDisk {
   return disk;
 }
 
-export function worldOn(disk: SimDisk): IdentityWorld {
+export function depsOn(disk: SimDisk): IdentityDeps {
   return { disk, clock: new ManualPlatform(), random: new SeededRandom(2), log: silentLog };
 }
 
@@ -21,5 +21,5 @@ export function worldOn(disk: SimDisk): IdentityWorld {
 export function identityOn(disk: SimDisk, id = 1n, peerUrl: string = OWN_URL, canMove = true): MemberIdentity {
   const state = { membership: { clusterId: 0xcn } } as MemberResources["state"];
   const hasBootstrapped = !disk.exists("/data/member/identity");
-  return new MemberIdentity({ id, state, hasBootstrapped }, peerUrl, "/data", worldOn(disk), canMove);
+  return new MemberIdentity({ id, state, hasBootstrapped }, peerUrl, "/data", depsOn(disk), canMove);
 }
