@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Cluster, methods, readEndpoints } from "@quorate/client/cluster";
-import { machineWorld } from "@quorate/client/machine";
+import { nodePlatform } from "@quorate/client/machine";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
@@ -163,7 +163,7 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
       const nameless = ["--cacert", tls.ca, "--cert", tls.cert, "--key", tls.key];
       assert.equal((await curl([...nameless, `${secure}/kv/shared`])).status, 401);
       const options = { endpoints: readEndpoints(secure), user: null, discovers: false, timeoutMs: 30_000 };
-      const cluster = new Cluster(machineWorld(tls), options);
+      const cluster = new Cluster(nodePlatform(tls), options);
       assert.equal((await cluster.call(methods.memberList, {})).members.length, 1);
       await assert.rejects(cluster.call(methods.range, { key: Buffer.from("shared") }), /permission denied/);
       cluster.close();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
-import { machineWorld } from "../packages/client/src/machine/node-platform.ts";
+import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
 import { RecoveryTarget } from "../packages/server/src/recovery/recovery-target.ts";
 import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";
@@ -117,7 +117,7 @@ test("a key that the cluster creates and deletes while the operator reads the pl
   await it.diverge(() => it.write("job=lost created=lost"));
   const site = await RecoveryTarget.open({ settings: new Map([["data-dir", it.copy]]), tls: null });
   const endpoints = readEndpoints(it.server!.endpoint, "http");
-  const cluster = new Cluster(machineWorld(), { endpoints, user: null, discovers: false, timeoutMs: 60_000 });
+  const cluster = new Cluster(nodePlatform(), { endpoints, user: null, discovers: false, timeoutMs: 60_000 });
   try {
     const choices = { overwrites: false, createsMissing: false, afterRevision: undefined };
     const sides = { copy: await site.read(), cluster, isSameCluster: true, rescue: undefined };

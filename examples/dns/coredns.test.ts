@@ -18,7 +18,7 @@ import { respond } from "./messages.ts";
 import { PREFIX } from "./names.ts";
 import { Resolver } from "./resolver.ts";
 import { readService } from "./service.ts";
-import { Directory } from "./service-directory.ts";
+import { ServiceDirectory } from "./service-directory.ts";
 
 const ZONES = ["example.local", "10.in-addr.arpa"];
 const COREDNS = process.env.COREDNS;
@@ -53,7 +53,7 @@ describe("questions are answered as coredns.txt says", async () => {
 
   it("by the example", async () => {
     await using names = await store.replica(PREFIX, { codec: json(readService) });
-    const resolver = new Resolver(new Directory(names), ZONES);
+    const resolver = new Resolver(new ServiceDirectory(names), ZONES);
     const ask: Ask = (request) => respond(request, (question) => resolver.resolve(question))!;
     assert.equal(await transcript(ask), expected);
   });

@@ -8,7 +8,7 @@ import { respond } from "./messages.ts";
 import { keyOf } from "./names.ts";
 import { Resolver } from "./resolver.ts";
 import { readService, type Service } from "./service.ts";
-import { Directory } from "./service-directory.ts";
+import { ServiceDirectory } from "./service-directory.ts";
 
 /** Answers from these names of example.local. Each ends with a lease if `lease` is none of 0. */
 function resolverOf(names: Readonly<Record<string, unknown>>, lease = 0n): Resolver {
@@ -21,7 +21,7 @@ function resolverOf(names: Readonly<Record<string, unknown>>, lease = 0n): Resol
     keys: () => services.keys(),
     entry: (key: string) => ({ value: services.get(key), lease }),
   };
-  return new Resolver(new Directory(replica as unknown as Replica<Service>), ["example.local"]);
+  return new Resolver(new ServiceDirectory(replica as unknown as Replica<Service>), ["example.local"]);
 }
 
 it("all texts below a name are answered, each in pieces that fit", () => {

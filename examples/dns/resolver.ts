@@ -7,7 +7,7 @@ import type { Answer, Question, RecordType } from "dns-packet";
 import { isWithin, plain, withoutLabels } from "./names.ts";
 import { ofOneGroup, once, piecesOf, weightsOf } from "./records.ts";
 import { isAddress, typeOf } from "./service.ts";
-import type { Directory, NamedService } from "./service-directory.ts";
+import type { NamedService, ServiceDirectory } from "./service-directory.ts";
 
 export const RCODES = { ok: 0, failure: 2, noSuchName: 3, notImplemented: 4, refused: 5 } as const;
 
@@ -33,11 +33,11 @@ const NAMES_MAX = 1_000;
 const NOTHING_TTL_S = 30;
 
 export class Resolver {
-  readonly #directory: Directory;
+  readonly #directory: ServiceDirectory;
   readonly #zones: readonly string[];
 
   /** `zones` are the names that are answered for, with all below them, such as `example.local`. */
-  constructor(directory: Directory, zones: readonly string[]) {
+  constructor(directory: ServiceDirectory, zones: readonly string[]) {
     this.#directory = directory;
     this.#zones = zones.map(plain).sort((a, b) => b.length - a.length);
   }

@@ -11,7 +11,7 @@ import { respond } from "./messages.ts";
 import { PREFIX } from "./names.ts";
 import { Resolver } from "./resolver.ts";
 import { readService } from "./service.ts";
-import { Directory } from "./service-directory.ts";
+import { ServiceDirectory } from "./service-directory.ts";
 import { listen } from "./sockets.ts";
 
 const { zone, address, port } = parseArgs({
@@ -24,7 +24,7 @@ const { zone, address, port } = parseArgs({
 
 const store = connect(process.env.ETCDCTL_ENDPOINTS ?? "http://localhost:2379");
 const names = await store.replica(PREFIX, { codec: json(readService) });
-const directory = new Directory(names);
+const directory = new ServiceDirectory(names);
 // Before anybody can ask: a name that leaves the copy has to leave the directory too.
 const following = follow();
 const resolver = new Resolver(directory, zone);

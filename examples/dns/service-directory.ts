@@ -16,7 +16,7 @@ const LEASED_TTL_S = 30;
 /** No answer has room for more. */
 const SERVICES_MAX = 10_000;
 
-export class Directory {
+export class ServiceDirectory {
   readonly #replica: Replica<Service>;
   /** In order. */
   readonly #keys: string[];
@@ -29,10 +29,10 @@ export class Directory {
   /** To be called with all changes of the replica since then. */
   changed(changes: readonly Event<Service>[]): void {
     for (const { key, type } of changes) {
-      const place = firstFrom(this.#keys, key);
-      const isKnown = this.#keys[place] === key;
-      if (type === "delete" && isKnown) this.#keys.splice(place, 1);
-      if (type === "put" && !isKnown && isName(nameOf(key))) this.#keys.splice(place, 0, key);
+      const index = firstFrom(this.#keys, key);
+      const isKnown = this.#keys[index] === key;
+      if (type === "delete" && isKnown) this.#keys.splice(index, 1);
+      if (type === "put" && !isKnown && isName(nameOf(key))) this.#keys.splice(index, 0, key);
     }
   }
 

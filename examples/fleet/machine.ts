@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 import { isOpen } from "./maintenance-window.ts";
-import { Places } from "./reboot-slots.ts";
+import { RebootSlots } from "./reboot-slots.ts";
 
 const LOOK_EVERY_MS = 250;
 
@@ -15,7 +15,7 @@ const [name, system] = process.argv.slice(2) as [string, string];
 const store = connect(process.env.ETCDCTL_ENDPOINTS ?? "http://localhost:2379");
 // A copy of all settings in this process: looking at them costs the store nothing.
 const fleet = await store.replica("fleet/");
-const places = new Places(store);
+const places = new RebootSlots(store);
 
 // This program runs, so the machine is up: if it was down, others may take its place.
 await store.put(`fleet/machines/${name}`, system);

@@ -14,7 +14,7 @@ interface Taken {
 
 const INITIAL: Taken = { places: 1, down: [] };
 
-export class Places {
+export class RebootSlots {
   readonly #key: Key<Taken>;
 
   constructor(store: Store) {

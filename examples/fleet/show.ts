@@ -16,11 +16,11 @@ export async function show(stage: Stage): Promise<void> {
   const store = await stage.openStore();
   await store.putAll({ "fleet/system": "6.1", "fleet/down": '{"places":2,"down":[]}' });
   const fleet = await store.replica("fleet/", { signal });
-  let isMended = false;
+  let isRepaired = false;
   const powerOn = (machine: string): void => {
     stage.start(machine, PROGRAM, [machine, fleet.get("fleet/system")!]).once("exit", async (code) => {
       await sleep(REBOOT_MS);
-      if (code === 0 && !signal.aborted && (machine !== BROKEN || isMended)) powerOn(machine);
+      if (code === 0 && !signal.aborted && (machine !== BROKEN || isRepaired)) powerOn(machine);
     });
   };
 
@@ -39,9 +39,9 @@ export async function show(stage: Stage): Promise<void> {
     if (row !== last) stage.say(`${timeIn(0)}  ${row}`);
     last = row;
     if (count(fleet, "6.2") === MACHINES.length) break;
-    if (count(fleet, "6.2") === MACHINES.length - 1 && stateOf(fleet, BROKEN) === "down" && !isMended) {
+    if (count(fleet, "6.2") === MACHINES.length - 1 && stateOf(fleet, BROKEN) === "down" && !isRepaired) {
       stage.say(`${BROKEN} has not come back, and has kept its place. Somebody mends it.`);
-      isMended = true;
+      isRepaired = true;
       powerOn(BROKEN);
     }
   }

@@ -10,7 +10,7 @@ import { KeySpace } from "./keys/key-space.ts";
 import { ContendedStore } from "./testing/fake-store.ts";
 
 /** A key in a store that answers each transaction as the test says. */
-function keyWith(world: ManualPlatform, transact: () => object): Key<string> {
+function keyWith(platform: ManualPlatform, transact: () => object): Key<string> {
   const revision = 5;
   const kv = {
     key: Buffer.from("a"),
@@ -21,7 +21,7 @@ function keyWith(world: ManualPlatform, transact: () => object): Key<string> {
     lease: 0n,
   };
   const cluster = {
-    world: { clock: world, timers: world, random: new SeededRandom(3) },
+    world: { clock: platform, timers: platform, random: new SeededRandom(3) },
     timeoutMs: 1000,
     call: async ({ path }: Method<object, object>) =>
       path.endsWith("/Range") ? { header: { revision }, kvs: [kv] } : { header: { revision }, ...transact() },
@@ -43,9 +43,9 @@ test("an update whose outcome is unknown says so, and is not made again", async 
 });
 
 test("an update that always loses pauses now and then, until its time is up", async () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   let losses = 0;
-  const key = keyWith(world, () => {
+  const key = keyWith(platform, () => {
     losses++;
     return { succeeded: false, responses: [{ responseRange: { kvs: [] } }] };
   });
@@ -61,7 +61,7 @@ test("an update that always loses pauses now and then, until its time is up", as
     });
   while (!isOver) {
     for (let i = 0; i < 20; i++) await null;
-    world.pass(1);
+    platform.pass(1);
   }
   await update;
   assert.ok(losses > 5 && losses < 200, `${losses} attempts in a second`);

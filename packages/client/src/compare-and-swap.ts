@@ -52,7 +52,7 @@ export async function updateKey<Value>(
       .commit(deadline.limits);
     if (result.succeeded) return { ...result.results[0], value };
     const [found] = result.results;
-    const pauseMs = pauseAfter(losses, core.cluster.world.random);
+    const pauseMs = pauseAfter(losses, core.cluster.platform.random);
     await deadline.pause(pauseMs, () => {
       const text = `others have changed the key ${shown(key.name)} ${losses} times while it was to be updated`;
       return new TimeoutError(text, { code: "DEADLINE_EXCEEDED", retryable: true });

@@ -3,7 +3,7 @@ import { Cluster } from "./cluster/cluster.ts";
 import { readEndpoints } from "./cluster/endpoints.ts";
 import { boundOf, type Duration, durationMs } from "./keys/options.ts";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, clientFileIn } from "./machine/client-file.ts";
-import { machineWorld, type TlsOptions } from "./machine/node-platform.ts";
+import { nodePlatform, type TlsOptions } from "./machine/node-platform.ts";
 import { type Store, storeOn } from "./store.ts";
 
 export interface ConnectOptions {
@@ -108,7 +108,7 @@ function storeAt(
 ): Store {
   const { namespace = "", user, password = "", timeout = TIMEOUT, discover = true } = options;
   const tls = source === null ? options.tls : (): TlsOptions => source.tls(options.tls);
-  const cluster = new Cluster(machineWorld(tls, options.program), {
+  const cluster = new Cluster(nodePlatform(tls, options.program), {
     // As etcdctl does: who says whom to trust means TLS.
     endpoints: readEndpoints(endpoints, tls === undefined ? "http" : "https"),
     user: user === undefined ? null : { name: user, password },

@@ -1,5 +1,5 @@
 /** What programs begin with: the client, or a namespace of its keys. */
-import { idleMachine } from "@quorate/client/machine";
+import { unrefPlatform } from "@quorate/client/machine";
 import { Role, User } from "./auth.ts";
 import type { ICallable } from "./call-context.ts";
 import { Election } from "./election.ts";
@@ -74,8 +74,8 @@ export class Etcd3 extends Namespace {
 
   /** Connects with the first call. Default: a member on this machine, at port 2379. */
   constructor(options: IOptions = {} as IOptions) {
-    const { world, occupation } = idleMachine(tlsFor(options));
-    super(new Pool(world, occupation, options), Buffer.alloc(0));
+    const { platform, eventLoopRefs } = unrefPlatform(tlsFor(options));
+    super(new Pool(platform, eventLoopRefs, options), Buffer.alloc(0));
     this.auth = new AuthClient(this.pool);
     this.maintenance = new MaintenanceClient(this.pool);
     this.cluster = new ClusterClient(this.pool);

@@ -4,7 +4,7 @@ import { NotCampaigningError } from "./errors.ts";
 import type { KeyView } from "./key-view.ts";
 import type { Lease } from "./lease.ts";
 import { claim } from "./lock.ts";
-import { insist, tell } from "./pool.ts";
+import { emitSafely, withRetries } from "./pool.ts";
 import { toBuffer } from "./range.ts";
 import type { IKeyValue } from "./services/kv.ts";
 import type { IEvent } from "./services/watch.ts";
@@ -126,11 +126,13 @@ export class Campaign extends EventEmitter {
     await this.#lease.revoke();
   }
 
-  readonly #goesOn = (): boolean => this.#state !== "over";
+  readonly #shouldContinue = (): boolean => this.#state !== "over";
 
   async #join(): Promise<string> {
     const id = await this.#lease.grant();
-    const created = await insist(this.#view.pool, this.#goesOn, () => claim(this.#view, id, this.#value, id));
+    const created = await withRetries(this.#view.pool, this.#shouldContinue, () =>
+      claim(this.#view, id, this.#value, id),
+    );
     if (created === null) throw new NotCampaigningError(`somebody else has written the key of the lease ${id}`);
     return created;
   }
@@ -147,7 +149,7 @@ export class Campaign extends EventEmitter {
       await this.#deleted(older.key, older.readRevision);
     }
     this.#state = "elected";
-    tell(this.#view.pool.world, this, "elected");
+    emitSafely(this.#view.pool.platform, this, "elected");
   }
 
   /** The candidate before this one in the line. */
@@ -157,7 +159,7 @@ export class Campaign extends EventEmitter {
       .maxCreateRevision(Number(created) - 1)
       .sort("Create", "Descend")
       .limit(1);
-    const { kvs, header } = await insist(this.#view.pool, this.#goesOn, () => query.exec());
+    const { kvs, header } = await withRetries(this.#view.pool, this.#shouldContinue, () => query.exec());
     return kvs[0] && { key: kvs[0].key, readRevision: header.revision };
   }
 
@@ -207,7 +209,7 @@ export class Campaign extends EventEmitter {
     if (this.#state === "over") return;
     this.#finish();
     this.#lease.revoke().catch(() => {});
-    tell(this.#view.pool.world, this, "error", error);
+    emitSafely(this.#view.pool.platform, this, "error", error);
   }
 
   #finish(): void {
@@ -268,7 +270,7 @@ export class ElectionObserver extends EventEmitter {
   /** Reads all candidates, and watches them from there. */
   async #begin(): Promise<void> {
     const query = this.#view.getAll();
-    const { kvs, header } = await insist(
+    const { kvs, header } = await withRetries(
       this.#view.pool,
       () => !this.#isOver,
       () => query.exec(),
@@ -283,10 +285,10 @@ export class ElectionObserver extends EventEmitter {
       .watcher();
     this.#watcher = watcher;
     watcher.on("data", ({ events }) => this.#changed(events));
-    watcher.on("disconnected", (error) => tell(this.#view.pool.world, this, "disconnected", error));
+    watcher.on("disconnected", (error) => emitSafely(this.#view.pool.platform, this, "disconnected", error));
     // The history may have been compacted; if more is wrong, the next read tells.
     watcher.on("error", () => {
-      this.#begin().catch((error: Error) => tell(this.#view.pool.world, this, "error", error));
+      this.#begin().catch((error: Error) => emitSafely(this.#view.pool.platform, this, "error", error));
     });
   }
 
@@ -307,6 +309,6 @@ export class ElectionObserver extends EventEmitter {
     );
     const value = this.#leader?.value;
     if (value === before || (value !== undefined && before?.equals(value))) return;
-    tell(this.#view.pool.world, this, "change", value?.toString());
+    emitSafely(this.#view.pool.platform, this, "change", value?.toString());
   }
 }

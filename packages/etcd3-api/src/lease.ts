@@ -3,7 +3,7 @@ import { EventEmitter } from "node:events";
 import { grantLease, LeaseLostError, type Lease as RenewingLease } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { castGrpcError, EtcdLeaseInvalidError, GRPCDeadlineExceededError } from "./errors.ts";
-import { type Pool, tell } from "./pool.ts";
+import { emitSafely, type Pool } from "./pool.ts";
 import type { ByteSpace, KeyCalls } from "./range.ts";
 import { PutBuilder } from "./request-builders.ts";
 import { KVClient } from "./services/kv.ts";
@@ -129,50 +129,50 @@ export class Lease extends EventEmitter {
       { service: "Lease", method: "leaseGrant", isStream: false, params: request },
       options,
     );
-    this.#pool.occupation.begin();
+    this.#pool.eventLoopRefs.begin();
     const granting = grantLease(core, {
       ttl: this.#ttl * 1000,
       signal,
       timeout: timeoutMs,
       onRenewed: (ttlSeconds) => this.#renewed(ttlSeconds),
       onState: (state) => {
-        if (state === "jeopardy") this.#tell("keepaliveFailed", new GRPCDeadlineExceededError("a renewal is overdue"));
+        if (state === "jeopardy") this.#emit("keepaliveFailed", new GRPCDeadlineExceededError("a renewal is overdue"));
       },
     });
     const kept = await granting
       .catch((error: Error) => {
         throw castGrpcError(error, "Lease.leaseGrant");
       })
-      .finally(() => this.#pool.occupation.end());
+      .finally(() => this.#pool.eventLoopRefs.end());
     const id = String(kept.id);
     this.#kept = kept;
     if (this.#state === LeaseState.Revoked) {
       kept.release();
       return id;
     }
-    this.#pool.occupation.begin();
+    this.#pool.eventLoopRefs.begin();
     kept.signal.addEventListener("abort", () => {
-      this.#pool.occupation.end();
+      this.#pool.eventLoopRefs.end();
       const { reason } = kept.signal;
       if (reason instanceof LeaseLostError) this.#lose(new EtcdLeaseInvalidError(id, { cause: reason }));
     });
     core.leases.renew(kept);
-    this.#tell("keepaliveEstablished");
+    this.#emit("keepaliveEstablished");
     return id;
   }
 
   #renewed(ttlSeconds: number): void {
     // The grant counts as the first renewal.
     if (this.#kept === null) return;
-    this.#tell("keepaliveFired");
-    this.#tell("keepaliveSucceeded", { header: null, ID: String(this.#kept.id), TTL: String(ttlSeconds) });
+    this.#emit("keepaliveFired");
+    this.#emit("keepaliveSucceeded", { header: null, ID: String(this.#kept.id), TTL: String(ttlSeconds) });
   }
 
   async #renewOnce(id: string, options: CallOptions): Promise<ILeaseKeepAliveResponse> {
     const stream = await this.#client.leaseKeepAlive(options);
     try {
       return await new Promise((resolve, reject) => {
-        const late = this.#pool.world.timers.after(this.#ttl * 1000, () => {
+        const late = this.#pool.platform.timers.after(this.#ttl * 1000, () => {
           reject(new GRPCDeadlineExceededError(`no member has renewed the lease ${id} in time`));
         });
         stream.on("data", (response) => {
@@ -211,10 +211,10 @@ export class Lease extends EventEmitter {
   #lose(error: Error): void {
     if (this.#state === LeaseState.Revoked) return;
     this.release();
-    this.#tell("lost", error);
+    this.#emit("lost", error);
   }
 
-  #tell(event: string, ...args: readonly unknown[]): void {
-    tell(this.#pool.world, this, event, ...args);
+  #emit(event: string, ...args: readonly unknown[]): void {
+    emitSafely(this.#pool.platform, this, event, ...args);
   }
 }

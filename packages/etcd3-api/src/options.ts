@@ -51,10 +51,10 @@ const WAIT_MS = 5_000;
 
 /** The cluster for a client with these options. Throws for hosts that are no addresses. */
 export function clusterFor(
-  world: ClientPlatform,
+  platform: ClientPlatform,
   { hosts = HOST, credentials, auth, dialTimeout = WAIT_MS }: IOptions,
 ): Cluster {
-  return new Cluster(world, {
+  return new Cluster(platform, {
     endpoints: readEndpoints(addressesOf(hosts, credentials !== undefined)),
     user: auth === undefined ? null : { name: auth.username, password: auth.password },
     discovers: true,

@@ -14,7 +14,7 @@ import {
   stopListening,
 } from "@quorate/client/cluster";
 import { type ClientCore, ClosedError, coreOn } from "@quorate/client/internal-api";
-import type { Occupation } from "@quorate/client/machine";
+import type { EventLoopRefs } from "@quorate/client/machine";
 import type { CallContext, ICallable, ServiceName } from "./call-context.ts";
 import type { CallOptions, IDuplexStream } from "./calls.ts";
 import { ClientRuntimeError, castGrpcError, isRecoverableError } from "./errors.ts";
@@ -25,19 +25,19 @@ type AnyMethod = methods.Method<object, object>;
 const METHODS: Readonly<Record<string, AnyMethod>> = methods as unknown as Record<string, AnyMethod>;
 
 export class Pool implements ICallable {
-  readonly world: ClientPlatform;
+  readonly platform: ClientPlatform;
   readonly core: ClientCore;
   /** Calls, watches and leases keep the process alive. */
-  readonly occupation: Occupation;
+  readonly eventLoopRefs: EventLoopRefs;
   readonly #cluster: Cluster;
   readonly #options: IOptions;
   #mock: Partial<ICallable> | null = null;
 
-  constructor(world: ClientPlatform, occupation: Occupation, options: IOptions) {
-    this.world = world;
-    this.occupation = occupation;
+  constructor(platform: ClientPlatform, eventLoopRefs: EventLoopRefs, options: IOptions) {
+    this.platform = platform;
+    this.eventLoopRefs = eventLoopRefs;
     this.#options = options;
-    this.#cluster = clusterFor(world, options);
+    this.#cluster = clusterFor(platform, options);
     this.core = coreOn(this.#cluster);
   }
 
@@ -65,14 +65,14 @@ export class Pool implements ICallable {
     }
     const spec = METHODS[method]!;
     const limits = this.limits({ service, method, isStream: false, params } as CallContext, options);
-    this.occupation.begin();
+    this.eventLoopRefs.begin();
     try {
       const response = await this.#cluster.call(spec, toWire(spec.request, params as object), limits);
       return fromWire(spec.response, response) as T;
     } catch (error) {
       throw castGrpcError(error, `${service}.${method}`);
     } finally {
-      this.occupation.end();
+      this.eventLoopRefs.end();
     }
   }
 
@@ -96,7 +96,7 @@ export class Pool implements ICallable {
     const limits = { signal, isSerializable };
     if (deadline !== undefined) {
       const wallMs = typeof deadline === "number" ? deadline : deadline.getTime();
-      return { ...limits, timeoutMs: Math.max(0, wallMs - this.world.clock.wallMs()) };
+      return { ...limits, timeoutMs: Math.max(0, wallMs - this.platform.clock.wallMs()) };
     }
     // Defragmenting a large database takes minutes.
     return context.service === "Maintenance" ? { ...limits, timeoutMs: Number.POSITIVE_INFINITY } : limits;
@@ -108,30 +108,30 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
   readonly #method: Method<object, object>;
   readonly #stream: ClusterStream<object>;
   readonly #signal: AbortSignal | undefined;
-  readonly #occupation: Occupation;
+  readonly #eventLoopRefs: EventLoopRefs;
   #isOver = false;
 
   constructor(
-    home: { readonly world: ClientPlatform; readonly occupation: Occupation },
+    home: { readonly platform: ClientPlatform; readonly eventLoopRefs: EventLoopRefs },
     method: Method<object, object>,
     signal: AbortSignal | undefined,
     open: (handler: StreamHandler) => ClusterStream<object>,
   ) {
     super();
-    const { world, occupation } = home;
-    this.#occupation = occupation;
-    occupation.begin();
+    const { platform, eventLoopRefs } = home;
+    this.#eventLoopRefs = eventLoopRefs;
+    eventLoopRefs.begin();
     this.#method = method;
     this.#signal = signal;
     this.#stream = open({
       message: (buffer, start, end) => {
-        tell(world, this, "data", fromWire(method.response, method.response.decode(buffer, start, end)));
+        emitSafely(platform, this, "data", fromWire(method.response, method.response.decode(buffer, start, end)));
       },
       ended: (error) => {
         this.#finish();
         // Who closes the client expects no error for it.
-        if (error === null || error instanceof ClosedError) tell(world, this, "end");
-        else tell(world, this, "error", castGrpcError(error, method.path));
+        if (error === null || error instanceof ClosedError) emitSafely(platform, this, "end");
+        else emitSafely(platform, this, "error", castGrpcError(error, method.path));
       },
     });
     if (signal !== undefined) listen(signal, this.#waiting);
@@ -155,7 +155,7 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
     if (this.#isOver) return;
     this.#isOver = true;
     stopListening(this.#signal, this.#waiting);
-    this.#occupation.end();
+    this.#eventLoopRefs.end();
   }
 
   readonly #waiting: Abortable = { aborted: () => this.cancel() };
@@ -165,11 +165,16 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
  * Emits an event. What a listener throws, or an error that nobody listens for, becomes an uncaught exception of the program; the
  * stream that brought the news goes on.
  */
-export function tell(world: ClientPlatform, emitter: EventEmitter, event: string, ...args: readonly unknown[]): void {
+export function emitSafely(
+  platform: ClientPlatform,
+  emitter: EventEmitter,
+  event: string,
+  ...args: readonly unknown[]
+): void {
   try {
     emitter.emit(event, ...args);
   } catch (error) {
-    world.timers.nextTurn(() => {
+    platform.timers.nextTurn(() => {
       throw error;
     });
   }
@@ -177,20 +182,20 @@ export function tell(world: ClientPlatform, emitter: EventEmitter, event: string
 
 const PAUSE_MS = 500;
 
-/** Repeats `call` after errors that pass, as long as `goesOn` says so. It has to be one that does no harm if it is repeated. */
-export async function insist<T>(
-  { world, occupation }: Pool,
-  goesOn: () => boolean,
+/** Repeats `call` after errors that pass, as long as `shouldContinue` says so. It has to be one that does no harm if it is repeated. */
+export async function withRetries<T>(
+  { platform, eventLoopRefs }: Pool,
+  shouldContinue: () => boolean,
   call: () => Promise<T>,
 ): Promise<T> {
   for (;;) {
     try {
       return await call();
     } catch (error) {
-      if (!goesOn() || !isRecoverableError(error as Error)) throw error;
+      if (!shouldContinue() || !isRecoverableError(error as Error)) throw error;
     }
-    occupation.begin();
-    await pause(world.timers, PAUSE_MS);
-    occupation.end();
+    eventLoopRefs.begin();
+    await pause(platform.timers, PAUSE_MS);
+    eventLoopRefs.end();
   }
 }

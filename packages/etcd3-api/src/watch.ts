@@ -7,7 +7,7 @@ import { Event, ResponseHeader } from "@quorate/api/messages";
 import { ClosedError, type Receiver, type StoreError, Subscription } from "@quorate/client/internal-api";
 import { ClientClosedError, castGrpcErrorMessage, EtcdWatchStreamEnded } from "./errors.ts";
 import { fromWire } from "./message-conversion.ts";
-import { type Pool, tell } from "./pool.ts";
+import { emitSafely, type Pool } from "./pool.ts";
 import { type ByteSpace, inSpace, type Rangable, Range, toBuffer } from "./range.ts";
 import type { IKeyValue, IResponseHeader } from "./services/kv.ts";
 import {
@@ -19,7 +19,7 @@ import {
 } from "./services/watch.ts";
 
 /** A program has to listen for one of these before changes are passed on; until then they wait. */
-const NEWS: ReadonlySet<string | symbol> = new Set(["data", "put", "delete"]);
+const CHANGE_EVENTS: ReadonlySet<string | symbol> = new Set(["data", "put", "delete"]);
 
 export class Watcher extends EventEmitter {
   /** Null while no member watches for this client. */
@@ -28,7 +28,7 @@ export class Watcher extends EventEmitter {
   readonly request: IWatchCreateRequest;
   readonly #pool: Pool;
   readonly #space: ByteSpace;
-  readonly #subscription: ToldSubscription;
+  readonly #subscription: NotifyingSubscription;
   #header: IResponseHeader | null = null;
   /** Events whose revision may go on, or that nobody listens for yet. */
   #waiting: Event[] = [];
@@ -42,7 +42,7 @@ export class Watcher extends EventEmitter {
     this.#space = space;
     this.request = request;
     super.on("newListener", (event: string | symbol) => {
-      if (!this.#hasListener && NEWS.has(event)) this.#begin();
+      if (!this.#hasListener && CHANGE_EVENTS.has(event)) this.#begin();
     });
     const { key, range_end: end, start_revision: from = 0, prev_kv: prevKv, filters } = request;
     const receiver: Receiver = {
@@ -51,7 +51,7 @@ export class Watcher extends EventEmitter {
       lost: (error) => this.#fail(error),
       failed: (error) => this.#fail(error),
     };
-    this.#subscription = new ToldSubscription(
+    this.#subscription = new NotifyingSubscription(
       pool.core.watches,
       { key: key!, rangeEnd: end ?? toBuffer("") },
       Number(from),
@@ -64,11 +64,11 @@ export class Watcher extends EventEmitter {
       connected: (header) => this.#connected(fromWire(ResponseHeader, header) as IResponseHeader),
       disconnected: () => this.#disconnected(),
     };
-    pool.occupation.begin();
+    pool.eventLoopRefs.begin();
     // In a turn of its own, so that the program can listen for what comes first.
-    pool.world.timers.nextTurn(() => {
+    pool.platform.timers.nextTurn(() => {
       if (this.#isOver) return;
-      this.#tell("connecting", { create_request: this.request });
+      this.#emit("connecting", { create_request: this.request });
       // A program's tests emit the changes themselves.
       if (pool.isMocked) this.#connected({ cluster_id: "0", member_id: "0", revision: "0", raft_term: "0" });
       else this.#subscription.start();
@@ -110,14 +110,14 @@ export class Watcher extends EventEmitter {
     this.#header = header;
     this.id = "0";
     this.request.start_revision ??= Number(header.revision) + 1;
-    this.#tell("connected", this.#response({ created: true }, header.revision));
+    this.#emit("connected", this.#response({ created: true }, header.revision));
   }
 
   #disconnected(): void {
     if (this.#isOver) return;
-    this.#tell("disconnected", new EtcdWatchStreamEnded());
+    this.#emit("disconnected", new EtcdWatchStreamEnded());
     this.id = null;
-    this.#tell("connecting", { create_request: this.request });
+    this.#emit("connecting", { create_request: this.request });
   }
 
   #received(events: readonly Event[], endsRevision: boolean): void {
@@ -135,7 +135,7 @@ export class Watcher extends EventEmitter {
   #begin(): void {
     this.#hasListener = true;
     if (this.#waiting.length === 0) return;
-    this.#pool.world.timers.nextTurn(() => {
+    this.#pool.platform.timers.nextTurn(() => {
       this.#pass();
       if (!this.#isOver) this.#subscription.start();
     });
@@ -147,10 +147,10 @@ export class Watcher extends EventEmitter {
     const revision = events.at(-1)?.kv.mod_revision;
     if (revision === undefined || this.#isOver) return;
     this.request.start_revision = Number(revision) + 1;
-    this.#tell("data", this.#response({ events }, revision));
+    this.#emit("data", this.#response({ events }, revision));
     for (const { type, kv, prev_kv } of events) {
       if (this.#isOver) return;
-      this.#tell(type.toLowerCase(), kv, prev_kv);
+      this.#emit(type.toLowerCase(), kv, prev_kv);
     }
   }
 
@@ -168,19 +168,19 @@ export class Watcher extends EventEmitter {
     this.#finish();
     const told = castGrpcErrorMessage(`Watcher canceled: ${error.message}`);
     told.cause = error;
-    this.#tell("error", told);
+    this.#emit("error", told);
   }
 
   #end(): void {
     if (this.#isOver) return;
     this.#finish();
-    this.#tell("end");
+    this.#emit("end");
   }
 
   #finish(): void {
     this.#isOver = true;
     this.#subscription.stop();
-    this.#pool.occupation.end();
+    this.#pool.eventLoopRefs.end();
   }
 
   #response(parts: Partial<IWatchResponse>, revision: string): IWatchResponse {
@@ -197,19 +197,19 @@ export class Watcher extends EventEmitter {
     };
   }
 
-  #tell(event: string, ...args: readonly unknown[]): void {
-    tell(this.#pool.world, this, event, ...args);
+  #emit(event: string, ...args: readonly unknown[]): void {
+    emitSafely(this.#pool.platform, this, event, ...args);
   }
 }
 
 /** A subscription that also tells when it is on a member and when it has lost it. */
-class ToldSubscription extends Subscription {
+class NotifyingSubscription extends Subscription {
   told: { connected(header: ResponseHeader): void; disconnected(): void } | null = null;
 
   override created(header: ResponseHeader): boolean {
-    const goesOn = super.created(header);
-    if (goesOn) this.told?.connected(header);
-    return goesOn;
+    const shouldContinue = super.created(header);
+    if (shouldContinue) this.told?.connected(header);
+    return shouldContinue;
   }
 
   override interrupted(): void {

@@ -73,13 +73,13 @@ export interface Member extends AsyncDisposable {
  * ```
  */
 export async function startMember(options: MemberOptions = {}): Promise<Member> {
-  const site = new Error();
+  const callSite = new Error();
   // Whatever goes wrong, the program's line says more than one of this package.
-  Error.captureStackTrace(site, startMember);
-  if (process.platform === "win32") throw errorAt(site, NOT_ON_WINDOWS);
-  const { settings, isTemporary, log, signal } = checked(options, site);
+  Error.captureStackTrace(callSite, startMember);
+  if (process.platform === "win32") throw errorAt(callSite, NOT_ON_WINDOWS);
+  const { settings, isTemporary, log, signal } = checked(options, callSite);
   signal?.throwIfAborted();
-  const dataDir = isTemporary ? await temporaryDirectory(site) : settings.get("data-dir");
+  const dataDir = isTemporary ? await temporaryDirectory(callSite) : settings.get("data-dir");
   if (dataDir !== undefined) settings.set("data-dir", resolve(dataDir));
   return new Promise((started, refused) => {
     let member: ThreadMember | null = null;
@@ -87,16 +87,16 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
       { settings, isTemporary, forwardsLog: log !== undefined },
       {
         logged: (line) => log?.(entryOf(line)),
-        serving: (place) => {
+        serving: (addresses) => {
           signal?.removeEventListener("abort", giveUp);
-          member = new ThreadMember(thread, place);
+          member = new ThreadMember(thread, addresses);
           started(member);
         },
         ended: async (failure) => {
           signal?.removeEventListener("abort", giveUp);
           // A folder that cannot be removed stays, and the caller hears of the end all the same.
           if (isTemporary) await rm(dataDir!, { recursive: true, force: true }).catch(() => {});
-          const error = failure === null ? null : errorAt(site, withFieldNames(failure.reason), causeOf(failure));
+          const error = failure === null ? null : errorAt(callSite, withFieldNames(failure.reason), causeOf(failure));
           if (member === null) refused(error ?? signal?.reason);
           else member.ended(error);
         },
@@ -109,12 +109,12 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
   });
 }
 
-async function temporaryDirectory(site: Error): Promise<string> {
+async function temporaryDirectory(callSite: Error): Promise<string> {
   try {
     return await mkdtemp(join(tmpdir(), "quorate-member-"));
   } catch (error) {
     const advice = "without dataDir, a member needs a temporary folder; set TMPDIR to a place for one";
-    throw errorAt(site, `${advice} (${(error as Error).message})`, error as Error);
+    throw errorAt(callSite, `${advice} (${(error as Error).message})`, error as Error);
   }
 }
 
@@ -164,10 +164,10 @@ interface CheckedOptions extends Pick<MemberOptions, "log" | "signal"> {
   readonly isTemporary: boolean;
 }
 
-/** Throws an error that points to `site` if an option is wrong in itself. */
-function checked(options: MemberOptions, site: Error): CheckedOptions {
+/** Throws an error that points to `callSite` if an option is wrong in itself. */
+function checked(options: MemberOptions, callSite: Error): CheckedOptions {
   const refuse = (reason: string): never => {
-    throw errorAt(site, reason);
+    throw errorAt(callSite, reason);
   };
   if (typeof options !== "object" || options === null) refuse("startMember takes an object with options");
   const { temporary, log, signal, ...flags } = options;
@@ -189,13 +189,14 @@ function checked(options: MemberOptions, site: Error): CheckedOptions {
   }
 }
 
-/** Makes `site`, which has the stack of the program's call, the error to throw. */
-function errorAt(site: Error, message: string, cause?: Error): Error {
-  const frames = site.stack?.replace(/^.*\n?/, "") ?? "";
-  Object.defineProperty(site, "message", { value: message, configurable: true, writable: true });
-  if (cause !== undefined) Object.defineProperty(site, "cause", { value: cause, configurable: true, writable: true });
-  site.stack = `Error: ${message}\n${frames}`;
-  return site;
+/** Makes `callSite`, which has the stack of the program's call, the error to throw. */
+function errorAt(callSite: Error, message: string, cause?: Error): Error {
+  const frames = callSite.stack?.replace(/^.*\n?/, "") ?? "";
+  Object.defineProperty(callSite, "message", { value: message, configurable: true, writable: true });
+  if (cause !== undefined)
+    Object.defineProperty(callSite, "cause", { value: cause, configurable: true, writable: true });
+  callSite.stack = `Error: ${message}\n${frames}`;
+  return callSite;
 }
 
 /** Undefined if it would say the same once more. */

@@ -13,8 +13,8 @@ import { type MemberAddress, SupervisorClient } from "@quorate/local-cluster/sup
 import { NOT_ON_WINDOWS } from "@quorate/platform";
 
 const MEMBERS_DEFAULT = 3;
-const MEMBERS_MOST = 7;
-const OBSERVERS_MOST = 16;
+const MEMBERS_MAX = 7;
+const OBSERVERS_MAX = 16;
 const START_LIMIT_MS = 60_000;
 
 export interface TestClusterOptions {
@@ -48,11 +48,11 @@ export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
   /** `"o1"`, `"o2"` and so on. They can be paused, killed and cut off as members can, and are not among {@link endpoints}. */
   readonly observers: readonly TestMember[];
-  readonly #keeper: SupervisorClient;
+  readonly #supervisor: SupervisorClient;
 
-  private constructor(keeper: SupervisorClient, started: readonly MemberAddress[], memberCount: number) {
-    this.#keeper = keeper;
-    const all = started.map((member) => new RemoteMember(keeper, member));
+  private constructor(supervisor: SupervisorClient, started: readonly MemberAddress[], memberCount: number) {
+    this.#supervisor = supervisor;
+    const all = started.map((member) => new RemoteMember(supervisor, member));
     this.members = all.slice(0, memberCount);
     this.observers = all.slice(memberCount);
   }
@@ -62,32 +62,32 @@ export class TestCluster implements AsyncDisposable {
    * with an Error that says what is wrong and how the members' logs end; nothing is left then.
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
-    refuseUnknown(options);
+    rejectUnknownOptions(options);
     const {
       members: memberCount = MEMBERS_DEFAULT,
       observers: observerCount = 0,
       flags = [],
       startLimitMs = START_LIMIT_MS,
     } = options;
-    if (!Number.isInteger(memberCount) || memberCount < 1 || memberCount > MEMBERS_MOST) {
-      throw new RangeError(`a test cluster has from 1 to ${MEMBERS_MOST} members, not ${memberCount}`);
+    if (!Number.isInteger(memberCount) || memberCount < 1 || memberCount > MEMBERS_MAX) {
+      throw new RangeError(`a test cluster has from 1 to ${MEMBERS_MAX} members, not ${memberCount}`);
     }
-    if (!Number.isInteger(observerCount) || observerCount < 0 || observerCount > OBSERVERS_MOST) {
-      throw new RangeError(`a test cluster has from 0 to ${OBSERVERS_MOST} observers, not ${observerCount}`);
+    if (!Number.isInteger(observerCount) || observerCount < 0 || observerCount > OBSERVERS_MAX) {
+      throw new RangeError(`a test cluster has from 0 to ${OBSERVERS_MAX} observers, not ${observerCount}`);
     }
     if (!Array.isArray(flags) || flags.some((flag) => typeof flag !== "string")) {
       throw new TypeError('flags are a list of strings, such as ["--max-txn-ops=1000"]');
     }
     if (process.platform === "win32") throw new Error(NOT_ON_WINDOWS);
-    const keeper = new SupervisorClient();
+    const supervisor = new SupervisorClient();
     try {
-      const started = await keeper.request({
+      const started = await supervisor.request({
         kind: "start",
         plan: { memberCount, observerCount, flags, startLimitMs },
       });
-      return new TestCluster(keeper, started as readonly MemberAddress[], memberCount);
+      return new TestCluster(supervisor, started as readonly MemberAddress[], memberCount);
     } catch (error) {
-      await keeper.close();
+      await supervisor.close();
       throw error;
     }
   }
@@ -102,7 +102,7 @@ export class TestCluster implements AsyncDisposable {
    * killed. Rejects if too few members run, or reach each other, to have one.
    */
   async leader(): Promise<TestMember> {
-    const name = await this.#keeper.request({ kind: "leader" });
+    const name = await this.#supervisor.request({ kind: "leader" });
     return this.members.find((member) => member.name === name)!;
   }
 
@@ -116,17 +116,17 @@ export class TestCluster implements AsyncDisposable {
     if (!groups.every((group) => Array.isArray(group) && group.every((member) => all.includes(member)))) {
       throw new TypeError("partition takes lists of this cluster's members, such as partition([cluster.members[0]])");
     }
-    await this.#keeper.request({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
+    await this.#supervisor.request({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
   }
 
   /** Ends a partition. Resolves when the running members follow one leader, or at once if too few run to have one. */
   async heal(): Promise<void> {
-    await this.#keeper.request({ kind: "heal" });
+    await this.#supervisor.request({ kind: "heal" });
   }
 
   /** Kills all members and removes what they have stored. Resolves when no process and no file is left. */
   close(): Promise<void> {
-    return this.#keeper.close();
+    return this.#supervisor.close();
   }
 
   /** Calls {@link close}, for `await using`. */
@@ -136,7 +136,7 @@ export class TestCluster implements AsyncDisposable {
 }
 
 /** Users of JavaScript have no compiler that tells them of a misspelt option. */
-function refuseUnknown(options: TestClusterOptions): void {
+function rejectUnknownOptions(options: TestClusterOptions): void {
   const known: Readonly<Record<keyof TestClusterOptions, true>> = {
     members: true,
     flags: true,
@@ -180,10 +180,10 @@ export interface TestMember {
 class RemoteMember implements TestMember {
   readonly name: string;
   readonly clientUrl: string;
-  readonly #keeper: SupervisorClient;
+  readonly #supervisor: SupervisorClient;
 
-  constructor(keeper: SupervisorClient, { name, clientUrl }: MemberAddress) {
-    this.#keeper = keeper;
+  constructor(supervisor: SupervisorClient, { name, clientUrl }: MemberAddress) {
+    this.#supervisor = supervisor;
     this.name = name;
     this.clientUrl = clientUrl;
   }
@@ -204,10 +204,10 @@ class RemoteMember implements TestMember {
     return this.#do("restart");
   }
   async log(): Promise<string> {
-    return (await this.#keeper.request({ kind: "log", member: this.name })) as string;
+    return (await this.#supervisor.request({ kind: "log", member: this.name })) as string;
   }
 
   async #do(kind: "pause" | "resume" | "kill" | "stop" | "restart"): Promise<void> {
-    await this.#keeper.request({ kind, member: this.name });
+    await this.#supervisor.request({ kind, member: this.name });
   }
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
-import { machineWorld } from "@quorate/client/machine";
+import { nodePlatform } from "@quorate/client/machine";
 import { Etcd3, type IKeyValue } from "@quorate/etcd3-api";
 import { Namespace } from "../../../packages/etcd3-api/src/client.ts";
 import { Pool } from "../../../packages/etcd3-api/src/pool.ts";
@@ -54,7 +54,7 @@ onBothStores({ size: 3 }, (clusters) => {
   test("a leader that is cut off hears of it before the next one is elected", () =>
     clusters.with(async (cluster) => {
       const hosts = endpointsOf(cluster);
-      const machine = machineWorld();
+      const machine = nodePlatform();
       const sockets: ReturnType<typeof machine.dial>[] = [];
       let isCut = false;
       const dial: typeof machine.dial = (endpoint) => {

@@ -13,7 +13,7 @@ import {
   readEndpoints,
   type User,
 } from "@quorate/client/cluster";
-import { machineWorld, type TlsOptions } from "@quorate/client/machine";
+import { nodePlatform, type TlsOptions } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
@@ -126,7 +126,7 @@ function platformOf(
     }
   }
   const given = tlsOf(values, prefix);
-  if (given === undefined && clientFile === null) return machineWorld(undefined, program);
+  if (given === undefined && clientFile === null) return nodePlatform(undefined, program);
   const tls = given ?? {};
   const [cert = "", key = "", ca = ""] = [tls.cert, tls.key, tls.ca] as (string | undefined)[];
   if ((cert === "") !== (key === "")) {
@@ -137,7 +137,7 @@ function platformOf(
   checkPair(textIn(cert, `${prefix}cert`), textIn(key, `${prefix}key`), prefix);
   textIn(ca, `${prefix}cacert`);
   try {
-    return machineWorld(clientFile === null ? tls : () => clientFile.tls(tls), program);
+    return nodePlatform(clientFile === null ? tls : () => clientFile.tls(tls), program);
   } catch (error) {
     if (error instanceof UnusableClientFile) throw new CommandError(EXIT.badArguments, error.message, { cause: error });
     if (!(error instanceof TypeError)) throw error;

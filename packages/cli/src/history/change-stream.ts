@@ -108,7 +108,7 @@ async function* responsesOf(
       stream.resume();
       if (waiting.length > 0) continue;
       await new Promise<void>((resolve) => {
-        const timer = cluster.world.timers.after(PROGRESS_MS, () => {
+        const timer = cluster.platform.timers.after(PROGRESS_MS, () => {
           silentMs += PROGRESS_MS;
           if (isCreated) stream.send({ progressRequest: {} });
           resolve();

@@ -170,7 +170,7 @@ async function applyPlan(
   try {
     await restoreKeys(keysToRestore(plan), {
       txn: (request) => cluster.call(methods.txn, request),
-      pause: () => pause(cluster.world.timers, PAUSE_MS),
+      pause: () => pause(cluster.platform.timers, PAUSE_MS),
       settled(row, outcome) {
         done.add(outcome, row);
         output.progress(state);

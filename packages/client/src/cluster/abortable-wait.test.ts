@@ -3,15 +3,15 @@ import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { barrier, counter, featureFlags, lock, queue, whileLeader } from "../recipes/index.ts";
 import { storeOn } from "../store.ts";
-import { FakeWorld } from "../testing/fake-members.ts";
+import { FakePlatform } from "../testing/fake-members.ts";
 import { pause } from "./abortable-wait.ts";
 import { Cluster } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
 
 test("a signal has one listener, whatever a program gives it to, and none when that has ended", async () => {
-  const world = new FakeWorld();
+  const platform = new FakePlatform();
   const endpoints = readEndpoints("http://nobody:2379");
-  const store = storeOn(new Cluster(world, { endpoints, user: null, discovers: false, timeoutMs: 10_000 }));
+  const store = storeOn(new Cluster(platform, { endpoints, user: null, discovers: false, timeoutMs: 10_000 }));
   const controller = new AbortController();
   const { signal } = controller;
   const waiting = Array.from({ length: 4 }, () => [
@@ -19,7 +19,7 @@ test("a signal has one listener, whatever a program gives it to, and none when t
     store.watch("a").started({ signal }),
     store.replica("a", { signal }),
     store.get("a", { signal }),
-    pause(world, 1000, signal).then(() => Promise.reject(signal.reason)),
+    pause(platform, 1000, signal).then(() => Promise.reject(signal.reason)),
     lock(store, "a", { signal }),
     whileLeader(store, "a", () => {}, { signal }),
     barrier(store, "a").wait({ signal }),

@@ -115,7 +115,7 @@ const BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
  * A random time up to twice as long as after the failure before, at most a second. `failures`: how many there were before. Clients
  * that lost the same member at the same time thus come back at different ones.
  */
-export function pauseWithin(random: Random, failures: number): number {
+export function jitteredBackoffMs(random: Random, failures: number): number {
   const longestMs = BACKOFF.delayMs(failures + 1);
   return longestMs / 2 + random.below(longestMs / 2 + 1);
 }

@@ -4,11 +4,11 @@ import type { Init } from "@quorate/api/messages";
 import type { ClientCall, ClientStreamHandler, Metadata, RpcError } from "@quorate/rpc";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
 import type { Credentials } from "./credentials.ts";
-import { answerError, refusalToRead, refusalToSend, unreadable, verdictOn } from "./error-mapping.ts";
+import { requestSizeError, responseSizeError, retryDecisionFor, toStoreError, unreadable } from "./error-mapping.ts";
 import type { Member } from "./member-connection.ts";
 import type { Members, Waiter } from "./member-failover.ts";
 import type { Method } from "./rpc-methods.ts";
-import { AgeChecks, type StreamAge, withMaxAge } from "./staleness-bounds.ts";
+import { StalenessChecks, type StreamAge, withMaxAge } from "./staleness-bounds.ts";
 
 export interface StreamHandler {
   /** One message of the member, borrowed until return. */
@@ -29,13 +29,13 @@ const PINGED_MS = 10_000;
 
 export class ClusterStream<Request extends object> implements Waiter, ClientStreamHandler {
   /** A stream waits for a first member until whoever opened it cancels it. */
-  readonly hopesUntilMs: number = Number.POSITIVE_INFINITY;
+  readonly failFastAtMs: number = Number.POSITIVE_INFINITY;
   readonly #members: Members;
   readonly #credentials: Credentials;
   readonly #method: Method<Request, object>;
   readonly #handler: StreamHandler;
   readonly #options: StreamOptions;
-  #ageChecks: AgeChecks | null = null;
+  #stalenessChecks: StalenessChecks | null = null;
   #call: ClientCall | null = null;
   #member: Member | null = null;
   #metadata: Metadata = [];
@@ -67,9 +67,9 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
 
   send(request: Init<Request>): void {
     const message = this.#method.request.encode(request);
-    const refusal = refusalToSend(message, this.#members);
-    if (refusal !== null) {
-      this.#members.world.timers.nextTurn(() => this.#break(refusal));
+    const rejection = requestSizeError(message, this.#members);
+    if (rejection !== null) {
+      this.#members.platform.timers.nextTurn(() => this.#break(rejection));
       return;
     }
     if (this.#call === null) this.#early.push(message);
@@ -127,8 +127,8 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     // A caller that allows an age has said for how long a member may be without a leader.
     this.#metadata =
       this.#method.isLocal || age !== undefined ? this.#credentials.withoutLeader : this.#credentials.withLeader;
-    member.pulse.streamCount++;
-    if (this.#isUrgent) member.pulse.urgentCount++;
+    member.liveness.streamCount++;
+    if (this.#isUrgent) member.liveness.urgentCount++;
     if (follows === true) this.#members.followers.add(this);
     const metadata = age === undefined ? this.#metadata : withMaxAge(this.#metadata, age.maxAgeMs);
     this.#call = member.rpc.stream(this.#method.path, { metadata }, this);
@@ -163,8 +163,8 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
       this.abandon();
       this.#handler.ended(null);
     };
-    this.#ageChecks = new AgeChecks(
-      this.#members.world,
+    this.#stalenessChecks = new StalenessChecks(
+      this.#members.platform,
       this.#member!,
       age,
       () => this.#credentials.withoutLeader,
@@ -174,9 +174,9 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
 
   message(_call: ClientCall, buffer: Uint8Array, start: number, end: number): void {
     if (this.#isEnded) return;
-    const refusal = refusalToRead(end - start, this.#members);
-    if (refusal !== null) {
-      this.#break(refusal);
+    const rejection = responseSizeError(end - start, this.#members);
+    if (rejection !== null) {
+      this.#break(rejection);
       return;
     }
     try {
@@ -190,14 +190,14 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
   #break(error: RpcError): void {
     if (this.#isEnded) return;
     this.cancel();
-    this.#handler.ended(answerError(error, this.endpoint, false));
+    this.#handler.ended(toStoreError(error, this.endpoint, false));
   }
 
   ended(_call: ClientCall, error: RpcError | null): void {
-    this.#member!.pulse.streamCount--;
-    if (this.#isUrgent) this.#member!.pulse.urgentCount--;
+    this.#member!.liveness.streamCount--;
+    if (this.#isUrgent) this.#member!.liveness.urgentCount--;
     this.#members.followers.delete(this);
-    this.#ageChecks?.stop();
+    this.#stalenessChecks?.stop();
     if (this.#isEnded) return;
     this.#isEnded = true;
     if (error === null) {
@@ -208,13 +208,13 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
       this.#handler.ended(new ClosedError());
       return;
     }
-    const verdict = verdictOn(error);
-    if (verdict.needsToken) this.#members.tokenRefused(this.#metadata);
-    if (verdict.leaves) this.#members.leave(this.#member!, error);
-    if (verdict.needsToken && this.#credentials.canMend(error, this.#metadata)) {
+    const decision = retryDecisionFor(error);
+    if (decision.needsToken) this.#members.tokenRefused(this.#metadata);
+    if (decision.leaves) this.#members.leave(this.#member!, error);
+    if (decision.needsToken && this.#credentials.canRetryWithNewToken(error, this.#metadata)) {
       // The next stream has another token.
       const details = { code: "UNAUTHENTICATED", endpoint: this.endpoint, retryable: true, cause: error } as const;
       this.#handler.ended(new AccessError(error.message, details));
-    } else this.#handler.ended(answerError(error, this.endpoint, false));
+    } else this.#handler.ended(toStoreError(error, this.endpoint, false));
   }
 }

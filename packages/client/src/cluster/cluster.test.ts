@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ErrorKind } from "@quorate/api";
 import { AccessError, ClosedError, TimeoutError, UnavailableError, UnknownOutcomeError } from "../errors.ts";
-import { type Answer, FakeMember, FakeWorld } from "../testing/fake-members.ts";
+import { type Answer, FakeMember, FakePlatform } from "../testing/fake-members.ts";
 import { Cluster } from "./cluster.ts";
 import type { IssuedToken, User } from "./credentials.ts";
 import { readEndpoints } from "./endpoints.ts";
@@ -23,11 +23,11 @@ interface Options {
 
 /** A client, and members at the addresses. */
 function setUp({ urls = [A, B, C], user, discovers = false, ...others }: Options = {}) {
-  const world = new FakeWorld();
-  const members = urls.map((url) => new FakeMember(world, url));
+  const platform = new FakePlatform();
+  const members = urls.map((url) => new FakeMember(platform, url));
   const endpoints = readEndpoints(urls);
-  const cluster = new Cluster(world, { ...others, endpoints, user: user ?? null, discovers, timeoutMs: 10_000 });
-  return { world, members, cluster, first: members[0]! };
+  const cluster = new Cluster(platform, { ...others, endpoints, user: user ?? null, discovers, timeoutMs: 10_000 });
+  return { world: platform, members, cluster, first: members[0]! };
 }
 
 /** How a call has ended so far. */
@@ -39,15 +39,15 @@ interface Outcome {
 }
 
 function call(
-  { world, cluster }: { world: FakeWorld; cluster: Cluster },
+  { platform, cluster }: { platform: FakePlatform; cluster: Cluster },
   method: Method<object, object> = put,
   limits?: CallLimits,
 ): Outcome {
   const outcome: Outcome = {};
-  const beganMs = world.nowMs;
+  const beganMs = platform.nowMs;
   cluster.call(method, {}, limits).then(
-    (value) => Object.assign(outcome, { value, afterMs: world.nowMs - beganMs }),
-    (error: unknown) => Object.assign(outcome, { error, afterMs: world.nowMs - beganMs }),
+    (value) => Object.assign(outcome, { value, afterMs: platform.nowMs - beganMs }),
+    (error: unknown) => Object.assign(outcome, { error, afterMs: platform.nowMs - beganMs }),
   );
   return outcome;
 }
@@ -490,8 +490,8 @@ test("a new member is known within five seconds, while another one serves", asyn
 
 test("members are learned again after the given one has come back, has forgotten the token and has no leader yet", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
-  const { world, first } = setup;
-  const other = new FakeMember(world, B);
+  const { world: platform, first } = setup;
+  const other = new FakeMember(platform, B);
   first.answers.set("Authenticate", { token: "old" }).set("MemberList", memberList([first, other]));
   await serving(setup);
   other.isUp = false;
@@ -504,11 +504,11 @@ test("members are learned again after the given one has come back, has forgotten
     return ++refusals < 3 ? "NoLeader" : memberList([first, other]);
   });
   await serving(setup);
-  await world.passes(3000);
+  await platform.passes(3000);
   other.isUp = true;
   await first.kill();
   const outcome = call(setup);
-  await world.passes(1000);
+  await platform.passes(1000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
@@ -541,16 +541,16 @@ test("a member of another store with the same ids gets no calls at a learned add
 
 test("nor does a store that was made from a backup while the client was connected", async () => {
   const setup = setUp({ urls: [A], discovers: true });
-  const { world, first } = setup;
-  const copy = new FakeMember(world, B);
+  const { world: platform, first } = setup;
+  const copy = new FakeMember(platform, B);
   first.answers.set("MemberList", memberList([first, copy]));
   await serving(setup);
-  copy.leases = new Set(world.leases);
+  copy.leases = new Set(platform.leases);
   assert.equal(copy.leases.size, 1);
-  await world.passes(700_000);
+  await platform.passes(700_000);
   await first.kill();
   const outcome = call(setup);
-  await world.passes(10_000);
+  await platform.passes(10_000);
   assert.match(String(outcome.error), /b:2379: .* did not prove to be of the same store/);
 });
 

@@ -4,7 +4,7 @@ import { ClosedError } from "../errors.ts";
 import type { ClientPlatform } from "./client-platform.ts";
 import { ClusterStream, type StreamHandler, type StreamOptions } from "./cluster-stream.ts";
 import { Credentials, type IssuedToken, type User } from "./credentials.ts";
-import { answerError, refusalToSend } from "./error-mapping.ts";
+import { requestSizeError, toStoreError } from "./error-mapping.ts";
 import { Members, type MembersOptions } from "./member-failover.ts";
 import { type Method, range } from "./rpc-methods.ts";
 import { BoundedRead, UNBOUNDED } from "./staleness-bounds.ts";
@@ -17,17 +17,17 @@ export interface ClusterOptions extends MembersOptions {
 }
 
 export class Cluster {
-  readonly world: ClientPlatform;
+  readonly platform: ClientPlatform;
   readonly #members: Members;
   readonly #credentials: Credentials;
   /** How long a call may take that does not say. */
   readonly timeoutMs: number;
   #closing: AbortController | null = null;
 
-  constructor(world: ClientPlatform, options: ClusterOptions) {
-    this.world = world;
-    this.#credentials = new Credentials(world, options.user);
-    this.#members = new Members(world, this.#credentials, options);
+  constructor(platform: ClientPlatform, options: ClusterOptions) {
+    this.platform = platform;
+    this.#credentials = new Credentials(platform, options.user);
+    this.#members = new Members(platform, this.#credentials, options);
     this.timeoutMs = options.timeoutMs;
   }
 
@@ -44,16 +44,16 @@ export class Cluster {
         reject(signal.reason);
         return;
       }
-      const refusal = refusalToSend(message, this.#members);
-      if (refusal !== null) {
-        reject(answerError(refusal, "", false));
+      const rejection = requestSizeError(message, this.#members);
+      if (rejection !== null) {
+        reject(toStoreError(rejection, "", false));
         return;
       }
       const call = new UnaryCall(this.#members, this.#credentials, method, message, limits, resolve, reject);
       if ((method as object) === range && (limits.bound !== undefined || this.#members.seenRevision > 0)) {
         call.read = new BoundedRead(request, limits.bound ?? UNBOUNDED, this.#members);
       }
-      call.begin(this.world.clock.monotonicMs() + timeoutMs);
+      call.begin(this.platform.clock.monotonicMs() + timeoutMs);
     });
   }
 

@@ -5,8 +5,8 @@
 import type { Init } from "@quorate/api/messages";
 import { type Metadata, type RpcError, StatusCode } from "@quorate/rpc";
 import type { ClientPlatform } from "./client-platform.ts";
-import { kindOf, verdictOn } from "./error-mapping.ts";
-import { GREETING_MS, HAS_LEADER, type Member } from "./member-connection.ts";
+import { kindOf, retryDecisionFor } from "./error-mapping.ts";
+import { HAS_LEADER, type Member, READINESS_TIMEOUT_MS } from "./member-connection.ts";
 import { authenticate, type Method } from "./rpc-methods.ts";
 
 export interface User {
@@ -24,12 +24,12 @@ export class Credentials {
   withLeader: Metadata = HAS_LEADER;
   /** What calls send that a member without a leader may answer. */
   withoutLeader: Metadata = [];
-  readonly #world: ClientPlatform;
+  readonly #platform: ClientPlatform;
   readonly #user: User | IssuedToken | null;
   #isStale = true;
 
-  constructor(world: ClientPlatform, user: User | IssuedToken | null) {
-    this.#world = world;
+  constructor(platform: ClientPlatform, user: User | IssuedToken | null) {
+    this.#platform = platform;
     this.#user = user;
   }
 
@@ -52,19 +52,20 @@ export class Credentials {
       await this.prepare(member);
       const { withLeader } = this;
       try {
-        const deadlineMs = this.#world.clock.monotonicMs() + GREETING_MS;
+        const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
         return await member.ask(method, request, { metadata: withLeader, deadlineMs });
       } catch (error) {
         // Members forget tokens when they restart, and those that are not used with them.
-        const refusal = error as RpcError;
-        if (!isFirst || !verdictOn(refusal).needsToken || !this.canMend(refusal, withLeader)) throw refusal;
+        const rejection = error as RpcError;
+        if (!isFirst || !retryDecisionFor(rejection).needsToken || !this.canRetryWithNewToken(rejection, withLeader))
+          throw rejection;
         this.refused(withLeader);
       }
     }
   }
 
   /** Whether a call that ended with `error` may be accepted with another token than that of `metadata`. */
-  canMend(error: RpcError, metadata: Metadata): boolean {
+  canRetryWithNewToken(error: RpcError, metadata: Metadata): boolean {
     if (this.#user !== null && "token" in this.#user) return false;
     const kind = kindOf(error);
     // A user known by its certificate has no token. The call was overtaken by a change of users, and has to be made again.
@@ -81,7 +82,7 @@ export class Credentials {
   }
 
   async #logIn(member: Member, { name, password }: User): Promise<string> {
-    const deadlineMs = this.#world.clock.monotonicMs() + GREETING_MS;
+    const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
     try {
       return (await member.ask(authenticate, { name, password }, { metadata: HAS_LEADER, deadlineMs })).token;
     } catch (error) {

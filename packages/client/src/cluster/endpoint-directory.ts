@@ -1,7 +1,7 @@
 /**
  * The addresses at which members may be found, and who has to answer there. Some were given to the client; the others were learned
  * from the cluster. An address that was learned may mean something else here than where the member runs, so whoever answers there
- * gets no calls unless it is that member, by its ids, and knows the {@link Mark} of this client.
+ * gets no calls unless it is that member, by its ids, and knows the {@link MarkerLease} of this client.
  */
 import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
@@ -23,7 +23,7 @@ export interface Learned {
   readonly memberId: bigint;
 }
 
-export class Directory {
+export class EndpointDirectory {
   readonly #given: readonly Endpoint[];
   /** By their URLs. */
   #learned: ReadonlyMap<string, Learned> = new Map();
@@ -45,7 +45,7 @@ export class Directory {
     return [...all.filter(({ url }) => url !== left?.url), ...all.filter(({ url }) => url === left?.url)];
   }
 
-  /** There are members that only the {@link Mark} proves. */
+  /** There are members that only the {@link MarkerLease} proves. */
   get hasLearned(): boolean {
     return this.#learned.size > 0;
   }
@@ -56,12 +56,12 @@ export class Directory {
 
   /**
    * Throws if somebody else answers than should. A cluster that was made anew at the addresses of the old one has another id. It is
-   * accepted if nobody else is left to ask (`isLastHope`), since one member that was given to another cluster looks the same.
+   * accepted if nobody else is left to ask (`isLastCandidate`), since one member that was given to another cluster looks the same.
    */
-  check({ endpoint, clusterId, memberId }: Identity, isLastHope: boolean): void {
+  check({ endpoint, clusterId, memberId }: Identity, isLastCandidate: boolean): void {
     const isSameCluster = this.#clusterId === 0n || clusterId === this.#clusterId;
     if (this.isGiven(endpoint)) {
-      if (isSameCluster || (isLastHope && this.#own.has(endpoint.url))) return;
+      if (isSameCluster || (isLastCandidate && this.#own.has(endpoint.url))) return;
       throw new Error(`belongs to cluster ${hex(clusterId)}, not to ${hex(this.#clusterId)} as the members before it`);
     }
     if (this.#learned.get(endpoint.url)?.memberId !== memberId || !isSameCluster) {
@@ -81,9 +81,9 @@ export class Directory {
     this.#own.add(endpoint.url);
   }
 
-  /** The cluster has these members, by their ids, says `teller`. Returns the addresses that may be of use beside those given. */
-  sift(members: ReadonlyMap<bigint, readonly Endpoint[]>, teller: Identity): Learned[] {
-    const isTellerGiven = this.isGiven(teller.endpoint);
+  /** The cluster has these members, by their ids, says `source`. Returns the addresses that may be of use beside those given. */
+  filterAdvertised(members: ReadonlyMap<bigint, readonly Endpoint[]>, source: Identity): Learned[] {
+    const isSourceGiven = this.isGiven(source.endpoint);
     const all = [...members].flatMap(([memberId, endpoints]) => endpoints.map((endpoint) => ({ endpoint, memberId })));
     return all.filter(({ endpoint, memberId }) => {
       if (this.isGiven(endpoint)) {
@@ -91,9 +91,9 @@ export class Directory {
         return false;
       }
       // The member's own name for the address that led to it.
-      if (isTellerGiven && memberId === teller.memberId) return false;
+      if (isSourceGiven && memberId === source.memberId) return false;
       // The teller means its machine, not the one on which this client runs.
-      return !isOfThisMachine(endpoint) || isOfThisMachine(teller.endpoint);
+      return !isOfThisMachine(endpoint) || isOfThisMachine(source.endpoint);
     });
   }
 
@@ -130,7 +130,7 @@ const AGE_MS = 600_000;
  * stores that were started with the same flags have the same ones. The client therefore leaves a mark as long as it is connected, a
  * lease with a random id, and another member has to know that lease before it gets a call.
  */
-export class Mark {
+export class MarkerLease {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #credentials: Credentials;

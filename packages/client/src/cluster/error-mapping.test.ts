@@ -4,7 +4,7 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import { RpcError, StatusCode } from "@quorate/rpc";
 import * as errors from "../errors.ts";
 import { readEndpoints } from "./endpoints.ts";
-import { answerError, ConnectionProblem, connectionProblem, verdictOn } from "./error-mapping.ts";
+import { ConnectionProblem, connectionProblem, retryDecisionFor, toStoreError } from "./error-mapping.ts";
 
 function etcdError(kind: ErrorKind): RpcError {
   return new RpcError(ERRORS[kind].code, ERRORS[kind].message);
@@ -27,7 +27,7 @@ test("each answer becomes the error that programs decide by", () => {
     ];
   for (const [kind, expected, retryable] of classes) {
     const cause = etcdError(kind);
-    const error = answerError(cause, "http://a:2379", false);
+    const error = toStoreError(cause, "http://a:2379", false);
     assert.equal(error.constructor, expected, kind);
     assert.equal(error.retryable, retryable, kind);
     assert.equal(error.cause, cause);
@@ -38,8 +38,8 @@ test("each answer becomes the error that programs decide by", () => {
 test("no write that may have reached the log is made again", () => {
   const certain = new Set<ErrorKind>();
   for (const kind of Object.keys(ERRORS) as ErrorKind[]) {
-    const { isPassing, isUndone } = verdictOn(etcdError(kind));
-    if (isPassing && isUndone) certain.add(kind);
+    const { isTransient, isNotApplied: isUndone } = retryDecisionFor(etcdError(kind));
+    if (isTransient && isUndone) certain.add(kind);
   }
   const beforeTheLog = ["NoLeader", "NotSupportedForLearner", "NotCapable", "TooManyRequests", "ProposalDropped"];
   const byTheState = ["AuthOldRevision", "InvalidAuthToken", "UserEmpty"];
@@ -48,11 +48,11 @@ test("no write that may have reached the log is made again", () => {
 
 test("an error that passed through the service for locks says nothing about what was done before it", () => {
   const error = new RpcError(StatusCode.Unknown, ERRORS.NoLeader.message);
-  assert.equal(verdictOn(error).isUndone, false);
+  assert.equal(retryDecisionFor(error).isNotApplied, false);
 });
 
 test("a text that is not etcd's leaves a write in doubt, unless the member never saw it", () => {
-  const write = (code: number, text: string): errors.StoreError => answerError(new RpcError(code, text), "", true);
+  const write = (code: number, text: string): errors.StoreError => toStoreError(new RpcError(code, text), "", true);
   assert.ok(write(StatusCode.Unavailable, "connection closed") instanceof errors.UnknownOutcomeError);
   assert.ok(write(StatusCode.Internal, "stream terminated") instanceof errors.UnknownOutcomeError);
   const tooLarge = "grpc: received message larger than max (2000000 vs. 1572864)";
@@ -60,7 +60,7 @@ test("a text that is not etcd's leaves a write in doubt, unless the member never
   assert.ok(!(write(StatusCode.Unimplemented, "unknown service") instanceof errors.UnknownOutcomeError));
   const unseen = new RpcError(StatusCode.Unavailable, "connect ECONNREFUSED");
   unseen.isUnseen = true;
-  assert.ok(answerError(unseen, "", true) instanceof errors.UnavailableError);
+  assert.ok(toStoreError(unseen, "", true) instanceof errors.UnavailableError);
 });
 
 const CLOSED = new RpcError(StatusCode.Unavailable, "the connection was closed");
@@ -78,12 +78,12 @@ function refusedWrite(alert: string): Error {
 }
 
 test("a refused handshake is explained however Node tells of it", () => {
-  const { message, isLasting } = problem("https://a", refusedWrite("tlsv1 alert no application protocol"));
+  const { message, isPermanent } = problem("https://a", refusedWrite("tlsv1 alert no application protocol"));
   assert.equal(message, "the server there speaks no HTTP/2, so it is no member (tlsv1 alert no application protocol)");
-  assert.ok(isLasting);
+  assert.ok(isPermanent);
   const refused = problem("https://a", refusedWrite("tlsv13 alert certificate required"));
   assert.match(refused.message, /asks for a client's certificate; pass one as tls\.cert and tls\.key/);
-  assert.ok(refused.isLasting);
+  assert.ok(refused.isPermanent);
 });
 
 test("a connection that ends without a word gets advice on what may be set wrong", () => {

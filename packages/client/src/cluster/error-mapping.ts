@@ -20,7 +20,7 @@ import {
 import type { Endpoint } from "./endpoints.ts";
 
 /** The answer to a unary call, or an error if the bytes are none: a proxy, or another program, may be at the address. */
-export function readAnswer<Response extends object>(
+export function decodeResponse<Response extends object>(
   { path, response }: { readonly path: string; readonly response: MessageType<Response> },
   bytes: Uint8Array,
 ): Response | RpcError {
@@ -49,7 +49,7 @@ export function kindOf(error: RpcError): ErrorKind | undefined {
 }
 
 /** Whether a member has refused a call only because it has no leader, or is a learner. */
-export function isAloneOnly(error: RpcError): boolean {
+export function isNoLeaderOrLearner(error: RpcError): boolean {
   const kind = kindOf(error);
   return kind === "NoLeader" || kind === "NotSupportedForLearner";
 }
@@ -62,16 +62,16 @@ export function isBehind(error: unknown): boolean {
 type Kinds = ReadonlySet<ErrorKind | undefined>;
 
 /** Refused before it reached the log, and another member may accept it. */
-const NOT_HERE: Kinds = new Set(["NoLeader", "NotSupportedForLearner", "NotCapable"]);
+const RETRY_ELSEWHERE: Kinds = new Set(["NoLeader", "NotSupportedForLearner", "NotCapable"]);
 /** Refused before it reached the log, and the same member may accept it a little later. Only reads end with LeaderChanged. */
-const NOT_NOW: Kinds = new Set(["TooManyRequests", "ProposalDropped", "LeaderChanged"]);
+const RETRY_LATER: Kinds = new Set(["TooManyRequests", "ProposalDropped", "LeaderChanged"]);
 /** Refused because of the token: it has expired, users have changed since it was given, or there was none. */
 const BAD_TOKEN: Kinds = new Set(["InvalidAuthToken", "AuthOldRevision", "UserEmpty"]);
 /**
  * The member may have put the write into the log before it answered so, and then the cluster may still carry it out. All other
  * errors of etcd's table are given before that, or by the state machine instead of carrying the write out.
  */
-const MAYBE_DONE: Kinds = new Set([
+const OUTCOME_UNKNOWN: Kinds = new Set([
   "Timeout",
   "TimeoutLeaderFailure",
   "TimeoutConnectionLost",
@@ -84,7 +84,7 @@ const MAYBE_DONE: Kinds = new Set([
   "ContextDeadlineExceeded",
 ]);
 /** What an answer with one of these codes and a text that is not etcd's says nothing about: whether a write was carried out. */
-const MAYBE_DONE_CODES: ReadonlySet<number> = new Set([
+const OUTCOME_UNKNOWN_CODES: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
   StatusCode.Unknown,
   StatusCode.DeadlineExceeded,
@@ -97,53 +97,54 @@ const MAYBE_DONE_CODES: ReadonlySet<number> = new Set([
 const TOO_LARGE = "grpc: received message larger than max";
 
 /** What a client may do after a failed attempt. */
-export interface Verdict {
+export interface RetryDecision {
   /** The member has certainly changed nothing, and the cluster will not do so later. */
-  readonly isUndone: boolean;
+  readonly isNotApplied: boolean;
   /** The next attempt should go to another member. */
   readonly leaves: boolean;
   /** The next attempt needs another token. */
   readonly needsToken: boolean;
   /** Another attempt may succeed. */
-  readonly isPassing: boolean;
+  readonly isTransient: boolean;
   /** The same member may accept the call in a moment. */
-  readonly isSoonOver: boolean;
+  readonly mayRetrySameMember: boolean;
 }
 
-export function verdictOn(error: RpcError): Verdict {
+export function retryDecisionFor(error: RpcError): RetryDecision {
   const kind = kindOf(error);
   const needsToken = BAD_TOKEN.has(kind);
-  const isHereOnly = NOT_HERE.has(kind);
-  const isSoonOver = NOT_NOW.has(kind);
-  const isLost = error.code === StatusCode.Unavailable && !isSoonOver && kind !== "UnhealthyCluster";
+  const isHereOnly = RETRY_ELSEWHERE.has(kind);
+  const mayRetrySameMember = RETRY_LATER.has(kind);
+  const isLost = error.code === StatusCode.Unavailable && !mayRetrySameMember && kind !== "UnhealthyCluster";
   return {
     // The service for locks passes on the errors of its own calls as UNKNOWN, after others of them have succeeded.
-    isUndone: error.isUnseen || (isRefusal(error, kind) && (kind === undefined || ERRORS[kind].code === error.code)),
+    isNotApplied:
+      error.isUnseen || (isRejection(error, kind) && (kind === undefined || ERRORS[kind].code === error.code)),
     leaves: isHereOnly || isLost,
     needsToken,
-    isPassing: needsToken || isHereOnly || isSoonOver || isLost,
-    isSoonOver: isSoonOver || kind === "NoLeader",
+    isTransient: needsToken || isHereOnly || mayRetrySameMember || isLost,
+    mayRetrySameMember: mayRetrySameMember || kind === "NoLeader",
   };
 }
 
 /** Whether the error says that the call was not carried out. */
-function isRefusal(error: RpcError, kind: ErrorKind | undefined): boolean {
-  if (kind !== undefined) return !MAYBE_DONE.has(kind) && kind !== "NoSpace";
-  return !MAYBE_DONE_CODES.has(error.code) || error.message.startsWith(TOO_LARGE);
+function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
+  if (kind !== undefined) return !OUTCOME_UNKNOWN.has(kind) && kind !== "NoSpace";
+  return !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE);
 }
 
 /** The error for the caller. `isWrite`: the call changes the store, and may not simply be made again. */
-export function answerError(error: RpcError, endpoint: string, isWrite: boolean): StoreError {
+export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean): StoreError {
   const kind = kindOf(error);
   const code = STATUS_NAMES[error.code] ?? "UNKNOWN";
   const message = code === "DEADLINE_EXCEEDED" ? "the member has not answered in time" : error.message;
   // etcd carries out the write that fills the database and answers that there is no space. That has an error of its own.
-  if (isWrite && !error.isUnseen && !isRefusal(error, kind) && kind !== "NoSpace") {
+  if (isWrite && !error.isUnseen && !isRejection(error, kind) && kind !== "NoSpace") {
     const text = `${message}; the write may have been carried out, or may still be`;
     return new UnknownOutcomeError(text, { code, endpoint, cause: error });
   }
-  const { isPassing, isSoonOver } = verdictOn(error);
-  const details = { code, endpoint, retryable: isPassing, cause: error };
+  const { isTransient, mayRetrySameMember } = retryDecisionFor(error);
+  const details = { code, endpoint, retryable: isTransient, cause: error };
   switch (kind) {
     case "Compacted":
       return new CompactedError(message, details);
@@ -168,7 +169,8 @@ export function answerError(error: RpcError, endpoint: string, isWrite: boolean)
   if (code === "NOT_FOUND") return new NotFoundError(message, details);
   if (code === "PERMISSION_DENIED" || code === "UNAUTHENTICATED") return new AccessError(message, details);
   if (code === "DEADLINE_EXCEEDED") return new TimeoutError(message, { ...details, retryable: true });
-  if (code === "UNAVAILABLE" || isSoonOver) return new UnavailableError(message, { ...details, retryable: true });
+  if (code === "UNAVAILABLE" || mayRetrySameMember)
+    return new UnavailableError(message, { ...details, retryable: true });
   return new StoreError(message, details);
 }
 
@@ -195,12 +197,12 @@ const STATUS_NAMES: readonly (StatusName | undefined)[] = [
 /** There is no connection, or not to a member. `cause` is what the system, TLS or HTTP/2 said. */
 export class ConnectionProblem extends Error {
   /** The same will happen again until somebody changes a setting, so there is no sense in waiting. */
-  readonly isLasting: boolean;
+  readonly isPermanent: boolean;
 
-  constructor(message: string, cause: Error, isLasting: boolean) {
+  constructor(message: string, cause: Error, isPermanent: boolean) {
     super(message, { cause });
     this.name = "ConnectionProblem";
-    this.isLasting = isLasting;
+    this.isPermanent = isPermanent;
   }
 
   /** There was a connection and no answer, as from a member that is busy. */
@@ -213,8 +215,8 @@ export class ConnectionProblem extends Error {
 export function connectionProblem(endpoint: Endpoint, socketError: Error | null, error: RpcError): Error {
   if (socketError !== null) {
     const { code, reason } = named(socketError);
-    const { text, isLasting } = explained(endpoint, code, reason);
-    return new ConnectionProblem(text, socketError, isLasting);
+    const { text, isPermanent } = explained(endpoint, code, reason);
+    return new ConnectionProblem(text, socketError, isPermanent);
   }
   if (error.code === StatusCode.DeadlineExceeded) return new ConnectionProblem("does not answer", error, false);
   if (error.code !== StatusCode.Unavailable || kindOf(error) !== undefined) return error;
@@ -232,61 +234,62 @@ type SystemError = Error & { readonly code?: string; readonly reason?: string };
 function named(error: SystemError): { readonly code: string; readonly reason: string } {
   const { code = "", reason, message } = error;
   // A write that fails because the server has refused the handshake says so only in its message, in OpenSSL's format.
-  const refusal = code === "EPROTO" ? /:SSL routines:[^:]*:([^:]+):/.exec(message)?.[1] : undefined;
-  if (refusal !== undefined) return { code: `ERR_SSL_${refusal.toUpperCase().replaceAll(" ", "_")}`, reason: refusal };
+  const rejection = code === "EPROTO" ? /:SSL routines:[^:]*:([^:]+):/.exec(message)?.[1] : undefined;
+  if (rejection !== undefined)
+    return { code: `ERR_SSL_${rejection.toUpperCase().replaceAll(" ", "_")}`, reason: rejection };
   // An AggregateError, with one error for each address of a name, has no message of its own.
   return { code, reason: reason ?? (message === "" ? code : message) };
 }
 
 interface Explanation {
   readonly text: string;
-  readonly isLasting: boolean;
+  readonly isPermanent: boolean;
 }
 
 function explained({ host, path, isSecure }: Endpoint, code: string, said: string): Explanation {
-  const passing = (text: string): Explanation => ({ text: `${text} (${said})`, isLasting: false });
-  const lasting = (text: string): Explanation => ({ text: `${text} (${said})`, isLasting: true });
+  const transient = (text: string): Explanation => ({ text: `${text} (${said})`, isPermanent: false });
+  const permanent = (text: string): Explanation => ({ text: `${text} (${said})`, isPermanent: true });
   switch (code) {
     case "ECONNREFUSED":
-      return passing("nothing listens there; is the server running?");
+      return transient("nothing listens there; is the server running?");
     case "ENOENT":
-      return path === null ? passing("cannot connect") : passing("there is no such socket; is the server running?");
+      return path === null ? transient("cannot connect") : transient("there is no such socket; is the server running?");
     case "ENOTFOUND":
     case "EAI_AGAIN":
-      return passing(`the name ${host} is not known here`);
+      return transient(`the name ${host} is not known here`);
     case "ETIMEDOUT":
     case "EHOSTUNREACH":
     case "ENETUNREACH":
-      return passing("the host cannot be reached");
+      return transient("the host cannot be reached");
     case "ECONNRESET":
-      if (!isSecure) return passing("the server has broken the connection");
-      return passing("no TLS connection came about; if the server speaks none, write http:// instead of https://");
+      if (!isSecure) return transient("the server has broken the connection");
+      return transient("no TLS connection came about; if the server speaks none, write http:// instead of https://");
     case "CERT_HAS_EXPIRED":
-      return lasting("the member's certificate has expired");
+      return permanent("the member's certificate has expired");
     case "CERT_NOT_YET_VALID":
-      return lasting(
+      return permanent(
         "the member's certificate is not valid yet; is the clock right? If it is, " +
           '"quorate cluster certificates" shows whether that certificate or your copy of the CA certificate has to be renewed',
       );
     case "ERR_TLS_CERT_ALTNAME_INVALID":
-      return lasting("the member's certificate is for another name; tls.serverName can say which to expect");
+      return permanent("the member's certificate is for another name; tls.serverName can say which to expect");
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
-      return lasting("the member's certificate is from an unknown authority; pass it as tls.ca");
+      return permanent("the member's certificate is from an unknown authority; pass it as tls.ca");
     case "CERT_REJECTED":
-      return lasting("the member's certificate is not acceptable");
+      return permanent("the member's certificate is not acceptable");
     case "ERR_SSL_WRONG_VERSION_NUMBER":
     case "ERR_SSL_PACKET_LENGTH_TOO_LONG":
-      return lasting("the server there speaks no TLS; write http:// instead of https://");
+      return permanent("the server there speaks no TLS; write http:// instead of https://");
     default:
   }
   if (code.endsWith("_NO_APPLICATION_PROTOCOL"))
-    return lasting("the server there speaks no HTTP/2, so it is no member");
+    return permanent("the server there speaks no HTTP/2, so it is no member");
   if (/ALERT_(CERTIFICATE_REQUIRED|HANDSHAKE_FAILURE)/.test(code)) {
-    return lasting("the member asks for a client's certificate; pass one as tls.cert and tls.key");
+    return permanent("the member asks for a client's certificate; pass one as tls.cert and tls.key");
   }
   if (/^ERR_SSL_.*(CERTIFICATE|UNKNOWN_CA)/.test(code))
-    return lasting("the member does not accept the certificate in tls.cert");
-  return passing("the connection broke");
+    return permanent("the member does not accept the certificate in tls.cert");
+  return transient("the connection broke");
 }
 
 /** How long the messages of a client's calls may be. Members have limits of their own, which the client does not know. */
@@ -296,13 +299,13 @@ interface MessageLimits {
 }
 
 /** In the words of gRPC's own clients. */
-export function refusalToSend({ length }: Uint8Array, { requestBytesMax }: MessageLimits): RpcError | null {
+export function requestSizeError({ length }: Uint8Array, { requestBytesMax }: MessageLimits): RpcError | null {
   if (length <= requestBytesMax) return null;
   const text = `trying to send message larger than max (${length} vs. ${requestBytesMax})`;
   return new RpcError(StatusCode.ResourceExhausted, text);
 }
 
-export function refusalToRead(length: number, { answerBytesMax }: MessageLimits): RpcError | null {
+export function responseSizeError(length: number, { answerBytesMax }: MessageLimits): RpcError | null {
   if (length <= answerBytesMax) return null;
   const text = `grpc: received message larger than max (${length} vs. ${answerBytesMax})`;
   return new RpcError(StatusCode.ResourceExhausted, text);

@@ -1,53 +1,53 @@
 /** Which member a client that prefers near ones uses, and what it reads when it has changed members. These members ignore bounds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeMember, FakeWorld } from "../testing/fake-members.ts";
+import { FakeMember, FakePlatform } from "../testing/fake-members.ts";
 import { Cluster } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
 import { put, range } from "./rpc-methods.ts";
 
 /** A client, and members with these round trips, of which it is given the first `givenCount`. */
 function setUp(tripsMs: readonly number[], { givenCount = tripsMs.length, prefersNear = true } = {}) {
-  const world = new FakeWorld();
-  const members = tripsMs.map((tripMs, i) => Object.assign(new FakeMember(world, `http://m${i}:2379`), { tripMs }));
+  const platform = new FakePlatform();
+  const members = tripsMs.map((tripMs, i) => Object.assign(new FakeMember(platform, `http://m${i}:2379`), { tripMs }));
   const endpoints = readEndpoints(members.slice(0, givenCount).map(({ url }) => url));
   const discovers = givenCount < members.length;
-  const cluster = new Cluster(world, { endpoints, user: null, discovers, prefersNear, timeoutMs: 10_000 });
+  const cluster = new Cluster(platform, { endpoints, user: null, discovers, prefersNear, timeoutMs: 10_000 });
   const ended = async <Result>(call: Promise<Result>): Promise<Result> => {
-    await world.passes(3_000);
+    await platform.passes(3_000);
     return call;
   };
   const used = async (): Promise<number> => Number((await ended(cluster.call(put, {}))).header!.memberId) - 1;
-  return { world, members, cluster, ended, used };
+  return { world: platform, members, cluster, ended, used };
 }
 
 test("it moves to the nearest member, to the next when that fails, and back, with one connection at the end", async () => {
-  const { world, members, cluster, used } = setUp([80, 40, 5, 60]);
+  const { world: platform, members, cluster, used } = setUp([80, 40, 5, 60]);
   await used();
   assert.equal(await used(), 2);
   await members[2]!.kill();
   assert.equal(await used(), 1);
-  await world.passes(600_000);
+  await platform.passes(600_000);
   members[2]!.isUp = true;
-  await world.passes(80_000);
+  await platform.passes(80_000);
   assert.equal(await used(), 2);
   assert.deepEqual(
     members.map((each) => each.connectionCount),
     [0, 0, 1, 0],
   );
   cluster.close();
-  await world.passes(2_000);
-  assert.equal(world.clientTimerCount, 0);
+  await platform.passes(2_000);
+  assert.equal(platform.clientTimerCount, 0);
 });
 
 test("it does not move for a small gain, nor to a member that is cut off or belongs to another cluster", async () => {
-  const { world, members, used } = setUp([40, 35, 5, 5]);
+  const { world: platform, members, used } = setUp([40, 35, 5, 5]);
   for (const member of members.slice(1)) member.isUp = false;
   await used();
   for (const member of members) member.isUp = true;
   members[2]!.answers.set("AuthStatus", "NoLeader");
   members[3]!.clusterId = 8n;
-  await world.passes(300_000);
+  await platform.passes(300_000);
   assert.equal(await used(), 0);
 });
 

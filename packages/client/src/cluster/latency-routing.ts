@@ -27,19 +27,19 @@ const PROMPT_MS = 1_000;
 /** The round trip to a member that has not answered. It is finite so that two of them can be compared by their difference. */
 const UNREACHED = Number.MAX_VALUE;
 
-export interface NearnessOwner {
-  readonly world: ClientPlatform;
+export interface LatencyRouterCallbacks {
+  readonly platform: ClientPlatform;
   readonly current: Member | null;
   readonly endpoints: readonly Endpoint[];
   /** Makes a connected member ready for calls. Rejects if it cannot be used. */
-  prepare(member: Member, isLastHope: boolean): Promise<void>;
+  prepare(member: Member, isLastCandidate: boolean): Promise<void>;
   memberLost(member: Member): void;
   /** Calls go to `member` from now on, which is ready. */
   moveTo(member: Member): void;
 }
 
-export class Nearness {
-  readonly #owner: NearnessOwner;
+export class LatencyRouter {
+  readonly #callbacks: LatencyRouterCallbacks;
   /** The last round trips in milliseconds, by URL. */
   #tripsMs: ReadonlyMap<string, number> = new Map();
   /** The connections of the measurement under way. */
@@ -51,8 +51,8 @@ export class Nearness {
   #foundMs: number | null = null;
   #firstAttempt = 0;
 
-  constructor(owner: NearnessOwner) {
-    this.#owner = owner;
+  constructor(callbacks: LatencyRouterCallbacks) {
+    this.#callbacks = callbacks;
   }
 
   /** The nearest first, and last those that were not measured. */
@@ -64,7 +64,7 @@ export class Nearness {
   /** Call when a search has found a member. */
   found(): void {
     this.stop();
-    const nowMs = this.#owner.world.clock.monotonicMs();
+    const nowMs = this.#callbacks.platform.clock.monotonicMs();
     if (this.#foundMs !== null) {
       const isAgain = nowMs - this.#foundMs < 2 * PAUSE_MS_MAX;
       this.#firstAttempt = isAgain ? this.#firstAttempt + 1 : 1;
@@ -82,7 +82,7 @@ export class Nearness {
 
   #measureAfter(attempt: number): void {
     const pauseMs = BACKOFF.delayMs(attempt);
-    const { random, timers } = this.#owner.world;
+    const { random, timers } = this.#callbacks.platform;
     const round = this.#round;
     // Clients that have lost the same member should not all come back at the same moment.
     this.#timer = timers.after(pauseMs + random.below(1 + pauseMs / 4), async () => {
@@ -94,17 +94,17 @@ export class Nearness {
   }
 
   async #measure(round: number): Promise<void> {
-    const owner = this.#owner;
-    const { current, world } = owner;
+    const callbacks = this.#callbacks;
+    const { current, platform } = callbacks;
     if (current === null) return;
-    const isStillWanted = (): boolean => round === this.#round && owner.current === current;
+    const isStillWanted = (): boolean => round === this.#round && callbacks.current === current;
     const ownMs = await this.#tripMs(current, PAUSE_MS_MAX);
     const nearerMs = Math.min(ownMs - MARGIN_MS, ownMs * (1 - MARGIN));
     if (!isStillWanted() || nearerMs <= 0 || ownMs === UNREACHED) return;
-    const others = owner.endpoints.filter(({ url }) => url !== current.endpoint.url);
+    const others = callbacks.endpoints.filter(({ url }) => url !== current.endpoint.url);
     const measured = await Promise.all(
       others.map(async (endpoint) => {
-        const probe = new Member(world, endpoint, (lost) => owner.memberLost(lost));
+        const probe = new Member(platform, endpoint, (lost) => callbacks.memberLost(lost));
         this.#probes.add(probe);
         return { probe, ms: await this.#tripMs(probe, PROMPT_MS + 2 * TRIPS * ownMs) };
       }),
@@ -116,13 +116,13 @@ export class Nearness {
       if (ms >= nearerMs || !isStillWanted()) return;
       if (!(await this.#isReady(probe)) || !isStillWanted()) continue;
       this.#probes.delete(probe);
-      return owner.moveTo(probe);
+      return callbacks.moveTo(probe);
     }
   }
 
   /** The member answers by itself whether it is healthy, and any answer will do. UNREACHED if there is none within `limitMs`. */
   async #tripMs(member: Member, limitMs: number): Promise<number> {
-    const { clock } = this.#owner.world;
+    const { clock } = this.#callbacks.platform;
     const options = { deadlineMs: clock.monotonicMs() + limitMs };
     let leastMs = UNREACHED;
     for (let i = 0; i < TRIPS; i++) {
@@ -137,10 +137,10 @@ export class Nearness {
   }
 
   async #isReady(probe: Member): Promise<boolean> {
-    const late = this.#owner.world.timers.after(PROMPT_MS, () => probe.close());
+    const late = this.#callbacks.platform.timers.after(PROMPT_MS, () => probe.close());
     try {
-      await probe.greet(false).finally(() => late.cancel());
-      await this.#owner.prepare(probe, false);
+      await probe.waitUntilReady(false).finally(() => late.cancel());
+      await this.#callbacks.prepare(probe, false);
       return !probe.isLost;
     } catch {
       return false;

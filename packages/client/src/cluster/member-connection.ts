@@ -1,5 +1,5 @@
 /**
- * One connection to a member, from the first byte to its loss. A member is used only after it has answered a {@link Greeting}. The
+ * One connection to a member, from the first byte to its loss. A member is used only after it has answered a {@link ReadinessProbe}. The
  * answer says which cluster it belongs to, and shows that the member can write, so no write is sent to one that would only lose it.
  */
 import { Duplex } from "node:stream";
@@ -8,7 +8,7 @@ import { NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
-import { connectionProblem, kindOf, readAnswer, verdictOn } from "./error-mapping.ts";
+import { connectionProblem, decodeResponse, kindOf, retryDecisionFor } from "./error-mapping.ts";
 import { authStatus, type Method, status } from "./rpc-methods.ts";
 
 /** etcd ends the connection of a client that pings more often than every 5 s. */
@@ -30,25 +30,25 @@ export class Member {
   revision = 0;
   /** It has answered without its age, as etcd and earlier releases do (staleness-bounds.ts). */
   ignoresBounds = false;
-  readonly pulse: Pulse;
-  readonly #world: ClientPlatform;
-  #greeting: Greeting | null = null;
+  readonly liveness: LivenessMonitor;
+  readonly #platform: ClientPlatform;
+  #readinessProbe: ReadinessProbe | null = null;
   #socket: Duplex | null = null;
   /** Why the connection broke. */
   #socketError: Error | null = null;
 
   /** `lost` is called once, when the connection ends for any reason but `close`. */
-  constructor(world: ClientPlatform, endpoint: Endpoint, lost: (member: Member) => void) {
+  constructor(platform: ClientPlatform, endpoint: Endpoint, lost: (member: Member) => void) {
     this.endpoint = endpoint;
-    this.#world = world;
+    this.#platform = platform;
     this.rpc = new RpcClient({
       connect: () => {
         // Another connection may lead to another member, so the calls have to find out first who that is.
         if (this.#socket !== null) return brokenSocket();
-        const socket = world.dial(endpoint);
+        const socket = platform.dial(endpoint);
         this.#socket = socket;
         socket.on("data", () => {
-          this.pulse.isHeard = true;
+          this.liveness.isHeard = true;
         });
         socket.once("error", (error) => {
           this.#socketError = error;
@@ -56,46 +56,46 @@ export class Member {
         socket.once("close", () => {
           if (this.isLost) return;
           this.isLost = true;
-          this.pulse.stop();
+          this.liveness.stop();
           lost(this);
         });
         return socket;
       },
       authority: endpoint.path === null ? endpoint.url.replace(/^\w+:\/\//, "") : "localhost",
       scheme: endpoint.isSecure ? "https" : "http",
-      clock: world.clock,
-      timers: world.timers,
+      clock: platform.clock,
+      timers: platform.timers,
       limits: {
         keepaliveIntervalMs: SILENCE_MS,
         keepaliveTimeoutMs: PING_ANSWER_MS,
         maxMessageBytes: ANSWER_BYTES_MAX,
       },
-      userAgent: world.program ?? "quorate-client",
+      userAgent: platform.program ?? "quorate-client",
     });
-    this.pulse = new Pulse(world, this.rpc, (problem) => {
+    this.liveness = new LivenessMonitor(platform, this.rpc, (problem) => {
       this.#socket?.destroy(new Error(problem));
     });
   }
 
   /** Why the member, which answers, cannot serve yet. */
-  get doubt(): Error | null {
-    return this.#greeting?.doubt ?? null;
+  get notReadyReason(): Error | null {
+    return this.#readinessProbe?.notReadyReason ?? null;
   }
 
   /**
    * Connects, and waits until the member can serve; with `takesAny`, one without a leader or a learner will do. Rejects with RpcError,
    * or with the reason why there is no connection.
    */
-  async greet(takesAny: boolean): Promise<void> {
+  async waitUntilReady(takesAny: boolean): Promise<void> {
     let header: ResponseHeader | undefined;
     try {
-      this.#greeting = new Greeting(this.rpc, this.#world, takesAny);
-      header = (await this.#greeting.answer).header;
+      this.#readinessProbe = new ReadinessProbe(this.rpc, this.#platform, takesAny);
+      header = (await this.#readinessProbe.answer).header;
     } catch (error) {
-      const refusal = error as RpcError;
+      const rejection = error as RpcError;
       // etcd before 3.5 does not know the method, and is a member all the same.
-      if (refusal.code !== StatusCode.Unimplemented || kindOf(refusal) !== undefined) {
-        throw connectionProblem(this.endpoint, this.#socketError, refusal);
+      if (rejection.code !== StatusCode.Unimplemented || kindOf(rejection) !== undefined) {
+        throw connectionProblem(this.endpoint, this.#socketError, rejection);
       }
     }
     this.clusterId = header?.clusterId ?? 0n;
@@ -110,7 +110,7 @@ export class Member {
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       this.rpc.unary(method.path, method.request.encode(request), options, (error, response) => {
-        const answer = error ?? readAnswer(method, response!);
+        const answer = error ?? decodeResponse(method, response!);
         if (answer instanceof RpcError) reject(answer);
         else resolve(answer);
       });
@@ -120,7 +120,7 @@ export class Member {
   /** Ends all calls. */
   close(): void {
     this.isLost = true;
-    this.pulse.stop();
+    this.liveness.stop();
     this.rpc.close();
   }
 }
@@ -134,7 +134,7 @@ function brokenSocket(): Duplex {
 export const HAS_LEADER: Metadata = [["hasleader", "true"]];
 
 /** How long a member may take to answer its first call, TLS and name resolution included. */
-export const GREETING_MS = 5_000;
+export const READINESS_TIMEOUT_MS = 5_000;
 /** A question that was passed on to a leader which has just died is never answered, so it is asked again. */
 const ASK_AGAIN_MS = 500;
 /** The pause after a member has said that it cannot serve just now. */
@@ -144,13 +144,13 @@ const REFUSED_MS = 100;
  * Asks a member for `AuthStatus` until it answers. That needs no permission, and it goes through the log: a member that is cut off,
  * has lost its leader or is a learner cannot answer it. Whoever takes any member asks for `Status`, which it answers alone.
  */
-class Greeting {
-  /** Rejects with RpcError, after {@link GREETING_MS} at the latest. */
+class ReadinessProbe {
+  /** Rejects with RpcError, after {@link READINESS_TIMEOUT_MS} at the latest. */
   readonly answer: Promise<{ readonly header?: ResponseHeader | undefined }>;
   /** Why the member, which answers, cannot serve yet. */
-  doubt: Error | null = null;
+  notReadyReason: Error | null = null;
   readonly #rpc: RpcClient;
-  readonly #world: ClientPlatform;
+  readonly #platform: ClientPlatform;
   readonly #takesAny: boolean;
   readonly #deadlineMs: number;
   readonly #calls: Set<ClientCall> = new Set();
@@ -158,17 +158,17 @@ class Greeting {
   #settle: (error: RpcError | null, response: Uint8Array | null) => void = () => {};
 
   /** `takesAny`: a member will do that has no leader or is a learner. */
-  constructor(rpc: RpcClient, world: ClientPlatform, takesAny: boolean) {
+  constructor(rpc: RpcClient, platform: ClientPlatform, takesAny: boolean) {
     this.#rpc = rpc;
-    this.#world = world;
+    this.#platform = platform;
     this.#takesAny = takesAny;
-    this.#deadlineMs = world.clock.monotonicMs() + GREETING_MS;
+    this.#deadlineMs = platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
     this.answer = new Promise((resolve, reject) => {
       this.#settle = (error, response) => {
         // A member that refuses to tell of itself without a token has answered, too. One that is paused has not.
         const isSilent = error?.code === StatusCode.DeadlineExceeded;
         if (takesAny && error !== null && !isSilent && kindOf(error) !== undefined) return resolve({});
-        const answer = error ?? (takesAny ? readAnswer(status, response!) : readAnswer(authStatus, response!));
+        const answer = error ?? (takesAny ? decodeResponse(status, response!) : decodeResponse(authStatus, response!));
         if (answer instanceof RpcError) reject(answer);
         else resolve(answer);
       };
@@ -181,8 +181,8 @@ class Greeting {
     const options = { metadata: this.#takesAny ? [] : HAS_LEADER, deadlineMs: this.#deadlineMs };
     const call = this.#rpc.unary(path, NO_BYTES, options, (error, response) => {
       if (!this.#calls.delete(call)) return;
-      if (error !== null && verdictOn(error).isSoonOver && this.#msLeft > REFUSED_MS) {
-        this.doubt = error;
+      if (error !== null && retryDecisionFor(error).mayRetrySameMember && this.#msLeft > REFUSED_MS) {
+        this.notReadyReason = error;
         if (this.#calls.size === 0) this.#askAfter(REFUSED_MS);
       } else this.#end(error, response);
     });
@@ -191,12 +191,12 @@ class Greeting {
   }
 
   get #msLeft(): number {
-    return this.#deadlineMs - this.#world.clock.monotonicMs();
+    return this.#deadlineMs - this.#platform.clock.monotonicMs();
   }
 
   #askAfter(ms: number): void {
     this.#timer?.cancel();
-    this.#timer = this.#msLeft > ms ? this.#world.timers.after(ms, () => this.#ask()) : null;
+    this.#timer = this.#msLeft > ms ? this.#platform.timers.after(ms, () => this.#ask()) : null;
   }
 
   #end(error: RpcError | null, response: Uint8Array | null): void {
@@ -208,7 +208,7 @@ class Greeting {
   }
 }
 
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 const HEALTH_MS = 2_000;
 /** How much later than a question after it a write may be answered. */
 const LATE_MS = 500;
@@ -223,7 +223,7 @@ export const HEALTH: string = "/grpc.health.v1.Health/Check";
  * - If only writes wait: something that goes through the log. etcd forwards writes to the leader and forgets those that are lost with
  *   it, until 7 s have passed. Once a later question was answered, the writes before it are not going to be.
  */
-class Pulse {
+class LivenessMonitor {
   /** Set to true whenever something arrives. */
   isHeard = true;
   /** Streams may be silent for hours; whoever needs them looks after them. */
@@ -234,15 +234,15 @@ class Pulse {
   promptCount = 0;
   #promptEndedCount = 0;
   readonly #rpc: RpcClient;
-  readonly #world: ClientPlatform;
+  readonly #platform: ClientPlatform;
   readonly #stopped: (problem: string) => void;
   #timer: Timer | null = null;
   #lateTimer: Timer | null = null;
   #isAskingLog = false;
 
   /** `stopped` is called at most once, when the calls that wait now will not be answered. */
-  constructor(world: ClientPlatform, rpc: RpcClient, stopped: (problem: string) => void) {
-    this.#world = world;
+  constructor(platform: ClientPlatform, rpc: RpcClient, stopped: (problem: string) => void) {
+    this.#platform = platform;
     this.#rpc = rpc;
     this.#stopped = stopped;
   }
@@ -253,7 +253,7 @@ class Pulse {
   }
 
   start(): void {
-    this.#timer = this.#world.timers.after(LOOK_MS, () => {
+    this.#timer = this.#platform.timers.after(CHECK_INTERVAL_MS, () => {
       const waitingCount = this.#rpc.callCount - this.streamCount;
       const isSilent = !this.isHeard && waitingCount + this.urgentCount > 0;
       this.isHeard = false;
@@ -273,7 +273,7 @@ class Pulse {
   }
 
   #askHealth(): void {
-    const options = { deadlineMs: this.#world.clock.monotonicMs() + HEALTH_MS };
+    const options = { deadlineMs: this.#platform.clock.monotonicMs() + HEALTH_MS };
     this.#rpc.unary(HEALTH, NO_BYTES, options, (error) => {
       if (this.#timer === null) return;
       // Whatever the answer is, there was one. If this process was paused itself, it may find it only now.
@@ -286,14 +286,14 @@ class Pulse {
     this.#isAskingLog = true;
     const endedCount = this.#promptEndedCount;
     try {
-      await new Greeting(this.#rpc, this.#world, false).answer;
+      await new ReadinessProbe(this.#rpc, this.#platform, false).answer;
     } catch {
       // There is no leader, and the writes may still be answered by the next one.
       this.#isAskingLog = false;
       return;
     }
     if (this.#timer === null) return;
-    this.#lateTimer = this.#world.timers.after(LATE_MS, () => {
+    this.#lateTimer = this.#platform.timers.after(LATE_MS, () => {
       this.#isAskingLog = false;
       if (this.promptCount > 0 && this.#promptEndedCount === endedCount)
         this.#end("the member has lost sight of the call");

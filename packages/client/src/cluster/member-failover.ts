@@ -15,15 +15,15 @@
 import { Backoff, type Timer } from "@quorate/platform";
 import type { Metadata, RpcError } from "@quorate/rpc";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
-import { pauseWithin } from "./abortable-wait.ts";
+import { jitteredBackoffMs } from "./abortable-wait.ts";
 import type { ClientPlatform } from "./client-platform.ts";
 import { type Credentials, isLoginRefused } from "./credentials.ts";
-import { Directory, Mark } from "./endpoint-directory.ts";
+import { EndpointDirectory, MarkerLease } from "./endpoint-directory.ts";
 import { type Endpoint, readEndpoints } from "./endpoints.ts";
-import { answerError, isAloneOnly, isBehind } from "./error-mapping.ts";
-import { Nearness, type NearnessOwner } from "./latency-routing.ts";
+import { isBehind, isNoLeaderOrLearner, toStoreError } from "./error-mapping.ts";
+import { LatencyRouter, type LatencyRouterCallbacks } from "./latency-routing.ts";
 import type { Member } from "./member-connection.ts";
-import { Search, type SearchOwner } from "./member-search.ts";
+import { MemberSearch, type MemberSearchCallbacks } from "./member-search.ts";
 import { memberList } from "./rpc-methods.ts";
 import type { Seen } from "./staleness-bounds.ts";
 
@@ -32,14 +32,14 @@ const LIST_AGE_MS = 5_000;
 /** The pause after the list could not be had. It doubles with each failure, up to the maximum. */
 const LIST_BACKOFF = new Backoff({ minMs: 1_000, maxMs: 60_000 });
 /** A member that is left sooner counts as one that could not serve, so that no client runs from member to member without a pause. */
-const HASTY_MS = 1_000;
+const FLAPPING_MS = 1_000;
 /** How often the connection of a member that was left is looked at, to be closed after its last call. */
-const RETIRED_LOOK_MS = 1_000;
+const RETIRED_CHECK_MS = 1_000;
 
 /** Somebody who needs a member. Told once, unless it is withdrawn. */
 export interface Waiter {
   /** From then on it is refused if no address takes connections and no member was ever found; Infinity: it waits all the same. */
-  readonly hopesUntilMs: number;
+  readonly failFastAtMs: number;
   memberFound(member: Member): void;
   /** No member will serve this client: its user was refused, nobody is there, or it was closed. */
   memberRefused(error: StoreError): void;
@@ -69,8 +69,8 @@ export interface MembersOptions {
   readonly answerBytesMax?: number | undefined;
 }
 
-export class Members implements SearchOwner, NearnessOwner, Seen {
-  readonly world: ClientPlatform;
+export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, Seen {
+  readonly platform: ClientPlatform;
   readonly waitMs: number;
   readonly refusedMs: number;
   readonly takesAny: boolean;
@@ -85,30 +85,30 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   seenRevision = 0;
   /** Streams that want to be on the member that takes calls. Each is told when that is another one, if the client prefers near ones. */
   readonly followers: Set<{ memberChanged(member: Member): void }> = new Set();
-  readonly #nearness: Nearness | null;
-  readonly #directory: Directory;
+  readonly #latencyRouter: LatencyRouter | null;
+  readonly #directory: EndpointDirectory;
   readonly #discovers: boolean;
   readonly #credentials: Credentials;
   /** Proves other members to be of the store to which the last given address has led. */
-  #mark: Mark;
+  #markerLease: MarkerLease;
   readonly #waiters: Set<Waiter> = new Set();
-  #search: Search | null = null;
+  #search: MemberSearch | null = null;
   /** The member that is asked for another token. */
   #renewing: Member | null = null;
   /** The member that was left last, for being behind or without a leader. It stays connected until another one is found. */
-  #standIn: Member | null = null;
+  #fallback: Member | null = null;
   #foundMs = 0;
   #wasFound = false;
   /** How many members in succession were left soon after they had been found. */
-  #hastyCount = 0;
+  #flapCount = 0;
   #lastLeft: Endpoint | null = null;
   /** Members that were left while they had calls, with the timers that look after them. */
   readonly #retired: Map<Member, Timer | null> = new Map();
   #listing: Timer | null = null;
 
-  constructor(world: ClientPlatform, credentials: Credentials, options: MembersOptions) {
+  constructor(platform: ClientPlatform, credentials: Credentials, options: MembersOptions) {
     const { endpoints, discovers, takesAny = false } = options;
-    this.world = world;
+    this.platform = platform;
     this.waitMs = options.waitMs ?? Number.POSITIVE_INFINITY;
     this.refusedMs = options.refusedMs ?? Number.POSITIVE_INFINITY;
     this.takesAny = takesAny;
@@ -116,25 +116,25 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     this.answerBytesMax = options.answerBytesMax ?? Number.POSITIVE_INFINITY;
     this.addressCount = endpoints.length;
     this.#credentials = credentials;
-    this.#mark = new Mark(world, credentials);
+    this.#markerLease = new MarkerLease(platform, credentials);
     this.#discovers = discovers;
-    this.#directory = new Directory(endpoints, world.random);
-    this.#nearness = options.prefersNear === true ? new Nearness(this) : null;
+    this.#directory = new EndpointDirectory(endpoints, platform.random);
+    this.#latencyRouter = options.prefersNear === true ? new LatencyRouter(this) : null;
   }
 
   /** `member` has told of this revision. */
   saw(member: Member, revision: number): void {
     if (revision > member.revision) member.revision = revision;
-    if (this.#nearness !== null && revision > this.seenRevision) this.seenRevision = revision;
+    if (this.#latencyRouter !== null && revision > this.seenRevision) this.seenRevision = revision;
   }
 
   /** Tells `waiter` of a member that can serve, now or when one is found. */
   need(waiter: Waiter): void {
-    if (this.isClosed) this.world.timers.nextTurn(() => waiter.memberRefused(new ClosedError()));
+    if (this.isClosed) this.platform.timers.nextTurn(() => waiter.memberRefused(new ClosedError()));
     else if (this.current !== null) waiter.memberFound(this.current);
     else {
       this.#waiters.add(waiter);
-      this.#look();
+      this.#startSearch();
     }
   }
 
@@ -143,26 +143,26 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   }
 
   /** While no member can serve: one that still answers from what it has, or null. The search goes on for as long as it is used. */
-  standIn(): Member | null {
-    if (this.#standIn !== null) this.#look();
-    return this.#standIn;
+  fallback(): Member | null {
+    if (this.#fallback !== null) this.#startSearch();
+    return this.#fallback;
   }
 
-  /** `member` cannot serve, as `refusal` says if it has answered. Its calls go on; new ones go to another. */
-  leave(member: Member, refusal?: RpcError): void {
+  /** `member` cannot serve, as `rejection` says if it has answered. Its calls go on; new ones go to another. */
+  leave(member: Member, rejection?: RpcError): void {
     if (member === this.#renewing) this.#renewing = null;
     else if (member === this.current) this.current = null;
     else return;
-    const isHasty = this.world.clock.monotonicMs() - this.#foundMs < HASTY_MS;
-    this.#hastyCount = isHasty ? this.#hastyCount + 1 : 0;
+    const isFlapping = this.platform.clock.monotonicMs() - this.#foundMs < FLAPPING_MS;
+    this.#flapCount = isFlapping ? this.#flapCount + 1 : 0;
     this.#lastLeft = member.endpoint;
     this.#listing?.cancel();
     if (!member.isLost) {
-      if (refusal !== undefined && (isBehind(refusal) || isAloneOnly(refusal))) this.#standIn = member;
+      if (rejection !== undefined && (isBehind(rejection) || isNoLeaderOrLearner(rejection))) this.#fallback = member;
       else this.#retire(member);
     }
     // Without a member an idle client neither renews its mark nor learns of new members, and would later know the given addresses alone.
-    if (this.isNeeded || this.#directory.hasLearned || (this.#discovers && this.addressCount > 1)) this.#look();
+    if (this.isNeeded || this.#directory.hasLearned || (this.#discovers && this.addressCount > 1)) this.#startSearch();
   }
 
   /** A member has refused the token in `metadata`. Calls wait until there is another token. */
@@ -178,7 +178,7 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
         this.#serves(member);
       },
       (error: Error) => {
-        if (isLoginRefused(error)) this.#refuse(() => answerError(error as RpcError, member.endpoint.url, false));
+        if (isLoginRefused(error)) this.#refuse(() => toStoreError(error as RpcError, member.endpoint.url, false));
         this.leave(member);
       },
     );
@@ -202,11 +202,11 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     if (this.isClosed) return;
     this.isClosed = true;
     this.#search?.stop();
-    this.#nearness?.stop();
+    this.#latencyRouter?.stop();
     this.#listing?.cancel();
     for (const timer of this.#retired.values()) timer?.cancel();
-    const members = [this.current, this.#renewing, this.#standIn, ...this.#retired.keys()];
-    this.#standIn = null;
+    const members = [this.current, this.#renewing, this.#fallback, ...this.#retired.keys()];
+    this.#fallback = null;
     this.current = null;
     this.#renewing = null;
     this.#retired.clear();
@@ -220,14 +220,14 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     return this.#waiters.size > 0;
   }
 
-  async prepare(member: Member, isLastHope: boolean): Promise<void> {
-    this.#directory.check(member, isLastHope);
-    if (!this.#directory.isGiven(member.endpoint)) await this.#mark.mustBeKnownTo(member);
+  async prepare(member: Member, isLastCandidate: boolean): Promise<void> {
+    this.#directory.check(member, isLastCandidate);
+    if (!this.#directory.isGiven(member.endpoint)) await this.#markerLease.mustBeKnownTo(member);
     await this.#credentials.prepare(member);
   }
 
   memberLost(member: Member): void {
-    if (member === this.#standIn) this.#standIn = null;
+    if (member === this.#fallback) this.#fallback = null;
     this.#retired.get(member)?.cancel();
     this.#retired.delete(member);
     this.leave(member);
@@ -236,33 +236,33 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   found(member: Member): void {
     this.#search = null;
     if (member.isLost) {
-      if (this.isNeeded) this.#look();
+      if (this.isNeeded) this.#startSearch();
       return;
     }
-    this.#nearness?.found();
+    this.#latencyRouter?.found();
     this.#take(member);
   }
 
   #take(member: Member): void {
-    if (this.#standIn !== null) this.#retire(this.#standIn);
-    this.#standIn = null;
-    this.#foundMs = this.world.clock.monotonicMs();
+    if (this.#fallback !== null) this.#retire(this.#fallback);
+    this.#fallback = null;
+    this.#foundMs = this.platform.clock.monotonicMs();
     this.#wasFound = true;
     this.#directory.found(member);
-    if (this.#directory.isGiven(member.endpoint)) this.#mark = new Mark(this.world, this.#credentials);
-    member.pulse.start();
+    if (this.#directory.isGiven(member.endpoint)) this.#markerLease = new MarkerLease(this.platform, this.#credentials);
+    member.liveness.start();
     this.#serves(member);
     if (this.#discovers) void this.#learn(member);
   }
 
   attemptFailed(endpoint: Endpoint, reason: Error, isHopeless: boolean): void {
-    if (isLoginRefused(reason)) this.#refuse(() => answerError(reason as RpcError, endpoint.url, false));
+    if (isLoginRefused(reason)) this.#refuse(() => toStoreError(reason as RpcError, endpoint.url, false));
     else if (isHopeless) this.#refuse(() => this.problem(reason, false));
     else if (!this.#wasFound && this.#search!.isRefused) {
-      const nowMs = this.world.clock.monotonicMs();
+      const nowMs = this.platform.clock.monotonicMs();
       this.#refuse(
         () => this.problem(reason),
-        [...this.#waiters].filter(({ hopesUntilMs }) => hopesUntilMs <= nowMs),
+        [...this.#waiters].filter(({ failFastAtMs: hopesUntilMs }) => hopesUntilMs <= nowMs),
       );
     }
   }
@@ -281,7 +281,7 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
 
   #serves(member: Member): void {
     this.current = member;
-    if (this.#nearness !== null) for (const follower of [...this.followers]) follower.memberChanged(member);
+    if (this.#latencyRouter !== null) for (const follower of [...this.followers]) follower.memberChanged(member);
     const waiters = [...this.#waiters];
     this.#waiters.clear();
     for (const waiter of waiters) waiter.memberFound(member);
@@ -291,15 +291,15 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     return member === this.current || member === this.#renewing;
   }
 
-  #look(): void {
+  #startSearch(): void {
     if (this.#renewing !== null || this.isClosed) return;
     if (this.#search !== null) {
       this.#search.wake();
       return;
     }
-    const pauseMs = this.#hastyCount === 0 ? 0 : pauseWithin(this.world.random, this.#hastyCount - 1);
-    const candidates = this.#directory.candidates(this.#lastLeft, (all) => this.#nearness?.ordered(all) ?? all);
-    this.#search = new Search(this, candidates, pauseMs);
+    const pauseMs = this.#flapCount === 0 ? 0 : jitteredBackoffMs(this.platform.random, this.#flapCount - 1);
+    const candidates = this.#directory.candidates(this.#lastLeft, (all) => this.#latencyRouter?.ordered(all) ?? all);
+    this.#search = new MemberSearch(this, candidates, pauseMs);
   }
 
   /** Each call gets an error of its own, which names the line that made the call. */
@@ -313,19 +313,19 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     this.#retired.set(member, null);
     const look = (): void => {
       if (!this.#retired.has(member)) return;
-      if (member.rpc.callCount > 0) this.#retired.set(member, this.world.timers.after(RETIRED_LOOK_MS, look));
+      if (member.rpc.callCount > 0) this.#retired.set(member, this.platform.timers.after(RETIRED_CHECK_MS, look));
       else {
         this.#retired.delete(member);
         member.close();
       }
     };
-    this.world.timers.nextTurn(look);
+    this.platform.timers.nextTurn(look);
   }
 
   /** Asks `member` who else there is, now and again. `failures`: how often that has just failed in succession. */
   async #learn(member: Member, failures: number = 0): Promise<void> {
-    const { random, timers } = this.world;
-    const mark = this.#mark;
+    const { random, timers } = this.platform;
+    const markerLease = this.#markerLease;
     let [nextFailures, pauseMs] = [0, LIST_AGE_MS];
     try {
       const { members } = await this.#credentials.ask(member, memberList, {});
@@ -334,9 +334,9 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
         if (!isLearner) told.set(ID, advertised(clientURLs, member.endpoint.isSecure));
       }
       if (!this.#isServing(member)) return;
-      const learned = this.#directory.sift(told, member);
+      const learned = this.#directory.filterAdvertised(told, member);
       this.#directory.learn(learned, random);
-      if (learned.length > 0) await mark.keep(member);
+      if (learned.length > 0) await markerLease.keep(member);
     } catch {
       // The addresses that are known still hold. After another member was found at a given address, there are none.
       [nextFailures, pauseMs] = [failures + 1, LIST_BACKOFF.delayMs(failures + 1)];

@@ -4,7 +4,7 @@
  * long as somebody needs a member. The first member that is ready wins, and the other attempts are dropped.
  */
 import type { Timer } from "@quorate/platform";
-import { pauseWithin } from "./abortable-wait.ts";
+import { jitteredBackoffMs } from "./abortable-wait.ts";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { ConnectionProblem } from "./error-mapping.ts";
@@ -12,17 +12,17 @@ import { Member } from "./member-connection.ts";
 
 const NEXT_ATTEMPT_MS = 250;
 
-export interface SearchOwner {
-  readonly world: ClientPlatform;
+export interface MemberSearchCallbacks {
+  readonly platform: ClientPlatform;
   /** Somebody waits for a member. */
   readonly isNeeded: boolean;
   /** Members without a leader are found, too, and learners. */
   readonly takesAny: boolean;
   /**
-   * Makes a connected member ready for calls. Rejects if it cannot be used. `isLastHope`: every other address has failed since the
+   * Makes a connected member ready for calls. Rejects if it cannot be used. `isLastCandidate`: every other address has failed since the
    * search began.
    */
-  prepare(member: Member, isLastHope: boolean): Promise<void>;
+  prepare(member: Member, isLastCandidate: boolean): Promise<void>;
   /** The connection of a member was lost, at whatever time. */
   memberLost(member: Member): void;
   /** The search is over. */
@@ -31,8 +31,8 @@ export interface SearchOwner {
   attemptFailed(endpoint: Endpoint, reason: Error, isHopeless: boolean): void;
 }
 
-export class Search {
-  readonly #owner: SearchOwner;
+export class MemberSearch {
+  readonly #callbacks: MemberSearchCallbacks;
   readonly #attempts: readonly Attempt[];
   /** How many attempts have been begun at least once. */
   #begunCount = 0;
@@ -41,11 +41,11 @@ export class Search {
   #isOver = false;
 
   /** Begins with the first of `endpoints`, after `pauseMs`. */
-  constructor(owner: SearchOwner, endpoints: readonly Endpoint[], pauseMs: number) {
-    this.#owner = owner;
+  constructor(callbacks: MemberSearchCallbacks, endpoints: readonly Endpoint[], pauseMs: number) {
+    this.#callbacks = callbacks;
     this.#attempts = endpoints.map((endpoint) => new Attempt(endpoint));
     if (pauseMs === 0) this.#beginNext();
-    else this.#timer = owner.world.timers.after(pauseMs, () => this.#beginNext());
+    else this.#timer = callbacks.platform.timers.after(pauseMs, () => this.#beginNext());
   }
 
   /** Why each address has not served, for the error of a call whose time is up. */
@@ -53,7 +53,8 @@ export class Search {
     const begun = this.#attempts.slice(0, this.#begunCount);
     return begun
       .map(
-        ({ endpoint, member, reason }) => `${endpoint.url}: ${(member?.doubt ?? reason)?.message ?? "no answer yet"}`,
+        ({ endpoint, member, reason }) =>
+          `${endpoint.url}: ${(member?.notReadyReason ?? reason)?.message ?? "no answer yet"}`,
       )
       .join("; ");
   }
@@ -89,7 +90,7 @@ export class Search {
     if (attempt === undefined) return;
     this.#begunCount++;
     if (this.#begunCount < this.#attempts.length) {
-      this.#timer = this.#owner.world.timers.after(NEXT_ATTEMPT_MS, () => this.#beginNext());
+      this.#timer = this.#callbacks.platform.timers.after(NEXT_ATTEMPT_MS, () => this.#beginNext());
     }
     this.#try(attempt);
   }
@@ -97,7 +98,7 @@ export class Search {
   #try(attempt: Attempt): void {
     attempt.isAsleep = false;
     attempt.timer = null;
-    const member = new Member(this.#owner.world, attempt.endpoint, (lost) => this.#owner.memberLost(lost));
+    const member = new Member(this.#callbacks.platform, attempt.endpoint, (lost) => this.#callbacks.memberLost(lost));
     attempt.member = member;
     this.#makeReady(attempt, member).then(
       () => this.#succeeded(attempt, member),
@@ -106,16 +107,16 @@ export class Search {
   }
 
   async #makeReady(attempt: Attempt, member: Member): Promise<void> {
-    await member.greet(this.#owner.takesAny);
-    const isLastHope = this.#attempts.every((other) => other === attempt || other.reason !== null);
-    await this.#owner.prepare(member, isLastHope);
+    await member.waitUntilReady(this.#callbacks.takesAny);
+    const isLastCandidate = this.#attempts.every((other) => other === attempt || other.reason !== null);
+    await this.#callbacks.prepare(member, isLastCandidate);
   }
 
   #succeeded(attempt: Attempt, member: Member): void {
     if (this.#isOver) return;
     attempt.member = null;
     this.stop();
-    this.#owner.found(member);
+    this.#callbacks.found(member);
   }
 
   #failed(attempt: Attempt, member: Member, reason: Error): void {
@@ -123,18 +124,18 @@ export class Search {
     if (this.#isOver) return;
     attempt.member = null;
     attempt.reason = reason;
-    const { random, timers } = this.#owner.world;
-    attempt.timer = timers.after(pauseWithin(random, attempt.failures++), () => {
-      if (this.#owner.isNeeded) this.#try(attempt);
+    const { random, timers } = this.#callbacks.platform;
+    attempt.timer = timers.after(jitteredBackoffMs(random, attempt.failures++), () => {
+      if (this.#callbacks.isNeeded) this.#try(attempt);
       else attempt.isAsleep = true;
     });
-    this.#owner.attemptFailed(attempt.endpoint, reason, this.#attempts.every(isHopeless));
+    this.#callbacks.attemptFailed(attempt.endpoint, reason, this.#attempts.every(isHopeless));
     if (!this.#isOver) this.#beginNext();
   }
 }
 
 function isHopeless({ reason }: Attempt): boolean {
-  return reason instanceof ConnectionProblem && reason.isLasting;
+  return reason instanceof ConnectionProblem && reason.isPermanent;
 }
 
 /** What a search knows of one address. */

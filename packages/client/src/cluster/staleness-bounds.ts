@@ -72,7 +72,7 @@ export class BoundedRead {
   }
 
   /** Whether a linearizable attempt may succeed where the last one has failed: only that can tell that a revision is in the future. */
-  mends(error: RpcError): boolean {
+  shouldRetryLinearizable(error: RpcError): boolean {
     if (!this.#isSerializable || kindOf(error) !== "FutureRevision") return false;
     this.#isSerializable = false;
     return true;
@@ -119,8 +119,8 @@ const STREAM_AGE_MS_MAX = 24 * 3_600_000;
  * Does for a stream what a member that ignores its bound does not: makes a linearizable read there at each quarter of the bound, and
  * calls `behind` if one takes the other three.
  */
-export class AgeChecks {
-  readonly #world: ClientPlatform;
+export class StalenessChecks {
+  readonly #platform: ClientPlatform;
   readonly #member: Member;
   readonly #age: StreamAge;
   readonly #metadata: () => Metadata;
@@ -128,8 +128,8 @@ export class AgeChecks {
   #timer: Timer | null = null;
   #isStopped = false;
 
-  constructor(world: ClientPlatform, member: Member, age: StreamAge, metadata: () => Metadata, behind: () => void) {
-    this.#world = world;
+  constructor(platform: ClientPlatform, member: Member, age: StreamAge, metadata: () => Metadata, behind: () => void) {
+    this.#platform = platform;
     this.#member = member;
     this.#age = age;
     this.#metadata = metadata;
@@ -143,7 +143,7 @@ export class AgeChecks {
   }
 
   async #check(): Promise<void> {
-    const { clock, timers } = this.#world;
+    const { clock, timers } = this.#platform;
     const quarterMs = Math.min(Math.max(this.#age.maxAgeMs, STREAM_AGE_MS_MIN), STREAM_AGE_MS_MAX) / 4;
     const beganMs = clock.monotonicMs();
     const options = { metadata: this.#metadata(), deadlineMs: beganMs + 3 * quarterMs };

@@ -9,7 +9,15 @@ import { type ClientCall, type Metadata, RpcError, StatusCode } from "@quorate/r
 import { ClosedError, type StoreError } from "../errors.ts";
 import { type Abortable, listen, stopListening, type WaitLimits } from "./abortable-wait.ts";
 import type { Credentials } from "./credentials.ts";
-import { answerError, isAloneOnly, isBehind, kindOf, readAnswer, refusalToRead, verdictOn } from "./error-mapping.ts";
+import {
+  decodeResponse,
+  isBehind,
+  isNoLeaderOrLearner,
+  kindOf,
+  responseSizeError,
+  retryDecisionFor,
+  toStoreError,
+} from "./error-mapping.ts";
 import type { Member } from "./member-connection.ts";
 import type { Members, Waiter } from "./member-failover.ts";
 import type { Method } from "./rpc-methods.ts";
@@ -38,7 +46,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   readonly #limits: CallLimits;
   readonly #resolve: (response: Response) => void;
   readonly #reject: (reason: unknown) => void;
-  hopesUntilMs = 0;
+  failFastAtMs = 0;
   /** Set before `begin` for a Range with a bound. */
   read: BoundedRead | null = null;
   #deadlineMs = 0;
@@ -73,22 +81,22 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   begin(deadlineMs: number): void {
     this.#deadlineMs = deadlineMs;
     const { signal, timeoutMs } = this.#limits;
-    const { world, refusedMs } = this.#members;
-    this.hopesUntilMs = timeoutMs === undefined ? world.clock.monotonicMs() + refusedMs : Number.POSITIVE_INFINITY;
+    const { platform, refusedMs } = this.#members;
+    this.failFastAtMs = timeoutMs === undefined ? platform.clock.monotonicMs() + refusedMs : Number.POSITIVE_INFINITY;
     if (signal !== undefined) listen(signal, this);
     this.#next();
   }
 
   #next(): void {
     if (this.#isOver) return;
-    const mayStandIn = this.#member === null && (this.read ?? this.#limits).isSerializable === true;
-    const member = this.#members.current ?? (mayStandIn ? this.#members.standIn() : null);
+    const mayUseFallback = this.#member === null && (this.read ?? this.#limits).isSerializable === true;
+    const member = this.#members.current ?? (mayUseFallback ? this.#members.fallback() : null);
     if (member !== null) {
       this.memberFound(member);
       return;
     }
-    const { world, waitMs } = this.#members;
-    const { clock, timers } = world;
+    const { platform, waitMs } = this.#members;
+    const { clock, timers } = platform;
     const leftMs = Math.min(this.#deadlineMs - clock.monotonicMs(), waitMs);
     if (leftMs !== Number.POSITIVE_INFINITY) this.#waitTimer = timers.after(Math.max(leftMs, 0), () => this.#late());
     this.#members.need(this);
@@ -107,7 +115,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       metadata: read?.metadataFor(member, this.#metadata) ?? this.#metadata,
       deadlineMs: this.#deadlineMs,
     };
-    if (this.#method.isPrompt) member.pulse.promptCount++;
+    if (this.#method.isPrompt) member.liveness.promptCount++;
     this.#attempt = member.rpc.unary(this.#method.path, message, options, this.#answered);
   }
 
@@ -116,7 +124,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   }
 
   readonly #answered = (error: RpcError | null, response: Uint8Array | null): void => {
-    if (this.#method.isPrompt) this.#member!.pulse.promptEnded();
+    if (this.#method.isPrompt) this.#member!.liveness.promptEnded();
     if (this.#attempt === null) return;
     const { headers } = this.#attempt;
     this.#attempt = null;
@@ -124,13 +132,13 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       this.#failed(error);
       return;
     }
-    const refusal = refusalToRead(response!.length, this.#members);
-    if (refusal !== null) {
+    const rejection = responseSizeError(response!.length, this.#members);
+    if (rejection !== null) {
       // The member has done what it was asked to do.
-      this.#fail(answerError(refusal, this.#member!.endpoint.url, false));
+      this.#fail(toStoreError(rejection, this.#member!.endpoint.url, false));
       return;
     }
-    const answer = readAnswer(this.#method, response!);
+    const answer = decodeResponse(this.#method, response!);
     if (answer instanceof RpcError) {
       this.#failed(answer);
       return;
@@ -149,29 +157,29 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       this.#fail(new ClosedError(this.#method.isWrite && !error.isUnseen ? text : undefined));
       return;
     }
-    if (this.read?.mends(error) === true) return this.#next();
+    if (this.read?.shouldRetryLinearizable(error) === true) return this.#next();
     // The time has run out while a member was catching up. The refusal before says more.
     if (error.code === StatusCode.DeadlineExceeded && isBehind(this.#lastError)) return this.#late();
-    const verdict = verdictOn(error);
-    if (this.#members.takesAny && isAloneOnly(error)) {
+    const decision = retryDecisionFor(error);
+    if (this.#members.takesAny && isNoLeaderOrLearner(error)) {
       const isLast = ++this.#aloneCount >= this.#members.addressCount;
       if (isLast && kindOf(error) === "NotSupportedForLearner") {
-        this.#fail(answerError(error, member.endpoint.url, false));
+        this.#fail(toStoreError(error, member.endpoint.url, false));
         return;
       }
     }
-    if (verdict.leaves) this.#members.leave(member, error);
-    const mayRepeat = verdict.isPassing && (!this.#method.isWrite || verdict.isUndone);
-    const needsUser = verdict.needsToken && !this.#credentials.canMend(error, this.#metadata);
-    if (!mayRepeat || needsUser || (verdict.needsToken && ++this.#tokensRefused > TOKENS_REFUSED_MOST)) {
-      this.#fail(answerError(error, member.endpoint.url, this.#method.isWrite));
+    if (decision.leaves) this.#members.leave(member, error);
+    const mayRepeat = decision.isTransient && (!this.#method.isWrite || decision.isNotApplied);
+    const needsUser = decision.needsToken && !this.#credentials.canRetryWithNewToken(error, this.#metadata);
+    if (!mayRepeat || needsUser || (decision.needsToken && ++this.#tokensRefused > TOKEN_RETRIES_MAX)) {
+      this.#fail(toStoreError(error, member.endpoint.url, this.#method.isWrite));
       return;
     }
     this.#lastError = error;
-    if (verdict.needsToken) this.#members.tokenRefused(this.#metadata);
-    const { clock, timers } = this.#members.world;
+    if (decision.needsToken) this.#members.tokenRefused(this.#metadata);
+    const { clock, timers } = this.#members.platform;
     if (clock.monotonicMs() >= this.#deadlineMs) this.#late();
-    else if (verdict.leaves || verdict.needsToken) this.#next();
+    else if (decision.leaves || decision.needsToken) this.#next();
     else this.#waitTimer = timers.after(RETRY_MS, () => this.#next());
   }
 
@@ -184,7 +192,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     const { current } = this.#members;
     const error = this.#lastError;
     if (current === null || error === null) this.#fail(this.#members.problem(error));
-    else this.#fail(answerError(error, current.endpoint.url, this.#method.isWrite));
+    else this.#fail(toStoreError(error, current.endpoint.url, this.#method.isWrite));
   }
 
   #fail(reason: unknown): void {
@@ -208,6 +216,6 @@ export function repeatable<Request extends object, Response extends object>(
 }
 
 /** Each change of users makes all tokens void, and programs may make several in a row. */
-const TOKENS_REFUSED_MOST = 5;
+const TOKEN_RETRIES_MAX = 5;
 /** The pause before a member is asked again that could not take the call just then. */
 const RETRY_MS = 50;

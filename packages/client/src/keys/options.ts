@@ -83,18 +83,18 @@ export class Deadline {
     const { signal, timeoutMs = cluster.timeoutMs } = limitsOf(options);
     this.#cluster = cluster;
     this.#signal = signal;
-    this.#endMs = cluster.world.clock.monotonicMs() + timeoutMs;
+    this.#endMs = cluster.platform.clock.monotonicMs() + timeoutMs;
   }
 
   /** The options of the next call, which may take the time that is left. */
   get limits(): { readonly signal: AbortSignal | undefined; readonly timeout: number } {
-    return { signal: this.#signal, timeout: Math.max(0, this.#endMs - this.#cluster.world.clock.monotonicMs()) };
+    return { signal: this.#signal, timeout: Math.max(0, this.#endMs - this.#cluster.platform.clock.monotonicMs()) };
   }
 
   /** Rejects with the signal's reason if it is aborted, and with the error of `late` if the pause would end too late. */
   async pause(ms: number, late: () => Error): Promise<void> {
     this.#signal?.throwIfAborted();
-    const { clock, timers } = this.#cluster.world;
+    const { clock, timers } = this.#cluster.platform;
     if (clock.monotonicMs() + ms >= this.#endMs) throw late();
     // Even the shortest timer takes a millisecond.
     if (ms > 0) await pause(timers, ms, this.#signal);

@@ -10,12 +10,12 @@ import { leaseKeepAlive } from "../cluster/rpc-methods.ts";
 import { ClosedError, type StoreError } from "../errors.ts";
 
 /** A lease that wants to be renewed. */
-export interface KeptLease {
+export interface RenewableLease {
   readonly id: bigint;
   /** How long the lease can wait for the answer to a renewal before another member should be asked. */
-  readonly patienceMs: number;
-  /** The store has renewed the lease for `ttlSeconds`, counted from `askedMs` at the earliest; 0: it is gone. */
-  renewed(ttlSeconds: number, askedMs: number): void;
+  readonly renewalTimeoutMs: number;
+  /** The store has renewed the lease for `ttlSeconds`, counted from `requestedMs` at the earliest; 0: it is gone. */
+  renewed(ttlSeconds: number, requestedMs: number): void;
   /** The lease will not be renewed any more. */
   refused(error: StoreError): void;
 }
@@ -26,15 +26,15 @@ const REOPEN_BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
  * How many renewals a member is asked for at once. It answers one after the other, and a lease lives from when it was asked for: in a
  * long queue at a busy member, thousands of leases would use up their time.
  */
-const ASKED_MOST = 64;
+const IN_FLIGHT_MAX = 64;
 
-export class LeaseKeeper {
+export class LeaseKeepAlive {
   readonly #cluster: Cluster;
-  readonly #leases: Map<bigint, KeptLease> = new Map();
+  readonly #leases: Map<bigint, RenewableLease> = new Map();
   /** Those to be asked for next. */
   readonly #waiting: Set<bigint> = new Set();
   /** When each renewal under way was asked for, in the order in which the member answers. */
-  readonly #askedMs: Map<bigint, number> = new Map();
+  readonly #requestedMs: Map<bigint, number> = new Map();
   #stream: ClusterStream<{ readonly ID: bigint }> | null = null;
   #reopening: Timer | null = null;
   #failureCount = 0;
@@ -43,14 +43,14 @@ export class LeaseKeeper {
     this.#cluster = cluster;
   }
 
-  add(lease: KeptLease): void {
+  add(lease: RenewableLease): void {
     this.#leases.set(lease.id, lease);
   }
 
-  remove(lease: KeptLease): void {
+  remove(lease: RenewableLease): void {
     this.#leases.delete(lease.id);
     this.#waiting.delete(lease.id);
-    this.#askedMs.delete(lease.id);
+    this.#requestedMs.delete(lease.id);
     if (this.#leases.size === 0) this.#rest();
     else this.#askNext();
   }
@@ -63,16 +63,16 @@ export class LeaseKeeper {
   }
 
   /** Asks for another TTL. To be called again until it comes, since that is how a member that is silent is noticed. */
-  renew(lease: KeptLease): void {
-    const askedMs = this.#askedMs.get(lease.id);
-    if (askedMs === undefined) {
+  renew(lease: RenewableLease): void {
+    const requestedMs = this.#requestedMs.get(lease.id);
+    if (requestedMs === undefined) {
       this.#waiting.add(lease.id);
       this.#askNext();
       return;
     }
     // While there is no member at all, the stream waits for one.
     const isSilent = this.#stream !== null && this.#stream.endpoint !== "";
-    if (isSilent && this.#cluster.world.clock.monotonicMs() - askedMs >= lease.patienceMs) {
+    if (isSilent && this.#cluster.platform.clock.monotonicMs() - requestedMs >= lease.renewalTimeoutMs) {
       this.#stream!.abandon();
       this.#askAgain();
     }
@@ -81,9 +81,9 @@ export class LeaseKeeper {
   #askNext(): void {
     if (this.#reopening !== null) return;
     for (const id of this.#waiting) {
-      if (this.#askedMs.size >= ASKED_MOST) return;
+      if (this.#requestedMs.size >= IN_FLIGHT_MAX) return;
       this.#waiting.delete(id);
-      this.#askedMs.set(id, this.#cluster.world.clock.monotonicMs());
+      this.#requestedMs.set(id, this.#cluster.platform.clock.monotonicMs());
       this.#send(id);
     }
   }
@@ -96,9 +96,9 @@ export class LeaseKeeper {
   /** Repeats on a new stream what was not answered on the last one. */
   #askAgain(): void {
     this.#stream = null;
-    const nowMs = this.#cluster.world.clock.monotonicMs();
-    for (const id of this.#askedMs.keys()) {
-      this.#askedMs.set(id, nowMs);
+    const nowMs = this.#cluster.platform.clock.monotonicMs();
+    for (const id of this.#requestedMs.keys()) {
+      this.#requestedMs.set(id, nowMs);
       this.#send(id);
     }
     this.#askNext();
@@ -109,9 +109,9 @@ export class LeaseKeeper {
       message: (buffer, start, end) => {
         const { ID, TTL } = LeaseKeepAliveResponse.decode(buffer, start, end);
         this.#failureCount = 0;
-        const askedMs = this.#askedMs.get(ID);
-        this.#askedMs.delete(ID);
-        if (askedMs !== undefined) this.#leases.get(ID)?.renewed(TTL, askedMs);
+        const requestedMs = this.#requestedMs.get(ID);
+        this.#requestedMs.delete(ID);
+        if (requestedMs !== undefined) this.#leases.get(ID)?.renewed(TTL, requestedMs);
         if (this.#leases.size > 0) this.#askNext();
       },
       ended: (error) => this.#ended(error),
@@ -127,12 +127,12 @@ export class LeaseKeeper {
     this.#stream = null;
     if (this.#leases.size === 0) return;
     // Before a lease is refused, which makes room for the next to be asked for.
-    this.#reopening = this.#cluster.world.timers.after(REOPEN_BACKOFF.delayMs(++this.#failureCount), () => {
+    this.#reopening = this.#cluster.platform.timers.after(REOPEN_BACKOFF.delayMs(++this.#failureCount), () => {
       this.#reopening = null;
       this.#askAgain();
     });
     // The member answers one after the other, and ends the stream if the user may not renew the lease that is next.
-    const [next] = this.#askedMs.keys();
+    const [next] = this.#requestedMs.keys();
     if (error?.code === "PERMISSION_DENIED" && next !== undefined) this.#leases.get(next)!.refused(error);
     else if (error?.code !== "UNAUTHENTICATED") stream?.abandon();
   }

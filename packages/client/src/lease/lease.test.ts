@@ -6,7 +6,7 @@ import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import type { ClientCore } from "../core.ts";
 import { LeaseLostError, StoreError } from "../errors.ts";
 import { grantLease, type Lease, type LeaseState } from "./lease.ts";
-import { LeaseKeeper } from "./lease-keepalive.ts";
+import { LeaseKeepAlive } from "./lease-keepalive.ts";
 
 /** A stream as the cluster gives it. The test answers what was sent. */
 class FakeStream {
@@ -38,7 +38,7 @@ class FakeStream {
 }
 
 class Fixture {
-  readonly world: ManualPlatform = new ManualPlatform();
+  readonly platform: ManualPlatform = new ManualPlatform();
   readonly streams: FakeStream[] = [];
   readonly calls: { path: string; request: { ID: bigint; TTL?: number } }[] = [];
   readonly states: LeaseState[] = [];
@@ -49,7 +49,7 @@ class Fixture {
   constructor() {
     const random = new SeededRandom(1);
     const cluster = {
-      world: { clock: this.world, timers: this.world, random },
+      world: { clock: this.platform, timers: this.platform, random },
       call: async (method: { path: string }, request: { ID: bigint }) => {
         this.calls.push({ path: method.path, request });
         return this.answer(method.path, request);
@@ -59,7 +59,7 @@ class Fixture {
         return this.streams.at(-1);
       },
     };
-    this.core = { cluster, leases: new LeaseKeeper(cluster as never) } as never;
+    this.core = { cluster, leases: new LeaseKeepAlive(cluster as never) } as never;
   }
 
   lease(ttl: string, options: object = {}): Promise<Lease> {
@@ -70,9 +70,9 @@ class Fixture {
 test("a lease is renewed when a third of its time has gone", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
-  client.world.pass(2_999);
+  client.platform.pass(2_999);
   assert.equal(client.streams.length, 0);
-  client.world.pass(1);
+  client.platform.pass(1);
   assert.deepEqual(client.streams[0]!.sent, [lease.id]);
   client.streams[0]!.answer(lease.id, 9);
   assert.equal(lease.remainingMs, 9_000);
@@ -82,22 +82,22 @@ test("a lease is renewed when a third of its time has gone", async () => {
 test("a lease that nobody renews is in jeopardy, then lost", async () => {
   const client = new Fixture();
   const lease = await client.lease("10s");
-  client.world.pass(5_001);
+  client.platform.pass(5_001);
   assert.equal(lease.state, "jeopardy");
-  client.world.pass(4_998);
+  client.platform.pass(4_998);
   assert.equal(lease.signal.aborted, false);
-  client.world.pass(1);
+  client.platform.pass(1);
   assert.ok(lease.signal.reason instanceof LeaseLostError);
   assert.deepEqual(client.states, ["jeopardy", "lost"]);
-  assert.equal(client.world.timerCount, 0);
+  assert.equal(client.platform.timerCount, 0);
 });
 
 test("a late renewal makes a lease safe again", async () => {
   const client = new Fixture();
   const lease = await client.lease("10s");
-  client.world.pass(6_000);
+  client.platform.pass(6_000);
   client.streams.at(-1)!.answer(lease.id, 10);
-  client.world.turn();
+  client.platform.turn();
   assert.equal(lease.state, "safe");
   assert.deepEqual(client.states, ["jeopardy", "safe"]);
 });
@@ -105,7 +105,7 @@ test("a late renewal makes a lease safe again", async () => {
 test("a member that does not answer a renewal is left for another", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
-  client.world.pass(4_600);
+  client.platform.pass(4_600);
   assert.deepEqual(
     client.streams.map(({ sent, end }) => [sent, end]),
     [
@@ -118,16 +118,16 @@ test("a member that does not answer a renewal is left for another", async () => 
 test("a busy member is asked for some leases at a time, and each lives from when it was asked for", async () => {
   const client = new Fixture();
   const leases = await Promise.all(Array.from({ length: 100 }, () => client.lease("9s")));
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   const [stream] = client.streams;
   assert.equal(stream!.sent.length, 64);
-  client.world.pass(1_000);
+  client.platform.pass(1_000);
   for (const { id } of leases) stream!.answer(id, 9);
   assert.equal(leases[63]!.remainingMs, 8_000);
   assert.equal(leases[64]!.remainingMs, 9_000);
   assert.equal(stream!.sent.length, 100);
   // One that is closed makes room for the next.
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   const sent = stream!.sent.length;
   await leases[0]!.close();
   assert.equal(stream!.sent.length, sent + 1);
@@ -136,28 +136,28 @@ test("a busy member is asked for some leases at a time, and each lives from when
 test("renewals wait where they are while there is no member", async () => {
   const client = new Fixture();
   await client.lease("9s");
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   client.streams[0]!.endpoint = "";
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   assert.equal(client.streams.length, 1);
 });
 
 test("when the stream ends, what was not answered is asked again on the next", async () => {
   const client = new Fixture();
   const [a, b] = [await client.lease("9s"), await client.lease("9s")];
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   client.streams[0]!.answer(a.id, 9);
   client.streams[0]!.handler.ended(new StoreError("etcdserver: no leader", { code: "UNAVAILABLE" }));
-  client.world.pass(100);
+  client.platform.pass(100);
   assert.deepEqual(client.streams[1]!.sent, [b.id]);
 });
 
 test("a lease that the user may not renew does not keep the others from it", async () => {
   const client = new Fixture();
   const [a, b] = [await client.lease("9s"), await client.lease("9s")];
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   client.streams[0]!.handler.ended(new StoreError("etcdserver: permission denied", { code: "PERMISSION_DENIED" }));
-  client.world.pass(100);
+  client.platform.pass(100);
   assert.match(String(a.signal.reason), /permission denied/);
   assert.deepEqual(client.streams[1]!.sent, [b.id]);
 });
@@ -165,10 +165,10 @@ test("a lease that the user may not renew does not keep the others from it", asy
 test("there is one stream at a time, also when a lease that is refused makes room for another", async () => {
   const client = new Fixture();
   await Promise.all(Array.from({ length: 100 }, () => client.lease("9s")));
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   client.streams[0]!.handler.ended(new StoreError("etcdserver: permission denied", { code: "PERMISSION_DENIED" }));
   assert.equal(client.streams.length, 1);
-  client.world.pass(100);
+  client.platform.pass(100);
   assert.deepEqual(
     client.streams.map(({ sent }) => sent.length),
     [64, 64],
@@ -178,7 +178,7 @@ test("there is one stream at a time, also when a lease that is refused makes roo
 test("a lease that the store has ended is lost at once", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
-  client.world.pass(3_000);
+  client.platform.pass(3_000);
   client.streams[0]!.answer(lease.id, 0);
   assert.equal(lease.state, "lost");
   assert.equal(lease.signal.aborted, true);
@@ -197,7 +197,7 @@ test("after a pause, whoever looks at a lease sees that it is lost before any ti
     signal.addEventListener("abort", () => {
       isTold = true;
     });
-    client.world.nowMs += 10_000;
+    client.platform.nowMs += 10_000;
     assert.equal(look(lease), true);
     assert.equal(isTold, true);
     assert.throws(() => signal.throwIfAborted(), LeaseLostError);
@@ -207,8 +207,8 @@ test("after a pause, whoever looks at a lease sees that it is lost before any ti
 test("an answer that waited through a pause does not bring a lease back", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
-  client.world.pass(3_000);
-  client.world.nowMs += 9_000;
+  client.platform.pass(3_000);
+  client.platform.nowMs += 9_000;
   client.streams[0]!.answer(lease.id, 9);
   assert.equal(lease.signal.aborted, true);
 });
@@ -218,7 +218,7 @@ test("a lease has the time that the store grants, whatever was asked for", async
   client.answer = (_path, { ID }) => ({ ID, TTL: 3 });
   const lease = await client.lease("1s");
   assert.equal(lease.ttlMs, 3_000);
-  client.world.pass(1_000);
+  client.platform.pass(1_000);
   client.streams[0]!.answer(lease.id, 6);
   assert.equal(lease.ttlMs, 6_000);
 });
@@ -236,7 +236,7 @@ test("a grant whose answer was lost is the lease that a second attempt finds", a
 test("a lease that was granted after a long search for members is replaced by a fresh one", async () => {
   const client = new Fixture();
   client.answer = (path, request) => {
-    if (client.calls.length === 1) client.world.nowMs += 8_000;
+    if (client.calls.length === 1) client.platform.nowMs += 8_000;
     return path.includes("Grant") ? request : {};
   };
   const lease = await client.lease("9s");
@@ -254,7 +254,7 @@ test("a closed lease is revoked once, aborts its signal and leaves no timer", as
   assert.equal(lease.signal.aborted, true);
   assert.equal(lease.state, "lost");
   assert.equal(client.calls.filter(({ path }) => path.includes("Revoke")).length, 1);
-  assert.equal(client.world.timerCount, 0);
+  assert.equal(client.platform.timerCount, 0);
 });
 
 test("closing a lease is no error if no member can be asked, or if the lease is gone", async () => {

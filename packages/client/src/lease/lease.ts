@@ -15,7 +15,7 @@ import { repeatable } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError, LeaseLostError, NotFoundError, StoreError } from "../errors.ts";
 import { atCaller, type CallOptions, type Duration, durationMs, limitsOf } from "../keys/options.ts";
-import type { KeptLease } from "./lease-keepalive.ts";
+import type { RenewableLease } from "./lease-keepalive.ts";
 
 /**
  * "safe": renewed as planned. "jeopardy": a renewal is overdue, and the lease may still be saved: begin nothing that cannot be
@@ -39,13 +39,13 @@ export interface LeaseOptions extends CallOptions {
 }
 
 /** Members that are only busy should not be left. */
-const SHORTEST_PATIENCE_MS = 500;
+const RENEWAL_TIMEOUT_MIN_MS = 500;
 
 /** Keys written with a lease end with it. It is renewed until it is closed. Made by `store.lease`. */
-export class Lease implements KeptLease {
+export class Lease implements RenewableLease {
   readonly id: bigint;
   /** The keys in the store that this lease has in lines for locks and the like, a character for each byte. @internal */
-  readonly keysInLines: Set<string> = new Set();
+  readonly waitQueueKeys: Set<string> = new Set();
   readonly #core: ClientCore;
   readonly #controller: AbortController = new AbortController();
   readonly #delayMs: number;
@@ -55,21 +55,21 @@ export class Lease implements KeptLease {
   #expiresMs = 0;
   #renewMs = 0;
   #timer: Timer | null = null;
-  #told: LeaseState = "safe";
+  #notifiedState: LeaseState = "safe";
   #isOver = false;
   #closing: Promise<void> | null = null;
 
   /** @internal */
-  constructor(core: ClientCore, id: bigint, ttlSeconds: number, askedMs: number, options: LeaseOptions) {
+  constructor(core: ClientCore, id: bigint, ttlSeconds: number, requestedMs: number, options: LeaseOptions) {
     this.#core = core;
     this.id = id;
     this.#delayMs = options.delayMs ?? 0;
     this.#onState = options.onState;
     this.#onRenewed = options.onRenewed;
     this.#ttlMs = this.#trusted(ttlSeconds);
-    timely(this.#controller.signal, () => this.#checkTime());
+    checkOnRead(this.#controller.signal, () => this.#checkTime());
     core.leases.add(this);
-    this.renewed(ttlSeconds, askedMs);
+    this.renewed(ttlSeconds, requestedMs);
   }
 
   /** Aborts when the lease is lost, with a LeaseLostError as its reason, or closed. Hand it to whatever must not go on without. */
@@ -131,20 +131,20 @@ export class Lease implements KeptLease {
   // Called by the keeper.
 
   /** @internal */
-  get patienceMs(): number {
-    return Math.max(SHORTEST_PATIENCE_MS, this.#ttlMs / 6);
+  get renewalTimeoutMs(): number {
+    return Math.max(RENEWAL_TIMEOUT_MIN_MS, this.#ttlMs / 6);
   }
 
   /** @internal */
-  renewed(ttlSeconds: number, askedMs: number): void {
+  renewed(ttlSeconds: number, requestedMs: number): void {
     if (this.#isOver) return;
     if (ttlSeconds <= 0) {
       this.#lose("the store has ended it");
       return;
     }
     this.#ttlMs = this.#trusted(ttlSeconds);
-    this.#expiresMs = askedMs + this.#ttlMs;
-    this.#renewMs = askedMs + this.#ttlMs / 3;
+    this.#expiresMs = requestedMs + this.#ttlMs;
+    this.#renewMs = requestedMs + this.#ttlMs / 3;
     this.#plan();
     this.#onRenewed?.(ttlSeconds);
   }
@@ -160,7 +160,7 @@ export class Lease implements KeptLease {
   }
 
   #nowMs(): number {
-    return this.#core.cluster.world.clock.monotonicMs();
+    return this.#core.cluster.platform.clock.monotonicMs();
   }
 
   /** How long the client relies on a lease that the store has granted for `ttlSeconds`. */
@@ -173,16 +173,16 @@ export class Lease implements KeptLease {
     this.#checkTime();
     if (this.#isOver) return;
     const { state } = this;
-    this.#tell(state);
+    this.#notify(state);
     const nextMs = Math.min(this.#renewMs, state === "safe" ? this.#expiresMs - this.#ttlMs / 2 + 1 : this.#expiresMs);
     this.#timer?.cancel();
-    this.#timer = this.#core.cluster.world.timers.after(Math.max(0, nextMs - this.#nowMs()), () => this.#due());
+    this.#timer = this.#core.cluster.platform.timers.after(Math.max(0, nextMs - this.#nowMs()), () => this.#due());
   }
 
   #due(): void {
     const nowMs = this.#nowMs();
     if (nowMs >= this.#renewMs && nowMs < this.#expiresMs) {
-      this.#renewMs = nowMs + this.patienceMs;
+      this.#renewMs = nowMs + this.renewalTimeoutMs;
       this.#core.leases.renew(this);
     }
     this.#plan();
@@ -202,15 +202,15 @@ export class Lease implements KeptLease {
     this.#timer?.cancel();
     this.#core.leases.remove(this);
     this.#controller.abort(reason);
-    if (reason instanceof LeaseLostError) this.#tell("lost");
+    if (reason instanceof LeaseLostError) this.#notify("lost");
   }
 
   /** In a turn of its own, so that nothing here depends on what the program does then. */
-  #tell(state: LeaseState): void {
-    if (this.#told === state) return;
-    this.#told = state;
+  #notify(state: LeaseState): void {
+    if (this.#notifiedState === state) return;
+    this.#notifiedState = state;
     const onState = this.#onState;
-    if (onState !== undefined) this.#core.cluster.world.timers.nextTurn(() => onState(state));
+    if (onState !== undefined) this.#core.cluster.platform.timers.nextTurn(() => onState(state));
   }
 }
 
@@ -224,10 +224,10 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
     const text = `ttl is ${JSON.stringify(options.ttl)}: a lease lives for a second at least (numbers are milliseconds)`;
     throw new RangeError(text);
   }
-  const { clock } = core.cluster.world;
+  const { clock } = core.cluster.platform;
   for (let attempts = 1; ; attempts++) {
-    const askedMs = clock.monotonicMs();
-    const lease = await grantOnce(core, askedMs, ttlMs, options);
+    const requestedMs = clock.monotonicMs();
+    const lease = await grantOnce(core, requestedMs, ttlMs, options);
     // If members had to be searched for, it is not known how much of its time has gone. A new one takes a moment.
     if (lease.state === "safe" || attempts === ATTEMPTS) return lease;
     lease.close().catch(() => {});
@@ -236,8 +236,8 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
 
 const ATTEMPTS = 3;
 
-async function grantOnce(core: ClientCore, askedMs: number, ttlMs: number, options: LeaseOptions): Promise<Lease> {
-  const { random } = core.cluster.world;
+async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, options: LeaseOptions): Promise<Lease> {
+  const { random } = core.cluster.platform;
   // An id of our own lets the grant be repeated when its answer is lost. It has 63 bits and is not 0.
   const id = (BigInt(random.below(2 ** 31)) << 32n) | BigInt(1 + random.below(2 ** 32 - 1));
   const ttlSeconds = Math.ceil((ttlMs + (options.delayMs ?? 0)) / 1000);
@@ -248,7 +248,7 @@ async function grantOnce(core: ClientCore, askedMs: number, ttlMs: number, optio
     // The lease exists if an attempt whose answer was lost has made it. Its first renewal tells whether it was granted more time.
     if (!(error instanceof StoreError && error.code === "FAILED_PRECONDITION")) throw atCaller(error, [options.signal]);
   }
-  return new Lease(core, id, granted, askedMs, options);
+  return new Lease(core, id, granted, requestedMs, options);
 }
 
 /**
@@ -257,7 +257,7 @@ async function grantOnce(core: ClientCore, askedMs: number, ttlMs: number, optio
  * A process that was paused for longer than its lease lives runs the callbacks of its sockets first when it wakes, and its timers
  * after that. So the timer that aborts the signal may come too late for a callback that asks `signal.aborted` before it goes on.
  */
-export function timely(signal: AbortSignal, check: () => void): AbortSignal {
+export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal {
   return Object.defineProperties(signal, {
     aborted: {
       get(): boolean {

@@ -14,7 +14,7 @@ import {
   selected,
   selectRequest,
 } from "../txn/operation.ts";
-import { Selection } from "./range-reader.ts";
+import { RangeReader } from "./range-reader.ts";
 
 export interface ListOptions extends ReadOptions {
   /** The most keys of a page, which has fewer if their values are large. Default: 1000. */
@@ -46,13 +46,13 @@ export async function* listPages<Value>(
   const { pageSize = PAGE_SIZE, revision = 0, keysOnly = false } = options;
   wholeNumber(pageSize, "pageSize", 1);
   wholeNumber(revision, "revision");
-  const selection = new Selection(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
+  const reader = new RangeReader(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
   let page: Entry<Value>[] = [];
   let pageBytes = 0;
   try {
     do {
-      const kvs: readonly KeyValue[] = await selection.next();
-      const readRevision = selection.revision;
+      const kvs: readonly KeyValue[] = await reader.next();
+      const readRevision = reader.revision;
       for (const kv of kvs) {
         if (page.length >= pageSize || pageBytes >= PAGE_BYTES) {
           yield Object.assign(page, { readRevision });
@@ -62,12 +62,12 @@ export async function* listPages<Value>(
         page.push(new Entry(space, codec, kv, readRevision));
         pageBytes += kv.key.length + kv.value.length;
       }
-    } while (!selection.isAtEnd);
-    yield Object.assign(page, { readRevision: selection.revision });
+    } while (!reader.isAtEnd);
+    yield Object.assign(page, { readRevision: reader.revision });
   } catch (error) {
     throw atCaller(error, [options.signal]);
   } finally {
-    selection.close();
+    reader.close();
   }
 }
 
@@ -108,16 +108,16 @@ export async function readAll<Value>(
     }
   }
   // One answer with everything would cost the member as much memory again, for every caller.
-  const selection = new Selection(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
+  const reader = new RangeReader(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
   const kvs: KeyValue[] = [];
   try {
-    while (!selection.isAtEnd) for (const kv of await selection.next()) kvs.push(kv);
+    while (!reader.isAtEnd) for (const kv of await reader.next()) kvs.push(kv);
   } catch (error) {
     throw atCaller(error, [options.signal]);
   } finally {
-    selection.close();
+    reader.close();
   }
-  return selected(space, codec, kvs, selection.revision, kvs.length);
+  return selected(space, codec, kvs, reader.revision, kvs.length);
 }
 
 /** Whether the member has to choose or to sort, which it can only do in one answer. */

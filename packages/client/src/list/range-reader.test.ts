@@ -6,7 +6,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
 import { prefixRange } from "../keys/key-space.ts";
-import { Selection } from "./range-reader.ts";
+import { RangeReader } from "./range-reader.ts";
 
 const ALL = Array.from({ length: 1000 }, (_, i) => String(i).padStart(4, "0"));
 const REVISION = 9;
@@ -14,7 +14,7 @@ const HEADER = { revision: REVISION, clusterId: 7n, raftTerm: 2 };
 
 /** A member with the keys 0000 to 0999, whose streams send what the test lets them. */
 class FakeMember {
-  readonly world = new ManualPlatform();
+  readonly platform = new ManualPlatform();
   readonly streams: FakeStream[] = [];
   readonly reads: number[] = [];
   raftTerm = 2;
@@ -22,10 +22,10 @@ class FakeMember {
   refusal: StoreError | null = null;
 
   get cluster(): Cluster {
-    const { world } = this;
+    const { platform } = this;
     const random = new SeededRandom(1);
     return {
-      world: { clock: world, timers: world, random },
+      world: { clock: platform, timers: platform, random },
       timeoutMs: 10_000,
       call: async (_method: object, request: RangeRequest) => {
         const { refusal } = this;
@@ -96,14 +96,14 @@ function from(key: Uint8Array): KeyValue[] {
   }));
 }
 
-function select(member: FakeMember, serializable = false): Selection {
-  return new Selection(member.cluster, prefixRange(Buffer.alloc(0)), { revision: 0, keysOnly: false, serializable });
+function select(member: FakeMember, serializable = false): RangeReader {
+  return new RangeReader(member.cluster, prefixRange(Buffer.alloc(0)), { revision: 0, keysOnly: false, serializable });
 }
 
 /** Lets promises go on, and the fake's time with them. */
 async function settle(member: FakeMember): Promise<void> {
   for (let i = 0; i < 20; i++) await null;
-  member.world.pass(100);
+  member.platform.pass(100);
   for (let i = 0; i < 20; i++) await null;
 }
 
@@ -113,13 +113,13 @@ function names(kvs: readonly KeyValue[]): string[] {
 
 test("a list goes on after the last key when its stream breaks", async () => {
   const member = new FakeMember();
-  const selection = select(member);
-  const seen = names(await selection.next());
-  const second = selection.next();
+  const reader = select(member);
+  const seen = names(await reader.next());
+  const second = reader.next();
   await settle(member);
   member.streams[0]!.tell(50);
   seen.push(...names(await second));
-  const third = selection.next();
+  const third = reader.next();
   await settle(member);
   member.streams[0]!.end(new UnavailableError("gone", { code: "UNAVAILABLE", retryable: true }));
   await settle(member);
@@ -127,18 +127,18 @@ test("a list goes on after the last key when its stream breaks", async () => {
   member.streams[1]!.tell(1000);
   seen.push(...names(await third));
   assert.deepEqual(seen, ALL);
-  assert.equal(selection.isAtEnd, true);
+  assert.equal(reader.isAtEnd, true);
 });
 
 test("a member that cannot stream is asked for portion after portion", async () => {
   const member = new FakeMember();
-  const selection = select(member);
-  const seen = names(await selection.next());
-  const second = selection.next();
+  const reader = select(member);
+  const seen = names(await reader.next());
+  const second = reader.next();
   await settle(member);
   member.streams[0]!.end(new StoreError("unknown method RangeStream", { code: "UNIMPLEMENTED" }));
   seen.push(...names(await second));
-  while (!selection.isAtEnd) seen.push(...names(await selection.next()));
+  while (!reader.isAtEnd) seen.push(...names(await reader.next()));
   assert.deepEqual(seen, ALL);
   assert.deepEqual(member.reads, [100, 200, 400, 300]);
   assert.equal(member.streams.length, 1);
@@ -146,10 +146,10 @@ test("a member that cannot stream is asked for portion after portion", async () 
 
 test("a serializable list waits for a member that is behind the first", async () => {
   const member = new FakeMember();
-  const selection = select(member, true);
-  await selection.next();
+  const reader = select(member, true);
+  await reader.next();
   member.refusal = new StoreError("required revision is a future revision", { code: "OUT_OF_RANGE" });
-  const second = selection.next();
+  const second = reader.next();
   await settle(member);
   assert.equal((await second).length, 200);
   assert.equal(member.streams.length, 0);
@@ -159,9 +159,9 @@ test("a list does not go on in a store that has taken the place of the first", a
   for (const isStreamed of [false, true]) {
     const member = new FakeMember();
     member.raftTerm = 3;
-    const selection = select(member);
-    await selection.next();
-    const second = assert.rejects(selection.next(), CompactedError);
+    const reader = select(member);
+    await reader.next();
+    const second = assert.rejects(reader.next(), CompactedError);
     await settle(member);
     member.raftTerm = 2;
     if (isStreamed) member.streams[0]!.tell(1000);
@@ -172,9 +172,9 @@ test("a list does not go on in a store that has taken the place of the first", a
 
 test("a slow reader makes the member pause", async () => {
   const member = new FakeMember();
-  const selection = select(member);
-  await selection.next();
-  const second = selection.next();
+  const reader = select(member);
+  await reader.next();
+  const second = reader.next();
   await settle(member);
   const stream = member.streams[0]!;
   stream.tell(1);
@@ -183,19 +183,19 @@ test("a slow reader makes the member pause", async () => {
   assert.equal(stream.isPaused, false);
   stream.tell(1, 600_000);
   assert.equal(stream.isPaused, true);
-  await selection.next();
+  await reader.next();
   assert.equal(stream.isPaused, false);
-  selection.close();
+  reader.close();
   assert.equal(stream.isCancelled, true);
 });
 
 test("a stream that falls silent ends the list when its time is up", async () => {
   const member = new FakeMember();
-  const selection = select(member);
-  await selection.next();
-  const second = assert.rejects(selection.next(), TimeoutError);
+  const reader = select(member);
+  await reader.next();
+  const second = assert.rejects(reader.next(), TimeoutError);
   await settle(member);
-  member.world.pass(10_000);
+  member.platform.pass(10_000);
   await second;
   assert.equal(member.streams[0]!.isCancelled, true);
 });

@@ -22,7 +22,7 @@ import type { ByteRange } from "../keys/key-space.ts";
 import { Deadline, type ReadOptions, readLimitsOf } from "../keys/options.ts";
 import { isBefore, isOtherCluster } from "../watch/subscription.ts";
 
-export interface PortionOptions extends ReadOptions {
+export interface RangeReaderOptions extends ReadOptions {
   /** 0: the store's revision when the first portion is read. */
   readonly revision: number;
   readonly keysOnly: boolean;
@@ -30,13 +30,13 @@ export interface PortionOptions extends ReadOptions {
 
 const FIRST_LIMIT = 100;
 /** Plain reads are made such that their answers are about as large. */
-const PORTION_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 /** The pause before the next attempt after a member was lost. */
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 
-export class Selection {
+export class RangeReader {
   readonly #cluster: Cluster;
-  readonly #options: PortionOptions;
+  readonly #options: RangeReaderOptions;
   readonly #limits: CallLimits;
   readonly #rangeEnd: Uint8Array;
   /** The first key that was not read yet. */
@@ -51,7 +51,7 @@ export class Selection {
   revision: number;
   isAtEnd = false;
 
-  constructor(cluster: Cluster, { key, rangeEnd }: ByteRange, options: PortionOptions, defaults?: Bound) {
+  constructor(cluster: Cluster, { key, rangeEnd }: ByteRange, options: RangeReaderOptions, defaults?: Bound) {
     this.#cluster = cluster;
     this.#options = options;
     this.#limits = readLimitsOf(options, defaults);
@@ -95,8 +95,8 @@ export class Selection {
     this.#isBegun = true;
     let sizeBytes = 0;
     for (const kv of kvs) sizeBytes += kv.key.length + kv.value.length;
-    if (sizeBytes < PORTION_BYTES / 2) this.#limit *= 2;
-    else if (sizeBytes > PORTION_BYTES * 2) this.#limit = Math.max(1, this.#limit >> 1);
+    if (sizeBytes < CHUNK_BYTES / 2) this.#limit *= 2;
+    else if (sizeBytes > CHUNK_BYTES * 2) this.#limit = Math.max(1, this.#limit >> 1);
     return this.#passed(kvs, !more);
   }
 
@@ -145,7 +145,7 @@ export class Selection {
     // The member that answers a serializable read may be behind the one that answered the first.
     const isBehind = this.#isBegun && error.code === "OUT_OF_RANGE";
     if (wasStreaming && error.code === "UNIMPLEMENTED") this.#canStream = false;
-    else if (isBroken || isBehind) await deadline.pause(AGAIN_MS, () => error);
+    else if (isBroken || isBehind) await deadline.pause(RETRY_MS, () => error);
     else throw error;
   }
 
@@ -194,7 +194,7 @@ class RangeStream {
    */
   async next(limits: CallLimits): Promise<StreamedKeys> {
     if (this.#waiting.length === 0 && this.#error === null) {
-      this.#news = new Wait(this.#cluster.world.timers, limits, () => "no member has sent the next keys in time");
+      this.#news = new Wait(this.#cluster.platform.timers, limits, () => "no member has sent the next keys in time");
       await this.#news.promise;
     }
     const next = this.#waiting.shift();

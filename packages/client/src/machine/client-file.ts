@@ -144,9 +144,9 @@ export class ClientFileSource {
 
   /**
    * For a new connection: what is `given`, and the rest from the file as it is now. Throws {@link UnusableClientFile} if its certificate is
-   * needed and has ended, unless the caller `takesEnded`.
+   * needed and has ended, unless the caller `allowsExpired`.
    */
-  tls(given: TlsOptions = {}, takesEnded = false): TlsOptions {
+  tls(given: TlsOptions = {}, allowsExpired = false): TlsOptions {
     try {
       // A pipe can be read only once.
       if (this.path !== null && statSync(this.path).isFile()) this.#file = decodeClientFile(readFileSync(this.path));
@@ -156,7 +156,7 @@ export class ClientFileSource {
     const { ca, cert, key } = pemsOf(this.#file);
     const trusting = { ...given, ca: given.ca ?? ca };
     if (given.cert !== undefined || given.key !== undefined) return trusting;
-    if (takesEnded || Date.parse(this.#file.certificate.validTo) >= realWallMs()) return { ...trusting, cert, key };
+    if (allowsExpired || Date.parse(this.#file.certificate.validTo) >= realWallMs()) return { ...trusting, cert, key };
     const advice = 'on the machine of a member, "quorate cluster certificates --renew FILE" renews it';
     throw new UnusableClientFile(`${this.#name} has ended on ${dayOf(this.#file)}: ${advice}`);
   }

@@ -7,13 +7,13 @@ import { Duplex } from "node:stream";
 import type { ClientPlatform } from "../cluster/client-platform.ts";
 import type { Endpoint } from "../cluster/endpoints.ts";
 import { REAL_TIMERS } from "./real-timers.ts";
-import { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
+import { TlsDialer, type TlsOptions, type TlsSource } from "./tls.ts";
 
-export { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
+export { TlsDialer, type TlsOptions, type TlsSource } from "./tls.ts";
 
 /** Throws TypeError if `tls` cannot be used. `program` is the name that `quorate top` shows. */
-export function machineWorld(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientPlatform {
-  const secure = new TlsDialler(tls ?? {});
+export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientPlatform {
+  const secure = new TlsDialer(tls ?? {});
   // Mistakes are told at once, not as a member that cannot be reached.
   if (tls !== undefined) secure.read();
   return {
@@ -48,10 +48,10 @@ const PROGRAM_LENGTH_MAX = 80;
 
 /** The script's file, and where that says little, the folder of its project too: "billing/index.js". */
 export function scriptNameOf(path: string | undefined): string {
-  const [file = "", ...folders] = (path ?? "").split(/[/\\]/).reverse();
+  const [file = "", ...directories] = (path ?? "").split(/[/\\]/).reverse();
   if (file === "") return "node";
   if (!/^(index|main|app|server|cli)\.\w+$/.test(file)) return file;
-  const project = folders.find((folder) => !/^(dist|build|out|src|lib|bin|)$/.test(folder));
+  const project = directories.find((directory) => !/^(dist|build|out|src|lib|bin|)$/.test(directory));
   return project === undefined ? file : `${project}/${file}`;
 }
 
@@ -68,14 +68,14 @@ const LONGEST_DELAY_MS: number = 2_147_483_647;
 /** How long each address of a name may take to answer before the next is tried. Node's 250 ms are too short for other continents. */
 const ADDRESS_MS = 1_000;
 
-function dial({ host, port, path, isSecure }: Endpoint, secure: TlsDialler): Duplex {
+function dial({ host, port, path, isSecure }: Endpoint, secure: TlsDialer): Duplex {
   const to: NetConnectOpts =
     path === null ? { host, port, noDelay: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS } : { path };
   return isSecure ? secure.connect(to, host, ["h2"]) : connectTcp(to);
 }
 
 /** Counts what the process has to go on for. */
-export interface Occupation {
+export interface EventLoopRefs {
   begin(): void;
   end(): void;
 }
@@ -84,12 +84,15 @@ export interface Occupation {
  * A machine on which a program ends by itself when it has nothing left to do, though its client was not closed: sockets and timers
  * do not keep the process, only calls, watches and leases do.
  */
-export function idleMachine(tls: TlsOptions): { readonly world: ClientPlatform; readonly occupation: Occupation } {
-  const machine = machineWorld(tls);
+export function unrefPlatform(tls: TlsOptions): {
+  readonly platform: ClientPlatform;
+  readonly eventLoopRefs: EventLoopRefs;
+} {
+  const machine = nodePlatform(tls);
   const keepsProcess = REAL_TIMERS.setInterval(() => {}, LONGEST_DELAY_MS).unref();
   let count = 0;
   return {
-    world: {
+    platform: {
       ...machine,
       timers: {
         ...machine.timers,
@@ -104,7 +107,7 @@ export function idleMachine(tls: TlsOptions): { readonly world: ClientPlatform; 
         return socket;
       },
     },
-    occupation: {
+    eventLoopRefs: {
       begin() {
         if (count++ === 0) keepsProcess.ref();
       },

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { machineWorld, scriptNameOf } from "./node-platform.ts";
+import { nodePlatform, scriptNameOf } from "./node-platform.ts";
 
 test("a program is named after its script, and after its project if the script's name says nothing", () => {
   const paths = ["/srv/jobs/report.js", "/srv/billing/dist/index.js", "C:\\shop\\main.mjs", "/app.js", undefined];
@@ -8,6 +8,6 @@ test("a program is named after its script, and after its project if the script's
 });
 
 test("a name that a header cannot carry is made fit", () => {
-  assert.equal(machineWorld(undefined, " zähler\n ").program, "z?hler?");
-  assert.equal(machineWorld(undefined, "x".repeat(10_000)).program!.length, 80);
+  assert.equal(nodePlatform(undefined, " zähler\n ").program, "z?hler?");
+  assert.equal(nodePlatform(undefined, "x".repeat(10_000)).program!.length, 80);
 });

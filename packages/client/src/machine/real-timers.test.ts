@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import timers from "node:timers";
-import { machineWorld } from "./node-platform.ts";
+import { nodePlatform } from "./node-platform.ts";
 
 /** What tools for tests replace, and their own functions in its place: nothing fires, and time stands still. */
 const REPLACED = ["setTimeout", "clearTimeout", "setInterval", "setImmediate"] as const;
@@ -26,7 +26,7 @@ after(() => {
 test("a client's time passes while a test's stands still, whether the client was loaded before or after that", async () => {
   const later = (await import(`${import.meta.resolve("./real-timers.ts")}?later`)) as typeof import("./real-timers.ts");
   await new Promise<void>((resolve) => later.REAL_TIMERS.setImmediate(resolve));
-  const { clock, timers } = machineWorld();
+  const { clock, timers } = nodePlatform();
   const beganMs = clock.monotonicMs();
   await new Promise<void>((resolve) => timers.nextTurn(resolve));
   const cancelled = timers.after(0, () => assert.fail("it was cancelled"));

@@ -19,7 +19,7 @@ import { without } from "../../../../tests/harness/programs.ts";
 import { CertificateMaker } from "../../../server/src/testing/certificates.ts";
 import { authStatus, put } from "../cluster/rpc-methods.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
-import { machineWorld, type TlsOptions } from "./node-platform.ts";
+import { nodePlatform, type TlsOptions } from "./node-platform.ts";
 
 describe("TLS", { skip: without("openssl") }, () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-client-tls-"));
@@ -42,7 +42,7 @@ describe("TLS", { skip: without("openssl") }, () => {
 
   /** A member that accepts puts, and its port. */
   async function member(certificate: string, options: ServerOptions = {}): Promise<number> {
-    const { clock, timers } = machineWorld();
+    const { clock, timers } = nodePlatform();
     const answer = put.response.encode({ header: { revision: 2 } });
     const accepts: Method = { kind: "unary", handle: (call) => call.respond(answer, 0, answer.length) };
     const methods = new Map([authStatus, put].map(({ path }) => [path, accepts]));
@@ -144,13 +144,13 @@ describe("TLS", { skip: without("openssl") }, () => {
     const port = await member("member");
     const path = join(directory, "renewed.crt");
     writeFileSync(path, file("ca.crt"));
-    const world = machineWorld({ ca: path });
+    const platform = nodePlatform({ ca: path });
     writeFileSync(path, file("other.crt"));
     const [endpoint] = [{ url: "", isSecure: true, host: "127.0.0.1", port, path: null }];
-    const error = await new Promise<Error>((resolve) => world.dial(endpoint).once("error", resolve));
+    const error = await new Promise<Error>((resolve) => platform.dial(endpoint).once("error", resolve));
     assert.equal((error as NodeJS.ErrnoException).code, "UNABLE_TO_VERIFY_LEAF_SIGNATURE");
     rmSync(path);
-    const missing = await new Promise<Error>((resolve) => world.dial(endpoint).once("error", resolve));
+    const missing = await new Promise<Error>((resolve) => platform.dial(endpoint).once("error", resolve));
     assert.match(missing.message, /tls\.ca cannot be read/);
   });
 

@@ -40,7 +40,7 @@ export interface TlsOptions {
 export type TlsSource = TlsOptions | (() => TlsOptions);
 
 /** Opens TLS connections with the same options. */
-export class TlsDialler {
+export class TlsDialer {
   readonly #source: TlsSource;
   /** As they were last read. */
   #options: TlsOptions = {};

@@ -16,11 +16,11 @@ import {
   endLease,
   leaseFor,
   type SharedLeaseOptions,
-  steadily,
-  uniqueText,
+  uniqueId,
   untilChanged,
   type WaitOptions,
-  withPatience,
+  withRetries,
+  withWaitLimits,
 } from "./timeouts-and-retries.ts";
 
 /**
@@ -67,7 +67,7 @@ export class Barrier {
       holder = entry;
     };
     const wait = (signal: AbortSignal): Promise<void> => untilDeleted(this.#store, this.#name, signal, seen);
-    return withPatience(this.#store, options, [], wait, () => (holder === null ? "" : `: ${heldBy(holder)}`));
+    return withWaitLimits(this.#store, options, [], wait, () => (holder === null ? "" : `: ${heldBy(holder)}`));
   }
 }
 
@@ -104,7 +104,7 @@ export class DoubleBarrier {
     this.#store = store;
     this.#name = name;
     this.#options = options;
-    this.#key = `${name}/waiters/${uniqueText(store)}`;
+    this.#key = `${name}/waiters/${uniqueId(store)}`;
   }
 
   /**
@@ -117,7 +117,7 @@ export class DoubleBarrier {
     const lease = await leaseFor(this.#store, this.#options, options);
     this.#lease = lease;
     try {
-      await withPatience(this.#store, options, [lease.signal], (signal) => this.#enter(lease, signal));
+      await withWaitLimits(this.#store, options, [lease.signal], (signal) => this.#enter(lease, signal));
     } catch (error) {
       // Nobody who gives up should have to wait for a store that does not answer.
       this.close().catch(() => {});
@@ -128,7 +128,7 @@ export class DoubleBarrier {
   async #enter(lease: Lease, signal: AbortSignal): Promise<void> {
     const { count } = this.#options;
     const enter = this.#store.txn().then(put(this.#key, "", { lease }), this.#waiters);
-    const { results } = await steadily(this.#store, signal, () => enter.commit({ signal }));
+    const { results } = await withRetries(this.#store, signal, () => enter.commit({ signal }));
     const waiters = results[1];
     const own = waiters.find(({ key }) => key === this.#key)!;
     const before = waiters.indexOf(own);
@@ -138,12 +138,12 @@ export class DoubleBarrier {
     }
     const ready = `${this.#name}/ready`;
     if (before === count - 1) {
-      await steadily(this.#store, signal, () => this.#store.put(ready, "", { signal }));
+      await withRetries(this.#store, signal, () => this.#store.put(ready, "", { signal }));
       return;
     }
     for (let from = own.createRevision + 1; ; ) {
       if (await untilChanged(this.#store, { key: ready }, from, signal, "put")) return;
-      const { revision, readRevision } = await steadily(this.#store, signal, () =>
+      const { revision, readRevision } = await withRetries(this.#store, signal, () =>
         this.#store.get(ready, upToDate({ signal })),
       );
       if (revision > own.createRevision) return;
@@ -155,7 +155,7 @@ export class DoubleBarrier {
   async leave(options: WaitOptions = {}): Promise<void> {
     if (this.#lease === null)
       throw new ConflictError("this process is not in the barrier", { code: "FAILED_PRECONDITION" });
-    await withPatience(this.#store, options, [], (signal) => this.#leave(signal));
+    await withWaitLimits(this.#store, options, [], (signal) => this.#leave(signal));
     await this.close();
   }
 
@@ -168,15 +168,15 @@ export class DoubleBarrier {
     const look = store.txn().then(this.#waiters);
     const end = store.txn().then(remove(`${this.#name}/ready`), remove(this.#key));
     for (;;) {
-      const { results } = await steadily(store, signal, () => look.commit({ signal }));
+      const { results } = await withRetries(store, signal, () => look.commit({ signal }));
       const waiters = results[0];
       if (waiters.length === 0) return;
       const first = waiters[0]!;
       const last = waiters.at(-1)!;
       if (first.key !== this.#key) {
-        await steadily(store, signal, () => store.delete(this.#key, { signal }));
+        await withRetries(store, signal, () => store.delete(this.#key, { signal }));
         await untilDeleted(store, first.key, signal);
-      } else if (first === last) await steadily(store, signal, () => end.commit({ signal }));
+      } else if (first === last) await withRetries(store, signal, () => end.commit({ signal }));
       else await untilDeleted(store, last.key, signal);
     }
   }
@@ -214,7 +214,7 @@ async function untilDeleted(
   seen: (entry: Entry<unknown>) => void = () => {},
 ): Promise<void> {
   for (;;) {
-    const entry = await steadily(store, signal, () => store.get(name, upToDate({ signal })));
+    const entry = await withRetries(store, signal, () => store.get(name, upToDate({ signal })));
     const { revision, readRevision } = entry;
     if (revision === 0) return;
     seen(entry);

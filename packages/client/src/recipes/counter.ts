@@ -20,7 +20,7 @@ import { type Duration, durationMs, type ReadOptions, upToDate } from "../keys/o
 import type { Store } from "../store.ts";
 import { compare } from "../txn/condition.ts";
 import { get, put } from "../txn/operation.ts";
-import { pause, uniqueText, type WaitOptions, withinTimeout, withPatience } from "./timeouts-and-retries.ts";
+import { pause, uniqueId, type WaitOptions, withinTimeout, withWaitLimits } from "./timeouts-and-retries.ts";
 
 /**
  * A counter under the key `name`, 0 if there is none yet. The number is stored as text, "42", for everybody to read; the key
@@ -55,7 +55,7 @@ export class Counter {
     this.#number = store.key(name, decimal);
     this.#last = store.key(`__${name}/last`);
     this.#lastBelow = store.key(`${name}/last`);
-    this.#writer = uniqueText(store);
+    this.#writer = uniqueId(store);
   }
 
   /** The number as it is now. */
@@ -72,7 +72,7 @@ export class Counter {
    */
   add(amount = 1, options: WaitOptions = {}): Promise<number> {
     if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is no whole number to add`));
-    return withPatience(this.#store, options, [], (signal) => {
+    return withWaitLimits(this.#store, options, [], (signal) => {
       const sum = new Promise<number>((resolve, reject) => {
         const addition = { amount, timeout: options.timeout, resolve, reject };
         this.#waiting.push(addition);
@@ -109,7 +109,7 @@ export class Counter {
     const id = `${this.#writer}-${++this.#writeCount}`;
     let isUnsure = false;
     for (let losses = 0; ; ) {
-      const seen = this.#seen ?? seenIn(await this.#number.get(upToDate({ timeout: this.#patienceWith(additions) })));
+      const seen = this.#seen ?? seenIn(await this.#number.get(upToDate({ timeout: this.#timeoutFor(additions) })));
       const sums = sumsFrom(seen.value, additions);
       const value = sums.findLast((sum) => sum !== null) ?? seen.value;
       const result = await this.#tryWrite(seen, value, id).catch((error: unknown) => {
@@ -135,7 +135,7 @@ export class Counter {
       this.#seen = seenIn(current);
       if (isUnsure && last.revision > seen.revision && (await this.#wasFirstAfter(seen.revision, id))) return sums;
       isUnsure = false;
-      const pauseMs = pauseAfter(++losses, this.#store.core.cluster.world.random);
+      const pauseMs = pauseAfter(++losses, this.#store.core.cluster.platform.random);
       if (pauseMs === 0) continue;
       await pause(this.#store, pauseMs);
       this.#seen = null;
@@ -143,7 +143,7 @@ export class Counter {
   }
 
   /** Longer than any caller waits, if one has said how long, so that each hears that its own time is up. */
-  #patienceWith(additions: readonly Addition[]): number | undefined {
+  #timeoutFor(additions: readonly Addition[]): number | undefined {
     const given = additions.flatMap(({ timeout }) => (timeout === undefined ? [] : [durationMs(timeout, "timeout")]));
     return given.length === 0 ? undefined : Math.max(...given) + this.#store.core.cluster.timeoutMs;
   }

@@ -11,8 +11,8 @@ import { type CallOptions, type Duration, type ReadOptions, upToDate } from "../
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
-import { isPassing, type SharedLeaseOptions, steadily } from "./timeouts-and-retries.ts";
-import type { Ahead, Place } from "./wait-queue.ts";
+import { isTransient, type SharedLeaseOptions, withRetries } from "./timeouts-and-retries.ts";
+import type { Ahead, QueuePosition } from "./wait-queue.ts";
 
 /** With `lease` and `ttl` as its candidates have them that do not say. */
 export interface ElectionOptions<Value> extends SharedLeaseOptions {
@@ -73,10 +73,10 @@ export class Election<Value = string> {
    * the others wait for it when it is no longer heard of.
    */
   async campaign(value: Value, options: HoldOptions = {}): Promise<Leadership<Value>> {
-    const line = { prefix: this.#prefix, value: encodeValue(this.#codec, value, this.name) };
-    const make = (place: Place, ownsLease: boolean) => new Leadership(place, ownsLease, this.#codec);
+    const waitQueue = { prefix: this.#prefix, value: encodeValue(this.#codec, value, this.name) };
+    const make = (position: QueuePosition, ownsLease: boolean) => new Leadership(position, ownsLease, this.#codec);
     const { lease = this.#options.lease, ttl = this.#options.ttl } = options;
-    return takeTurn(this.#store, line, { ...options, lease, ttl }, make);
+    return takeTurn(this.#store, waitQueue, { ...options, lease, ttl }, make);
   }
 
   /** Who leads; undefined if nobody does. */
@@ -110,7 +110,7 @@ export class Election<Value = string> {
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
       }
-      found = await steadily(this.#store, signal, () => this.#look({ signal }));
+      found = await withRetries(this.#store, signal, () => this.#look({ signal }));
     }
   }
 
@@ -140,8 +140,8 @@ export class Leadership<Value = string> extends Hold {
   readonly #codec: Codec<Value>;
 
   /** @internal */
-  constructor(place: Place, ownsLease: boolean, codec: Codec<Value>) {
-    super(place, ownsLease);
+  constructor(position: QueuePosition, ownsLease: boolean, codec: Codec<Value>) {
+    super(position, ownsLease);
     this.#codec = codec;
   }
 
@@ -193,12 +193,12 @@ export async function whileLeader<Result, Value = string>(
   const { value = "" as Value, codec = text as unknown as Codec<Value>, ...others } = options;
   const { signal = new AbortController().signal } = options;
   for (;;) {
-    const leadership = await steadily(
+    const leadership = await withRetries(
       store,
       signal,
       () => election(store, name, { codec }).campaign(value, { ...others, signal }),
       // A candidate that was paused or cut off for too long has lost its place in the line, and stands again.
-      (error) => error instanceof LeaseLostError || isPassing(error),
+      (error) => error instanceof LeaseLostError || isTransient(error),
     );
     const stop = { aborted: (reason: unknown): void => leadership.interrupt(reason) };
     listen(signal, stop);

@@ -15,7 +15,7 @@ import { type CallOptions, upToDate } from "../keys/options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { Reader } from "../watch/watch.ts";
-import { lifeOn, pause, withinTimeout } from "./timeouts-and-retries.ts";
+import { lifetimeOf, pause, withinTimeout } from "./timeouts-and-retries.ts";
 
 export interface FlagsOptions {
   /** Ends the updates. */
@@ -58,7 +58,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   /** @internal */
   constructor(store: Store, name: string, defaults: Defaults, { signal }: FlagsOptions) {
     this.#store = store;
-    this.#closing = lifeOn(store);
+    this.#closing = lifetimeOf(store);
     this.#flags = store.namespace(`${name}/`);
     this.#defaults = { ...defaults };
     this.#opening = this.#open();
@@ -163,7 +163,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     });
     if (this.#closing.signal.aborted) reader.end(undefined);
     else this.#readers.set(reader, names);
-    if (this.#replica !== null) this.#tell(reader, names, this.#replica.keys());
+    if (this.#replica !== null) this.#notify(reader, names, this.#replica.keys());
     return reader;
   }
 
@@ -209,7 +209,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
         const replica = await this.#flags.replica("", { codec: JSON_VALUE, signal });
         this.#problem = null;
         this.#replica = replica;
-        for (const [reader, names] of this.#readers) this.#tell(reader, names, replica.keys());
+        for (const [reader, names] of this.#readers) this.#notify(reader, names, replica.keys());
         void this.#follow(replica);
         return replica;
       } catch (error) {
@@ -227,7 +227,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     try {
       for await (const changes of replica.changes()) {
         const changed = changes.map(({ key }) => key);
-        for (const [reader, names] of this.#readers) this.#tell(reader, names, changed);
+        for (const [reader, names] of this.#readers) this.#notify(reader, names, changed);
       }
     } catch {
       // The store has refused to go on. The next copy says what has changed meanwhile.
@@ -236,7 +236,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     }
   }
 
-  #tell(reader: Reader<readonly string[]>, names: Set<string>, changed: Iterable<string>): void {
+  #notify(reader: Reader<readonly string[]>, names: Set<string>, changed: Iterable<string>): void {
     for (const name of changed) if (Object.hasOwn(this.#defaults, name)) names.add(name);
     reader.wake();
   }

@@ -6,14 +6,14 @@ import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
 import {
-  isPassing,
+  isTransient,
   type SharedLeaseOptions,
-  steadily,
   TTL,
   type WaitOptions,
-  withPatience,
+  withRetries,
+  withWaitLimits,
 } from "./timeouts-and-retries.ts";
-import { type Ahead, joinLine, Lookout, type Place } from "./wait-queue.ts";
+import { type Ahead, BlockerMonitor, joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
 /** The others wait for a holder that is no longer heard of until its lease has ended. */
 export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
@@ -39,8 +39,8 @@ export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   readonly standsAgain?: boolean | undefined;
 }
 
-/** Which line to stand in, as `joinLine` takes it. */
-export interface Line {
+/** Which line to stand in, as `joinWaitQueue` takes it. */
+export interface WaitQueue {
   readonly prefix: string;
   readonly behind?: string | undefined;
   readonly width?: number | undefined;
@@ -49,18 +49,18 @@ export interface Line {
 
 /** Something that is held until it is closed or lost. */
 export class Hold {
-  readonly #place: Place;
+  readonly #position: QueuePosition;
   readonly #ownsLease: boolean;
 
   /** @internal */
-  constructor(place: Place, ownsLease: boolean) {
-    this.#place = place;
+  constructor(position: QueuePosition, ownsLease: boolean) {
+    this.#position = position;
     this.#ownsLease = ownsLease;
   }
 
   /** The key that stands for this holder in the store. */
   get key(): string {
-    return this.#place.key;
+    return this.#position.key;
   }
 
   /**
@@ -68,17 +68,17 @@ export class Hold {
    * side refuse a smaller one than it has seen.
    */
   get token(): number {
-    return this.#place.revision;
+    return this.#position.revision;
   }
 
   /** Aborts when this is lost or closed. Hand it to whatever must not go on without. */
   get signal(): AbortSignal {
-    return this.#place.signal;
+    return this.#position.signal;
   }
 
   /** "safe", "jeopardy" while the store is not heard of, or "lost", also after this program has closed it or its store. */
   get state(): LeaseState {
-    return this.signal.aborted ? "lost" : this.#place.lease.state;
+    return this.signal.aborted ? "lost" : this.#position.lease.state;
   }
 
   /**
@@ -88,12 +88,12 @@ export class Hold {
    * await store.txn().if(lock.held).then(put("release", "42")).commit();
    */
   get held(): Condition {
-    return this.#place.kept;
+    return this.#position.kept;
   }
 
   /** Lets the next one have its turn. If no member can be asked, that happens when the time of the lease is up. */
   close(): Promise<void> {
-    return this.#ownsLease ? this.#place.lease.close() : this.#place.leave();
+    return this.#ownsLease ? this.#position.lease.close() : this.#position.leave();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -102,38 +102,38 @@ export class Hold {
 
   /** Aborts the signal while nobody else has a turn yet. @internal */
   interrupt(reason: unknown): void {
-    this.#place.interrupt(reason);
+    this.#position.interrupt(reason);
   }
 
   /** Changes the value of the key. @internal */
   write(value: Uint8Array, options?: CallOptions): Promise<void> {
-    return this.#place.write(value, options);
+    return this.#position.write(value, options);
   }
 }
 
-type Make<Holder> = (place: Place, ownsLease: boolean) => Holder;
+type Make<Holder> = (position: QueuePosition, ownsLease: boolean) => Holder;
 
-/** Waits for a turn in `line`. `make` gives the result its class. Rejects as {@link HoldOptions} says, or with LeaseLostError. */
+/** Waits for a turn in `waitQueue`. `make` gives the result its class. Rejects as {@link HoldOptions} says, or with LeaseLostError. */
 export async function takeTurn<Holder extends Hold>(
   store: Store,
-  line: Line,
+  waitQueue: WaitQueue,
   options: HoldOptions,
   make: Make<Holder>,
 ): Promise<Holder> {
-  const holder = await enter(store, line, options, make, () => true);
+  const holder = await enter(store, waitQueue, options, make, () => true);
   return holder!;
 }
 
 /** Takes the turn if that is possible at once; undefined if others have theirs. */
 export function tryTurn<Holder extends Hold>(
   store: Store,
-  line: Line,
+  waitQueue: WaitQueue,
   options: HoldOptions,
   make: Make<Holder>,
 ): Promise<Holder | undefined> {
-  return enter(store, line, options, make, async (place, signal, lookout) => {
-    const isFirst = await place.isFirst(signal);
-    if (!isFirst && options.onWait !== undefined) await lookout!.look(place.revision, signal);
+  return enter(store, waitQueue, options, make, async (position, signal, lookout) => {
+    const isFirst = await position.isFirst(signal);
+    if (!isFirst && options.onWait !== undefined) await lookout!.look(position.revision, signal);
     return isFirst;
   });
 }
@@ -141,10 +141,14 @@ export function tryTurn<Holder extends Hold>(
 /** Joins the line, and leaves it again if `stays` says so. */
 async function enter<Holder extends Hold>(
   store: Store,
-  { prefix, value, ...line }: Line,
+  { prefix, value, ...waitQueue }: WaitQueue,
   options: HoldOptions,
   make: Make<Holder>,
-  stays: (place: Place, signal: AbortSignal, lookout: Lookout | undefined) => Promise<boolean> | boolean,
+  stays: (
+    position: QueuePosition,
+    signal: AbortSignal,
+    lookout: BlockerMonitor | undefined,
+  ) => Promise<boolean> | boolean,
 ): Promise<Holder | undefined> {
   const { lease: shared, lockDelay = 0, onState, onWait, ttl = TTL } = options;
   // Where nothing listens, a call without a timeout gives up soon. This one ends with the signal.
@@ -153,18 +157,18 @@ async function enter<Holder extends Hold>(
   if (shared !== undefined && delayMs > 0) throw new RangeError("lockDelay needs a lease of its own: omit `lease`");
   // Without a timeout and a listener nobody hears who is ahead, so the member is not asked.
   const isCurious = onWait !== undefined || options.timeout !== undefined;
-  const lookout = isCurious ? new Lookout(store, line.behind ?? prefix, onWait) : undefined;
+  const lookout = isCurious ? new BlockerMonitor(store, waitQueue.behind ?? prefix, onWait) : undefined;
   const why = (): string => (lookout?.ahead ? `: ${lookout.ahead.text}` : "");
   const attempt = async (signal: AbortSignal): Promise<Holder | undefined> => {
     const lease = shared ?? (await store.lease({ ttl, onState, delayMs, signal, timeout }));
-    let place: Place | undefined;
+    let position: QueuePosition | undefined;
     let holder: Holder | undefined;
-    const leave = (): Promise<void> | undefined => (shared === undefined ? lease.close() : place?.leave());
+    const leave = (): Promise<void> | undefined => (shared === undefined ? lease.close() : position?.leave());
     try {
-      place = await joinLine(store, prefix, lease, value, { ...line, lookout, signal });
-      if (await stays(place, signal, lookout)) {
-        await place.turn(signal);
-        holder = make(place, shared === undefined);
+      position = await joinWaitQueue(store, prefix, lease, value, { ...waitQueue, lookout, signal });
+      if (await stays(position, signal, lookout)) {
+        await position.turn(signal);
+        holder = make(position, shared === undefined);
       } else await leave();
     } finally {
       // What is given up must not keep the others waiting, nor its caller.
@@ -177,12 +181,12 @@ async function enter<Holder extends Hold>(
   const mayStandAgain = (error: unknown): boolean => {
     const isLost = error instanceof LeaseLostError;
     hasLost ||= isLost;
-    return options.standsAgain === true && shared === undefined && hasLost && (isLost || isPassing(error));
+    return options.standsAgain === true && shared === undefined && hasLost && (isLost || isTransient(error));
   };
   const stand = (signal: AbortSignal): Promise<Holder | undefined> =>
-    steadily(store, signal, () => (attempted = attempt(signal)), mayStandAgain);
+    withRetries(store, signal, () => (attempted = attempt(signal)), mayStandAgain);
   try {
-    return await withPatience(store, options, [], stand, why);
+    return await withWaitLimits(store, options, [], stand, why);
   } catch (error) {
     // The turn may have come in the moment in which the caller gave up.
     attempted?.then((holder) => holder?.close()).catch(() => {});

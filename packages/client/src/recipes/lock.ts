@@ -5,8 +5,8 @@
  */
 import { text } from "../keys/codec.ts";
 import type { Store } from "../store.ts";
-import { Hold, type HoldOptions, type Line, prefixOf, takeTurn, tryTurn } from "./lock-holder.ts";
-import type { Place } from "./wait-queue.ts";
+import { Hold, type HoldOptions, prefixOf, takeTurn, tryTurn, type WaitQueue } from "./lock-holder.ts";
+import type { QueuePosition } from "./wait-queue.ts";
 
 export interface LockOptions extends HoldOptions {
   /** What those who wait see of this holder, such as its host and the time. Default: "". */
@@ -24,20 +24,20 @@ export class Lock extends Hold {}
  * await store.txn().if(held.held).then(put("release", "42")).commit();
  */
 export async function lock(store: Store, name: string, options: LockOptions = {}): Promise<Lock> {
-  return takeTurn(store, lineFor(name, options), options, newLock);
+  return takeTurn(store, waitQueueFor(name, options), options, newLock);
 }
 
 /** Takes the lock `name` if nobody has it. Otherwise resolves with undefined, at once. */
 export async function tryLock(store: Store, name: string, options: LockOptions = {}): Promise<Lock | undefined> {
-  return tryTurn(store, lineFor(name, options), options, newLock);
+  return tryTurn(store, waitQueueFor(name, options), options, newLock);
 }
 
-function lineFor(name: string, { value = "" }: LockOptions): Line {
+function waitQueueFor(name: string, { value = "" }: LockOptions): WaitQueue {
   return { prefix: prefixOf(name), value: text.encode(value) };
 }
 
-function newLock(place: Place, ownsLease: boolean): Lock {
-  return new Lock(place, ownsLease);
+function newLock(position: QueuePosition, ownsLease: boolean): Lock {
+  return new Lock(position, ownsLease);
 }
 
 /**
@@ -46,15 +46,15 @@ function newLock(place: Place, ownsLease: boolean): Lock {
  */
 export async function readLock(store: Store, name: string, options: HoldOptions = {}): Promise<Lock> {
   const prefix = prefixOf(name);
-  const line = { prefix: `${prefix}read/`, behind: `${prefix}write/` };
-  return takeTurn(store, line, options, newLock);
+  const waitQueue = { prefix: `${prefix}read/`, behind: `${prefix}write/` };
+  return takeTurn(store, waitQueue, options, newLock);
 }
 
 /** Waits until nobody who came before has the lock `name`, or waits for it. */
 export async function writeLock(store: Store, name: string, options: HoldOptions = {}): Promise<Lock> {
   const prefix = prefixOf(name);
-  const line = { prefix: `${prefix}write/`, behind: prefix };
-  return takeTurn(store, line, options, newLock);
+  const waitQueue = { prefix: `${prefix}write/`, behind: prefix };
+  return takeTurn(store, waitQueue, options, newLock);
 }
 
 export interface PermitOptions extends HoldOptions {
@@ -73,12 +73,12 @@ export class Permit extends Hold {}
  */
 export async function acquire(store: Store, name: string, options: PermitOptions): Promise<Permit> {
   const { permits } = options;
-  if (!Number.isInteger(permits) || permits < 1 || permits > PERMITS_MOST) {
-    throw new RangeError(`permits is ${permits}: a semaphore has 1 to ${PERMITS_MOST} of them`);
+  if (!Number.isInteger(permits) || permits < 1 || permits > PERMITS_MAX) {
+    throw new RangeError(`permits is ${permits}: a semaphore has 1 to ${PERMITS_MAX} of them`);
   }
-  const line = { prefix: prefixOf(name), width: permits };
-  return takeTurn(store, line, options, (place, ownsLease) => new Permit(place, ownsLease));
+  const waitQueue = { prefix: prefixOf(name), width: permits };
+  return takeTurn(store, waitQueue, options, (position, ownsLease) => new Permit(position, ownsLease));
 }
 
 /** A limit, because whoever waits for a permit reads as many keys as there are permits. */
-const PERMITS_MOST = 10_000;
+const PERMITS_MAX = 10_000;

@@ -10,7 +10,7 @@ import { type CallOptions, type Duration, durationMs } from "../keys/options.ts"
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { Registration } from "./registration.ts";
-import { pause, type SharedLeaseOptions, uniqueText, withPatience } from "./timeouts-and-retries.ts";
+import { pause, type SharedLeaseOptions, uniqueId, withWaitLimits } from "./timeouts-and-retries.ts";
 
 export interface JoinOptions<Data> extends SharedLeaseOptions, CallOptions {
   /** What the others know this process by. A second process with the same id takes the place of the first. Default: a new one. */
@@ -34,7 +34,7 @@ export async function joinGroup<Data = null>(
   name: string,
   options: JoinOptions<Data> = {},
 ): Promise<Registration<Data>> {
-  const { id = uniqueText(store), data = null as Data, codec = json<Data>(), signal, timeout } = options;
+  const { id = uniqueId(store), data = null as Data, codec = json<Data>(), signal, timeout } = options;
   const key = store.key(`${name}/${id}`, codec);
   return new Registration(store, id, key, data, options).begin({ signal, timeout });
 }
@@ -100,7 +100,7 @@ export async function registerService<Metadata>(
   if (check === undefined) return registration.begin({ signal, timeout });
   const { closing } = registration;
   const isHealthy = (): Promise<boolean> =>
-    withPatience(store, { timeout: everyMs }, [closing], async (given) => await check(given)).catch(() => false);
+    withWaitLimits(store, { timeout: everyMs }, [closing], async (given) => await check(given)).catch(() => false);
   await registration.begin({ signal, timeout }, await isHealthy());
   const watchOver = async (): Promise<void> => {
     for (;;) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeLine } from "../testing/fake-store.ts";
+import { FakeWaitQueue } from "../testing/fake-store.ts";
 import { oncePer, periodAt } from "./once-per-period.ts";
 
 const HOUR_MS = 3_600_000;
@@ -43,37 +43,39 @@ test("who asks all the time has the work done once in each period", () => {
 });
 
 test("what is done is done, what fails is for the next, and what was never stored says so", async () => {
-  const line = new FakeLine();
-  const [first, second, third] = [line.lease(1n), line.lease(2n), line.lease(3n)];
+  const waitQueue = new FakeWaitQueue();
+  const [first, second, third] = [waitQueue.lease(1n), waitQueue.lease(2n), waitQueue.lease(3n)];
   const order: string[] = [];
   const run = (lease: typeof first, work: () => Promise<string>): Promise<unknown> =>
-    oncePer(line.store, "nightly", "1d", work, { lease, value: `host ${lease.id}` });
+    oncePer(waitQueue.store, "nightly", "1d", work, { lease, value: `host ${lease.id}` });
   const failed = assert.rejects(
     run(first, async () => {
       order.push("fails");
-      await line.settle(10);
+      await waitQueue.settle(10);
       throw new Error("no disk");
     }),
     /no disk/,
   );
-  await line.settle(5);
+  await waitQueue.settle(5);
   const done = run(second, async () => {
     order.push("works");
     return "done";
   });
   const late = run(third, async () => assert.fail("it was done"));
   await failed;
-  await line.settle(100);
+  await waitQueue.settle(100);
   assert.deepEqual(await done, { wasDue: true, result: "done" });
   const { wasDue, last } = (await late) as { wasDue: boolean; last: { by: string; key: string } };
   assert.deepEqual([order, wasDue, last.by, last.key], [["fails", "works"], false, "host 2", "__nightly/last-run"]);
-  assert.deepEqual(line.keys, ["__nightly/last-run"]);
-  line.cluster.write({ "__nightly/last-run": '{"period":"2999-01-01","started":"2999-01-01","ended":"2999-01-01"}' });
+  assert.deepEqual(waitQueue.keys, ["__nightly/last-run"]);
+  waitQueue.cluster.write({
+    "__nightly/last-run": '{"period":"2999-01-01","started":"2999-01-01","ended":"2999-01-01"}',
+  });
   await assert.rejects(
     run(first, async () => "done"),
     /A clock is wrong/,
   );
-  line.cluster.write({ "__nightly/last-run": "mine" });
+  waitQueue.cluster.write({ "__nightly/last-run": "mine" });
   await assert.rejects(
     run(first, async () => "done"),
     { name: "CodecError" },
@@ -81,7 +83,7 @@ test("what is done is done, what fails is for the next, and what was never store
 });
 
 test("work that takes longer than its period is done again once, for all who came meanwhile", async () => {
-  const line = new FakeLine();
+  const waitQueue = new FakeWaitQueue();
   const done: bigint[] = [];
   let finish = (): void => {};
   const long = new Promise<void>((resolve) => {
@@ -93,19 +95,19 @@ test("work that takes longer than its period is done again once, for all who cam
       done.push(id);
       if (id === 1n) await long;
     };
-    runs.push(oncePer(line.store, "nightly", "1m", work, { lease: line.lease(id, 1_000_000) }));
-    await line.settle(20);
-    line.world.pass(60_000);
+    runs.push(oncePer(waitQueue.store, "nightly", "1m", work, { lease: waitQueue.lease(id, 1_000_000) }));
+    await waitQueue.settle(20);
+    waitQueue.platform.pass(60_000);
   }
   finish();
-  await line.settle(300);
+  await waitQueue.settle(300);
   await Promise.all(runs);
   assert.deepEqual(done, [1n, 2n]);
 });
 
 test("a period that is none, or that others take for a month, is refused", async () => {
   for (const period of ["", "1M", "1w", "0", "-1d", 999]) {
-    const { store } = new FakeLine();
+    const { store } = new FakeWaitQueue();
     await assert.rejects(
       oncePer(store, "nightly", period, () => assert.fail("it ran")),
       RangeError,

@@ -20,7 +20,7 @@ import { type CallOptions, type Duration, durationMs, upToDate } from "../keys/o
 import type { Store } from "../store.ts";
 import { put } from "../txn/operation.ts";
 import { type Lock, type LockOptions, lock } from "./lock.ts";
-import { steadily, withinTimeout } from "./timeouts-and-retries.ts";
+import { withinTimeout, withRetries } from "./timeouts-and-retries.ts";
 
 /** The last time that the work was done. Times are texts such as "2026-12-24T02:00:00.000Z". */
 export interface LastRun {
@@ -56,23 +56,23 @@ export async function oncePer<Result>(
   options: LockOptions = {},
 ): Promise<OncePerResult<Result>> {
   const periodMs = durationMs(period, "period");
-  if (periodMs < PERIOD_LEAST_MS) throw new RangeError(`period is ${JSON.stringify(period)}: take a second at least`);
+  if (periodMs < PERIOD_MIN_MS) throw new RangeError(`period is ${JSON.stringify(period)}: take a second at least`);
   if (typeof period === "string" && MONTHS.test(period)) {
     throw new RangeError(`period is ${JSON.stringify(period)}: write "1m" for a minute, and "30d" for a month`);
   }
   // The period is that in which the call began. Its turn may come in a later one.
-  const book = new Book(store, name, periodMs, store.core.cluster.world.clock.wallMs());
+  const record = new RunRecord(store, name, periodMs, store.core.cluster.platform.clock.wallMs());
   const { signal, timeout } = options;
   // Most machines come when all is done, and need no lock to see that. What goes wrong here is told by the second look.
-  const early = await book.look({ signal, timeout }).catch(() => null);
+  const early = await record.look({ signal, timeout }).catch(() => null);
   if (early !== null && typeof early !== "number") return { wasDue: false, last: early };
   const held = await lock(store, name, { ...options, standsAgain: true });
   try {
-    const found = await steadily(store, held.signal, () => book.look({ signal: held.signal }));
+    const found = await withRetries(store, held.signal, () => record.look({ signal: held.signal }));
     if (typeof found !== "number") return { wasDue: false, last: found };
-    const startedMs = book.nowMs;
+    const startedMs = record.nowMs;
     const result = await work(held);
-    await book.write(held, found, startedMs, options.value ?? "");
+    await record.write(held, found, startedMs, options.value ?? "");
     return { wasDue: true, result };
   } finally {
     // The lock ends by itself if the store does not answer.
@@ -85,7 +85,7 @@ const CLOSE_MS = 3000;
 const MONTHS = /\dM(?!s)/;
 
 /** What is remembered of the last run, for a start at `askedMs`. */
-class Book {
+class RunRecord {
   readonly #store: Store;
   readonly #name: string;
   readonly #key: Key<Omit<LastRun, "key">>;
@@ -101,7 +101,7 @@ class Book {
   }
 
   get nowMs(): number {
-    return this.#store.core.cluster.world.clock.wallMs();
+    return this.#store.core.cluster.platform.clock.wallMs();
   }
 
   /** When the period began for which the work is due, or else its last run. */
@@ -124,7 +124,7 @@ class Book {
     const { signal } = held;
     const text = `the lock ${JSON.stringify(this.#name)} was lost before the work was stored as done: it may be done again`;
     const lost = (cause?: unknown): LeaseLostError => new LeaseLostError(text, { code: "NOT_FOUND", cause });
-    const { succeeded } = await steadily(this.#store, signal, () => write.commit({ signal })).catch(
+    const { succeeded } = await withRetries(this.#store, signal, () => write.commit({ signal })).catch(
       (error: unknown) => {
         throw signal.aborted && !(error instanceof ClosedError) ? lost(error) : error;
       },
@@ -133,7 +133,7 @@ class Book {
   }
 }
 
-const PERIOD_LEAST_MS = 1000;
+const PERIOD_MIN_MS = 1000;
 /** The part of a period by which a start may come early. Of a day that is more than the hour of daylight saving time. */
 const EARLY = 0.1;
 /**

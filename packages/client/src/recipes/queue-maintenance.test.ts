@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeStore } from "../testing/fake-store.ts";
-import { QueueFront } from "./queue-maintenance.ts";
+import { QueueHeadCache } from "./queue-maintenance.ts";
 
 test("the front of a queue is that of the store, however much is added, taken, compacted or cut off", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const fake = new FakeStore(seed);
     const { cluster, store } = fake;
     const { random } = cluster;
-    const front = new QueueFront(store, "key");
+    const front = new QueueHeadCache(store, "key");
     for (let round = 0; round < 60; round++) {
       // At first the queue grows beyond a page, then it is used up.
       const isGrowing = round < 30;
@@ -37,7 +37,7 @@ test("the front of a queue is that of the store, however much is added, taken, c
 test("the items of a queue below another one are not taken for those of the other", async () => {
   const fake = new FakeStore();
   fake.cluster.write({ "urgent/1": "x" });
-  const front = new QueueFront(fake.store, "created");
+  const front = new QueueHeadCache(fake.store, "created");
   await fake.settle();
   fake.cluster.write({ "urgent/2": "x" });
   await fake.settle();

@@ -7,7 +7,7 @@ import { upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
 import { absent, unchangedSince } from "../txn/condition.ts";
 import { put, remove } from "../txn/operation.ts";
-import { lifeOn, pause, steadily } from "./timeouts-and-retries.ts";
+import { lifetimeOf, pause, withRetries } from "./timeouts-and-retries.ts";
 
 export type QueueOrder = "created" | "key";
 
@@ -21,7 +21,7 @@ const ITEMS = { from: "0", to: ":" } as const;
  *
  * Not more than a page is kept. If there is more in the store, the next page is read when this one is used up.
  */
-export class QueueFront {
+export class QueueHeadCache {
   readonly #store: Store;
   readonly #order: QueueOrder;
   readonly #closing: AbortController;
@@ -37,7 +37,7 @@ export class QueueFront {
   /** `store` is the queue's own namespace. */
   constructor(store: Store, order: QueueOrder) {
     this.#store = store;
-    this.#closing = lifeOn(store);
+    this.#closing = lifetimeOf(store);
     this.#order = order;
     void this.#follow();
   }
@@ -92,9 +92,9 @@ export class QueueFront {
     const { signal } = this.#closing;
     try {
       for (;;) {
-        const from = (await steadily(this.#store, signal, () => this.#read(signal))) + 1;
+        const from = (await withRetries(this.#store, signal, () => this.#read(signal))) + 1;
         this.#isKnown = true;
-        this.#tell();
+        this.#notify();
         const round = new AbortController();
         this.#round = round;
         if (signal.aborted) throw signal.reason;
@@ -102,7 +102,7 @@ export class QueueFront {
           for await (const event of this.#store.watch(ITEMS, { from, codec: bytes, signal: round.signal })) {
             this.drop(event.key);
             if (event.type === "put") this.#add(event as Entry<Uint8Array>);
-            this.#tell();
+            this.#notify();
           }
         } catch (error) {
           if (!round.signal.aborted && !(error instanceof CompactedError)) throw error;
@@ -111,7 +111,7 @@ export class QueueFront {
       }
     } catch (error) {
       this.#failure = error;
-      this.#tell();
+      this.#notify();
     }
   }
 
@@ -141,7 +141,7 @@ export class QueueFront {
     return this.#order === "key" ? a.key < b.key : a.createRevision < b.createRevision;
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const end of [...this.#waiting]) end(this.#failure);
   }
 }
@@ -151,14 +151,14 @@ export const TAKEN = "taken/";
 /** The prefix of keys that live as long as the consumers of these items. */
 export const HELD = "held/";
 
-const PAUSE_MOST_MS = 500;
+const PAUSE_MAX_MS = 500;
 const AGAIN_MS = 5000;
 
 /**
  * Puts the items of consumers that have died back into their queue. Every process that takes items watches for that, and the first of
  * them after a pause of random length does it.
  */
-export class QueueReturns {
+export class QueueRequeuer {
   readonly #items: Store;
   readonly #taken: Store;
   readonly #closing: AbortController;
@@ -167,7 +167,7 @@ export class QueueReturns {
   constructor(items: Store, taken: Store) {
     this.#items = items;
     this.#taken = taken;
-    this.#closing = lifeOn(items);
+    this.#closing = lifetimeOf(items);
     void this.#run();
   }
 
@@ -186,30 +186,30 @@ export class QueueReturns {
 
   async #follow(): Promise<void> {
     const { signal } = this.#closing;
-    const { readRevision } = await steadily(this.#taken, signal, () => this.#taken.get(HELD, upToDate({ signal })));
+    const { readRevision } = await withRetries(this.#taken, signal, () => this.#taken.get(HELD, upToDate({ signal })));
     const range = { from: HELD, to: `${TAKEN}\u{10ffff}` };
     const ends = this.#taken.watch(range, { from: readRevision + 1, only: "delete", resync: true, signal });
     for await (const page of this.#taken.list(TAKEN, upToDate({ codec: bytes, signal }))) {
-      for (const { key } of page) void this.#giveBack(key.slice(TAKEN.length));
+      for (const { key } of page) void this.#requeue(key.slice(TAKEN.length));
     }
     for await (const batch of ends.batches()) {
       const keys = new Set(batch.map(({ key }) => key));
       for (const key of keys) {
         // A process that has finished an item deletes both of its keys at once.
         const name = key.slice(HELD.length);
-        if (key.startsWith(HELD) && !keys.has(TAKEN + name)) void this.#giveBack(name);
+        if (key.startsWith(HELD) && !keys.has(TAKEN + name)) void this.#requeue(name);
       }
     }
   }
 
   /** Puts an item back unless it is finished, held, or back already. */
-  async #giveBack(name: string): Promise<void> {
+  async #requeue(name: string): Promise<void> {
     const { signal } = this.#closing;
-    const { random } = this.#items.core.cluster.world;
+    const { random } = this.#items.core.cluster.platform;
     const key = this.#taken.key(TAKEN + name, bytes);
     try {
-      await pause(this.#items, random.below(PAUSE_MOST_MS), signal);
-      await steadily(this.#items, signal, async () => {
+      await pause(this.#items, random.below(PAUSE_MAX_MS), signal);
+      await withRetries(this.#items, signal, async () => {
         const { revision, bytes: value } = await key.get(upToDate({ signal }));
         if (revision === 0) return;
         await this.#items

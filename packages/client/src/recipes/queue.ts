@@ -18,19 +18,19 @@ import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { absent, unchangedSince } from "../txn/condition.ts";
 import { get, type Operation, put, remove, type TypedKey } from "../txn/operation.ts";
-import { HELD, QueueFront, type QueueOrder, QueueReturns, TAKEN } from "./queue-maintenance.ts";
+import { HELD, QueueHeadCache, type QueueOrder, QueueRequeuer, TAKEN } from "./queue-maintenance.ts";
 import {
   endLease,
   leaseFor,
   pause,
   type SharedLeaseOptions,
-  steadily,
-  uniqueText,
+  uniqueId,
   type WaitOptions,
   withinTimeout,
-  withPatience,
+  withRetries,
+  withWaitLimits,
 } from "./timeouts-and-retries.ts";
-import { joinLine, type Place } from "./wait-queue.ts";
+import { joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
 export interface AddOptions extends CallOptions {
   /** For a priority queue: from 0, which comes first, to 65535. Default: 0. */
@@ -88,8 +88,8 @@ export function priorityQueue(
 /** How long an item may wait for the consumer whose turn it is, before the others try to take it. */
 const OVERDUE_MS = 1000;
 /** Consumers that were too late choose by chance among this many of the first items. */
-const SPREAD_MOST = 32;
-const PRIORITY_MOST = 65_535;
+const SPREAD_MAX = 32;
+const PRIORITY_MAX = 65_535;
 
 /** Made by `queue` and `priorityQueue`. */
 export class Queue<Value> {
@@ -101,8 +101,8 @@ export class Queue<Value> {
   readonly #items: Store;
   readonly #taken: Store;
   readonly #closing: AbortController = new AbortController();
-  #front: QueueFront | null = null;
-  #returns: QueueReturns | null = null;
+  #front: QueueHeadCache | null = null;
+  #requeuer: QueueRequeuer | null = null;
   #lease: Lease | null = null;
   /** Ends with the last call to `take`: they are served one after the other. */
   #taking: Promise<unknown> = Promise.resolve();
@@ -145,7 +145,7 @@ export class Queue<Value> {
   async take(options: WaitOptions = {}): Promise<QueueItem<Value>> {
     let taking: Promise<QueueItem<Value>> | null = null;
     try {
-      return await withPatience(this.#store, options, [this.#closing.signal], (signal) => {
+      return await withWaitLimits(this.#store, options, [this.#closing.signal], (signal) => {
         const before = this.#taking;
         taking = before.then(() => this.#take(signal));
         this.#taking = taking.catch(() => {});
@@ -184,7 +184,7 @@ export class Queue<Value> {
   async close(): Promise<void> {
     this.#closing.abort(new ClosedError("the queue was closed"));
     this.#front?.close(this.#closing.signal.reason);
-    this.#returns?.close();
+    this.#requeuer?.close();
     await this.#taking;
     const lease = this.#lease;
     this.#lease = null;
@@ -197,8 +197,8 @@ export class Queue<Value> {
 
   async #take(signal: AbortSignal): Promise<QueueItem<Value>> {
     signal.throwIfAborted();
-    this.#returns ??= new QueueReturns(this.#items, this.#taken);
-    this.#front ??= new QueueFront(this.#items, this.#order);
+    this.#requeuer ??= new QueueRequeuer(this.#items, this.#taken);
+    this.#front ??= new QueueHeadCache(this.#items, this.#order);
     const front = this.#front;
     for (;;) {
       const lease = await this.#liveLease(signal);
@@ -215,14 +215,14 @@ export class Queue<Value> {
     }
   }
 
-  async #takeWith(lease: Lease, front: QueueFront, signal: AbortSignal): Promise<QueueItem<Value>> {
-    const { random } = this.#store.core.cluster.world;
-    let place: Place | null = null;
+  async #takeWith(lease: Lease, front: QueueHeadCache, signal: AbortSignal): Promise<QueueItem<Value>> {
+    const { random } = this.#store.core.cluster.platform;
+    let position: QueuePosition | null = null;
     let turn: Promise<void> | null = null;
     try {
       for (let losses = 0; ; ) {
         signal.throwIfAborted();
-        const entry = front.at(random.below(Math.min(losses + 1, SPREAD_MOST)));
+        const entry = front.at(random.below(Math.min(losses + 1, SPREAD_MAX)));
         if (entry !== undefined) {
           const item = await this.#claim(entry, lease);
           if (item !== null) return item;
@@ -231,29 +231,29 @@ export class Queue<Value> {
         } else if (!front.isEmpty) await front.changed(signal);
         else {
           // Of all who wait, the one whose turn it is takes the next item, so that a thousand others leave it alone.
-          place ??= await joinLine(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal });
-          turn ??= place.turn(signal);
+          position ??= await joinWaitQueue(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal });
+          turn ??= position.turn(signal);
           turn.catch(() => {});
           losses = 0;
           await this.#arrival(front, turn, signal);
         }
       }
     } finally {
-      place?.leave().catch(() => {});
+      position?.leave().catch(() => {});
     }
   }
 
   /** Resolves when there is an item and it is this process's turn, or nobody has taken it for long. */
-  async #arrival(front: QueueFront, turn: Promise<void>, signal: AbortSignal): Promise<void> {
+  async #arrival(front: QueueHeadCache, turn: Promise<void>, signal: AbortSignal): Promise<void> {
     while (front.isEmpty) await front.changed(signal);
-    await withPatience(this.#store, {}, [signal], (given) =>
+    await withWaitLimits(this.#store, {}, [signal], (given) =>
       Promise.race([turn, pause(this.#store, OVERDUE_MS, given)]),
     );
   }
 
   /** Takes the item for this process; null if somebody else was faster. */
   async #claim(entry: Entry<Uint8Array>, lease: Lease): Promise<QueueItem<Value> | null> {
-    const id = uniqueText(this.#store);
+    const id = uniqueId(this.#store);
     const item = this.#items.key(entry.key, bytes);
     const taken = this.#taken.key(TAKEN + entry.key, bytes);
     const held = this.#taken.key(HELD + entry.key);
@@ -262,7 +262,7 @@ export class Queue<Value> {
       .if(unchangedSince(item, entry.revision))
       .then(remove(item), put(taken, entry.bytes), put(held, id, { lease }))
       .else(get(held));
-    const result = await steadily(this.#store, lease.signal, () => claim.commit());
+    const result = await withRetries(this.#store, lease.signal, () => claim.commit());
     // An earlier attempt may have succeeded although its answer was lost.
     if (!result.succeeded && result.results[0].value !== id) return null;
     const token = result.succeeded ? result.revision : result.results[0].revision;
@@ -271,7 +271,7 @@ export class Queue<Value> {
 
   async #liveLease(signal: AbortSignal): Promise<Lease> {
     if (this.#lease === null || this.#lease.signal.aborted) {
-      this.#lease = await steadily(this.#store, signal, () => leaseFor(this.#store, this.#options, { signal }));
+      this.#lease = await withRetries(this.#store, signal, () => leaseFor(this.#store, this.#options, { signal }));
     }
     this.#lease.signal.throwIfAborted();
     return this.#lease;
@@ -284,13 +284,13 @@ export class Queue<Value> {
       return null;
     }
     const level = priority ?? 0;
-    if (Number.isInteger(level) && level >= 0 && level <= PRIORITY_MOST) return String(level).padStart(5, "0");
-    throw new RangeError(`priority is ${priority}: it goes from 0 to ${PRIORITY_MOST}`);
+    if (Number.isInteger(level) && level >= 0 && level <= PRIORITY_MAX) return String(level).padStart(5, "0");
+    throw new RangeError(`priority is ${priority}: it goes from 0 to ${PRIORITY_MAX}`);
   }
 
   /** A name as Go's producers give: the time in nanoseconds, or a number of 16 digits behind the priority. Items of one producer stay in order. */
   #newName(level: string | null): string {
-    const { clock, random } = this.#store.core.cluster.world;
+    const { clock, random } = this.#store.core.cluster.platform;
     this.#lastMicros = Math.max(Math.floor(clock.wallMs()) * 1000 + random.below(1000), this.#lastMicros + 1);
     return level === null ? `${this.#lastMicros}000` : `${level}/${String(this.#lastMicros).padStart(16, "0")}`;
   }
@@ -359,7 +359,7 @@ export class QueueItem<Value> {
    */
   async close(options: CallOptions = {}): Promise<void> {
     if (this.#isDone) return;
-    this.#returning ??= this.#giveBack();
+    this.#returning ??= this.#requeue();
     const returning = this.#returning;
     await withinTimeout(this.#store, options, () => returning);
   }
@@ -368,7 +368,7 @@ export class QueueItem<Value> {
     return this.close();
   }
 
-  async #giveBack(): Promise<void> {
+  async #requeue(): Promise<void> {
     const { signal } = this.#lease;
     try {
       await this.#end(signal, [put(this.#keys.item, this.#bytes)]);
@@ -386,7 +386,7 @@ export class QueueItem<Value> {
       .if(unchangedSince(taken, this.token))
       .then(remove(taken), remove(held), ...more);
     let isUnsure = false;
-    const succeeded = await steadily(this.#store, signal, async () => {
+    const succeeded = await withRetries(this.#store, signal, async () => {
       try {
         return (await end.commit({ signal })).succeeded;
       } catch (error) {

@@ -16,10 +16,10 @@ import { get, put, remove, type TypedKey } from "../txn/operation.ts";
 import {
   endLease,
   leaseFor,
-  lifeOn,
+  lifetimeOf,
   type SharedLeaseOptions,
-  steadily,
   withinTimeout,
+  withRetries,
 } from "./timeouts-and-retries.ts";
 
 /** What a process tells others of itself while it lives. Made by `joinGroup` and `registerService`. */
@@ -39,14 +39,14 @@ export class Registration<Value> {
   /** The revision of the key's last change that this process has seen; 0: there is no such key. */
   #revision = 0;
   /** Counts the changes to what the store should say. */
-  #wish = 0;
-  #granting: Promise<void> | null = null;
+  #desiredVersion = 0;
+  #reconciling: Promise<void> | null = null;
   #closed: Promise<void> | null = null;
 
   /** @internal */
   constructor(store: Store, id: string, key: Key<Value>, value: Value, options: SharedLeaseOptions) {
     this.#store = store;
-    this.#closing = lifeOn(store);
+    this.#closing = lifetimeOf(store);
     this.#closing.signal.addEventListener("abort", () => {
       if (this.#closed === null) this.#lost.abort(this.#closing.signal.reason);
     });
@@ -124,7 +124,7 @@ export class Registration<Value> {
   async #close(): Promise<void> {
     this.#closing.abort(new ClosedError("the registration was closed"));
     // A write under way could otherwise come after the key's end.
-    await this.#granting?.catch(() => {});
+    await this.#reconciling?.catch(() => {});
     const lease = this.#lease;
     if (lease === null) return;
     stopListening(lease.signal, this.#leaseLost);
@@ -145,21 +145,21 @@ export class Registration<Value> {
   }
 
   async #change(options: CallOptions): Promise<void> {
-    this.#wish++;
-    this.#granting ??= this.#grant().finally(() => {
-      this.#granting = null;
+    this.#desiredVersion++;
+    this.#reconciling ??= this.#reconcile().finally(() => {
+      this.#reconciling = null;
     });
-    const granting = this.#granting;
-    await withinTimeout(this.#store, options, () => granting);
+    const reconciling = this.#reconciling;
+    await withinTimeout(this.#store, options, () => reconciling);
   }
 
   /** Makes the store say what it should, until it does. */
-  async #grant(): Promise<void> {
+  async #reconcile(): Promise<void> {
     try {
-      for (let granted = 0; granted < this.#wish; ) {
-        const wish = this.#wish;
-        await steadily(this.#store, this.#closing.signal, () => this.#write());
-        granted = wish;
+      for (let granted = 0; granted < this.#desiredVersion; ) {
+        const desiredVersion = this.#desiredVersion;
+        await withRetries(this.#store, this.#closing.signal, () => this.#write());
+        granted = desiredVersion;
       }
     } catch (error) {
       if (!this.#closing.signal.aborted) this.#lost.abort(error);

@@ -17,7 +17,7 @@ export interface WaitOptions {
  * The result of `wait`, unless the caller's signal, one of `others` or the end of the time comes first: then its reason. `wait` gets a
  * signal of that. `why` says what was waited for, if the time is up.
  */
-export async function withPatience<Result>(
+export async function withWaitLimits<Result>(
   store: Store,
   { signal, timeout }: WaitOptions,
   others: readonly AbortSignal[],
@@ -30,7 +30,8 @@ export async function withPatience<Result>(
     const text = `the wait took longer than ${timeoutMs} ms${why()}`;
     own.abort(new TimeoutError(text, { code: "DEADLINE_EXCEEDED", retryable: true }));
   };
-  const timer = timeoutMs === Number.POSITIVE_INFINITY ? null : store.core.cluster.world.timers.after(timeoutMs, late);
+  const timer =
+    timeoutMs === Number.POSITIVE_INFINITY ? null : store.core.cluster.platform.timers.after(timeoutMs, late);
   const { closing } = store.core.cluster;
   const sources = signal === undefined ? others : [signal, ...others];
   // Not AbortSignal.any, which some versions of Node 20 never free.
@@ -62,25 +63,25 @@ export async function withPatience<Result>(
 
 const OVER = "the wait is over";
 
-/** Waits like {@link withPatience} for what ends when other calls do: without a `timeout` of its own, in the client's. */
+/** Waits like {@link withWaitLimits} for what ends when other calls do: without a `timeout` of its own, in the client's. */
 export function withinTimeout<Result>(
   store: Store,
   { signal, timeout = store.core.cluster.timeoutMs }: WaitOptions,
   wait: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  return withPatience(store, { signal, timeout }, [], wait);
+  return withWaitLimits(store, { signal, timeout }, [], wait);
 }
 
 /** Resolves after `delayMs`, or as soon as `signal` aborts. Default: that of the store's end. */
 export function pause(store: Store, delayMs: number, signal: AbortSignal = store.core.cluster.closing): Promise<void> {
-  return pauseWith(store.core.cluster.world.timers, delayMs, signal);
+  return pauseWith(store.core.cluster.platform.timers, delayMs, signal);
 }
 
 /**
  * A controller for something that goes on by itself until it is closed. It aborts with the store, too: a loop that did not hear of that
  * would keep the process alive for ever.
  */
-export function lifeOn(store: Store): AbortController {
+export function lifetimeOf(store: Store): AbortController {
   const life = new AbortController();
   const { closing } = store.core.cluster;
   const end = { aborted: (reason: unknown): void => life.abort(reason) };
@@ -93,8 +94,8 @@ export function lifeOn(store: Store): AbortController {
 }
 
 /** A text that no other process and no other call makes: 96 random bits. */
-export function uniqueText(store: Store): string {
-  const { random } = store.core.cluster.world;
+export function uniqueId(store: Store): string {
+  const { random } = store.core.cluster.platform;
   const part = (): string =>
     random
       .below(2 ** 32)
@@ -110,11 +111,11 @@ const RETRY_MS = 250;
  * Repeats `attempt`, which must do no harm if it is made twice, until it is known to have been carried out. Rejects once `signal`
  * aborts, or with an error that does not pass.
  */
-export async function steadily<Result>(
+export async function withRetries<Result>(
   store: Store,
   signal: AbortSignal,
   attempt: () => Promise<Result>,
-  passes: (error: unknown) => boolean = isPassing,
+  passes: (error: unknown) => boolean = isTransient,
 ): Promise<Result> {
   for (;;) {
     try {
@@ -147,7 +148,7 @@ export async function untilChanged(
 }
 
 /** The store may answer the same call later. */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   if (error instanceof ClosedError) return false;
   return error instanceof UnknownOutcomeError || (error instanceof StoreError && error.retryable);
 }

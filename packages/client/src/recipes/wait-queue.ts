@@ -18,44 +18,44 @@ import { repeatable } from "../cluster/unary-call.ts";
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { bytes } from "../keys/codec.ts";
 import { type CallOptions, limitsOf, upToDate } from "../keys/options.ts";
-import { type Lease, timely } from "../lease/lease.ts";
+import { checkOnRead, type Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
-import { pause, steadily, untilChanged, withPatience } from "./timeouts-and-retries.ts";
+import { pause, untilChanged, withRetries, withWaitLimits } from "./timeouts-and-retries.ts";
 
-export interface LineOptions extends CallOptions {
+export interface WaitQueueOptions extends CallOptions {
   /** The keys that have to go first if they were created before, by their prefix. Default: all of the line. */
   readonly behind?: string | undefined;
   /** How many may have their turn at once. Default: 1. */
   readonly width?: number | undefined;
   /** Finds out for whom the place waits. Default: nobody asks. */
-  readonly lookout?: Lookout | undefined;
+  readonly lookout?: BlockerMonitor | undefined;
 }
 
 /**
  * Takes a place at the end of the line whose keys begin with `prefix`, such as "jobs/". `value` is for others to read. Those who
  * share a lease get a place each.
  */
-export async function joinLine(
+export async function joinWaitQueue(
   store: Store,
   prefix: string,
   lease: Lease,
   value: Uint8Array = NO_BYTES,
-  options: LineOptions = {},
-): Promise<Place> {
-  const place = new Place(store, prefix, lease, value, options);
+  options: WaitQueueOptions = {},
+): Promise<QueuePosition> {
+  const position = new QueuePosition(store, prefix, lease, value, options);
   try {
-    await place.join(options);
+    await position.join(options);
   } catch (error) {
     // The place may have been taken although no answer came.
-    place.leave().catch(() => {});
+    position.leave().catch(() => {});
     throw error;
   }
-  return place;
+  return position;
 }
 
 /** What was found in the line at some revision. */
-interface Look {
+interface QueueSnapshot {
   readonly revision: number;
   /** The keys before the own one, the latest first, and not more than matter. */
   readonly before: readonly KeyValue[];
@@ -67,7 +67,7 @@ const REPEATABLE: typeof txn = repeatable(txn);
 /** How long a member may sleep on a request and carry it out all the same. */
 const SWEEP_MS = 60_000;
 
-export class Place {
+export class QueuePosition {
   readonly key: string;
   readonly lease: Lease;
   /** The store's revision at which the place was taken. Whoever comes later has a greater one, so it serves as a fencing token. */
@@ -80,15 +80,15 @@ export class Place {
   #written: Promise<void> = Promise.resolve();
   readonly #behind: string;
   readonly #width: number;
-  readonly #lookout: Lookout | undefined;
+  readonly #blockerMonitor: BlockerMonitor | undefined;
   /** Aborts when the place is lost or was left. */
   readonly #lost: AbortController = new AbortController();
-  #firstLook: Look | null = null;
+  #firstSnapshot: QueueSnapshot | null = null;
   #leaving: Promise<void> | null = null;
   /** An attempt to take the place was not answered, so the store may still carry it out, even after the place was given up. */
   #isDoubtful = false;
 
-  constructor(store: Store, prefix: string, lease: Lease, value: Uint8Array, options: LineOptions) {
+  constructor(store: Store, prefix: string, lease: Lease, value: Uint8Array, options: WaitQueueOptions) {
     const { behind = prefix, width = 1, lookout } = options;
     this.#store = store;
     this.lease = lease;
@@ -97,8 +97,8 @@ export class Place {
     this.#value = value;
     this.#behind = behind;
     this.#width = width;
-    this.#lookout = lookout;
-    timely(this.#lost.signal, () => lease.state);
+    this.#blockerMonitor = lookout;
+    checkOnRead(this.#lost.signal, () => lease.state);
     if (lease.signal.aborted) this.#lose(lease.signal.reason);
     else listen(lease.signal, this.#leaseLost);
   }
@@ -120,11 +120,11 @@ export class Place {
 
   /** Whether this place has its turn already. */
   async isFirst(signal?: AbortSignal): Promise<boolean> {
-    this.#firstLook ??= await this.#look(signal);
-    return this.#firstLook.before.length < this.#width;
+    this.#firstSnapshot ??= await this.#look(signal);
+    return this.#firstSnapshot.before.length < this.#width;
   }
 
-  /** Called once, by {@link joinLine}. */
+  /** Called once, by {@link joinWaitQueue}. */
   async join(options: CallOptions): Promise<void> {
     this.signal.throwIfAborted();
     const key = this.#keyBytes;
@@ -146,7 +146,7 @@ export class Place {
     if (succeeded) {
       this.revision = header!.revision;
       const before = responses[1]!.responseRange!.kvs.filter((kv) => kv.createRevision < this.revision);
-      this.#firstLook = { revision: this.revision, before };
+      this.#firstSnapshot = { revision: this.revision, before };
     } else this.revision = responses[0]!.responseRange!.kvs[0]!.createRevision;
     this.#modRevision = this.revision;
   }
@@ -157,7 +157,7 @@ export class Place {
    */
   async turn(signal?: AbortSignal): Promise<void> {
     try {
-      await withPatience(this.#store, { signal }, [this.signal], (either) => this.#untilTurn(either));
+      await withWaitLimits(this.#store, { signal }, [this.signal], (either) => this.#untilTurn(either));
       // Looks at the clock, too: the process may have been paused.
       this.signal.throwIfAborted();
     } catch (error) {
@@ -168,15 +168,15 @@ export class Place {
   }
 
   async #untilTurn(signal: AbortSignal): Promise<void> {
-    let look = this.#firstLook;
-    this.#firstLook = null;
+    let look = this.#firstSnapshot;
+    this.#firstSnapshot = null;
     if (look !== null && look.before.length < this.#width) return;
     let isWatched = false;
     for (;;) {
-      look ??= await steadily(this.#store, signal, () => this.#look(signal));
+      look ??= await withRetries(this.#store, signal, () => this.#look(signal));
       const { before, revision } = look;
       if (before.length < this.#width) break;
-      if (!isWatched) void this.#lookout?.watch(before, this.revision, signal);
+      if (!isWatched) void this.#blockerMonitor?.watch(before, this.revision, signal);
       isWatched = true;
       look = null;
       // The first who waits for one of several turns has to know of each that is given back. Those behind watch the one before,
@@ -184,9 +184,9 @@ export class Place {
       const isNext = this.#width > 1 && before.length === this.#width;
       const keys = isNext ? this.#behind : { key: this.#store.space.nameBytes(before[0]!.key) };
       const awaited = isNext || this.#width === 1 ? "delete" : undefined;
-      await steadily(this.#store, signal, () => untilChanged(this.#store, keys, revision + 1, signal, awaited));
+      await withRetries(this.#store, signal, () => untilChanged(this.#store, keys, revision + 1, signal, awaited));
     }
-    if (this.#width > 1) await steadily(this.#store, signal, () => this.#write(this.#value, { signal }));
+    if (this.#width > 1) await withRetries(this.#store, signal, () => this.#write(this.#value, { signal }));
   }
 
   /** Writes another value for others to read, after those before. Rejects with LeaseLostError if the place is lost. */
@@ -263,7 +263,7 @@ export class Place {
         success: [{ requestDeleteRange: { key } }],
         failure: [{ requestRange: { key } }],
       };
-      const { header, succeeded, responses } = await steadily(this.#store, signal, () =>
+      const { header, succeeded, responses } = await withRetries(this.#store, signal, () =>
         this.#store.core.cluster.call(REPEATABLE, request, { signal }),
       );
       const found = succeeded ? undefined : responses[0]!.responseRange!.kvs[0];
@@ -276,9 +276,9 @@ export class Place {
   async #sweep(revision: number): Promise<void> {
     const { lease, key } = this;
     try {
-      await withPatience(this.#store, { timeout: SWEEP_MS }, [lease.signal], async (signal) => {
+      await withWaitLimits(this.#store, { timeout: SWEEP_MS }, [lease.signal], async (signal) => {
         for (let deleted = revision; ; deleted = await this.#deleteKey()) {
-          await steadily(this.#store, signal, () => untilChanged(this.#store, { key }, deleted + 1, signal));
+          await withRetries(this.#store, signal, () => untilChanged(this.#store, { key }, deleted + 1, signal));
         }
       });
     } catch {
@@ -288,7 +288,7 @@ export class Place {
   }
 
   /** The own key and those before it, at one revision. */
-  async #look(signal: AbortSignal | undefined): Promise<Look> {
+  async #look(signal: AbortSignal | undefined): Promise<QueueSnapshot> {
     const { header, responses } = await this.#store.core.cluster.call(
       REPEATABLE,
       { success: [{ requestRange: { key: this.#keyBytes } }, { requestRange: this.#keysBefore(this.revision - 1) }] },
@@ -318,7 +318,7 @@ export class Place {
       let { revision } = this;
       for (;;) {
         await untilChanged(this.#store, { key: this.key }, revision + 1, signal, "delete");
-        ({ revision } = await steadily(this.#store, signal, () => this.#look(signal)));
+        ({ revision } = await withRetries(this.#store, signal, () => this.#look(signal)));
       }
     } catch (error) {
       this.#lose(error);
@@ -353,14 +353,14 @@ function compare(
 }
 
 /** `name`, or `name-2` and so on if the lease has that in a line already, be it through another namespace. */
-function takeName({ space }: Store, { keysInLines }: Lease, name: string): string {
+function takeName({ space }: Store, { waitQueueKeys: keysInLines }: Lease, name: string): string {
   let free = name;
   for (let i = 2; keysInLines.has(characters(space.key(free))); i++) free = `${name}-${i}`;
   keysInLines.add(characters(space.key(free)));
   return free;
 }
 
-function freeName(key: Uint8Array, { keysInLines }: Lease): void {
+function freeName(key: Uint8Array, { waitQueueKeys: keysInLines }: Lease): void {
   keysInLines.delete(characters(key));
 }
 
@@ -386,7 +386,7 @@ export interface Ahead {
 /** Waits that end sooner cost no further request. */
 const LOOK_BACKOFF = new Backoff({ minMs: 250, maxMs: 30_000 });
 /** Longer lines are only known by their beginning. */
-const KEYS_MOST = 100;
+const KEYS_MAX = 100;
 const VALUE_SHOWN = 200;
 
 /**
@@ -394,18 +394,18 @@ const VALUE_SHOWN = 200;
  * there stands in it, too. It has no lease and never leaves: whoever comes after it waits until somebody deletes it, and has to hear
  * that first.
  */
-export class Lookout {
+export class BlockerMonitor {
   readonly #store: Store;
-  readonly #line: string;
+  readonly #prefix: string;
   readonly #onWait: ((ahead: Ahead) => void) | undefined;
   #ahead: Ahead | null = null;
   /** The create revision of the one that was told last. */
   #toldRevision = 0;
 
-  /** `line`: the prefix of the keys that have to go first. */
-  constructor(store: Store, line: string, onWait: ((ahead: Ahead) => void) | undefined) {
+  /** `waitQueue`: the prefix of the keys that have to go first. */
+  constructor(store: Store, waitQueue: string, onWait: ((ahead: Ahead) => void) | undefined) {
     this.#store = store;
-    this.#line = line;
+    this.#prefix = waitQueue;
     this.#onWait = onWait;
   }
 
@@ -438,16 +438,16 @@ export class Lookout {
 
   async #find(revision: number, signal: AbortSignal): Promise<Ahead | null> {
     const options = upToDate({ keysOnly: true, signal } as const);
-    const first = await this.#store.getAll(this.#line, {
+    const first = await this.#store.getAll(this.#prefix, {
       ...options,
       maxCreateRevision: revision - 1,
       sortBy: "createRevision",
-      limit: KEYS_MOST,
+      limit: KEYS_MAX,
     });
     if (first.length === 0) return null;
     // From 3.7 on, etcd tells of leases without values only in this order.
     const same = { maxCreateRevision: first.at(-1)!.createRevision, sortBy: "value" } as const;
-    const withLeases = await this.#store.getAll(this.#line, { ...options, ...same });
+    const withLeases = await this.#store.getAll(this.#prefix, { ...options, ...same });
     const lasting = new Set(withLeases.filter(({ lease }) => lease === 0n).map(({ key }) => key));
     const found = first.find(({ key }) => lasting.has(key)) ?? first[0]!;
     const hasLease = !lasting.has(found.key);
@@ -462,9 +462,9 @@ function aheadOf(
   hasLease: boolean,
   value: string,
 ): Ahead {
-  const place = `${JSON.stringify(key)} is ahead since revision ${createRevision}`;
+  const position = `${JSON.stringify(key)} is ahead since revision ${createRevision}`;
   const text = hasLease
-    ? `${place}${value === "" ? "" : ` (${JSON.stringify(value).slice(1, -1)})`}`
-    : `the key ${place}. It has no lease, so it stays until somebody deletes it`;
+    ? `${position}${value === "" ? "" : ` (${JSON.stringify(value).slice(1, -1)})`}`
+    : `the key ${position}. It has no lease, so it stays until somebody deletes it`;
   return { key, createRevision, hasLease, value, text };
 }

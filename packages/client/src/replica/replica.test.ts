@@ -59,7 +59,7 @@ test("a replica grows old while the cluster cannot be asked", async () => {
   await scene.settle();
   assert(replica.staleness <= 200);
   scene.cluster.isDown = true;
-  scene.world.pass(5000);
+  scene.platform.pass(5000);
   assert(replica.staleness >= 5000);
 });
 
@@ -79,14 +79,14 @@ test("neither sync nor staleness takes the revision of a restored store for that
     for (let i = 0; i < 20; i++) cluster.write({ a: String(i) });
     const replica = await scene.replica({ checkEvery: 20 });
     const { raftTerm } = cluster;
-    const restoredMs = scene.world.monotonicMs();
+    const restoredMs = scene.platform.monotonicMs();
     cluster.restore(5);
     if (hasOldTerm) cluster.raftTerm = raftTerm;
     else for (let i = 0; i < 20; i++) cluster.write({ b: String(i) });
     cluster.write({ a: "new" });
     const synced = replica.sync().then(() => replica.get("a"));
     while (replica.get("a") !== "new") {
-      assert(replica.staleness >= scene.world.monotonicMs() - restoredMs, `${replica.staleness}`);
+      assert(replica.staleness >= scene.platform.monotonicMs() - restoredMs, `${replica.staleness}`);
       await scene.settle(1);
     }
     assert.equal(await synced, "new");
@@ -134,7 +134,7 @@ test("sync ends when its time is up, its signal is aborted or the replica is clo
   replica.close();
   await closed;
   assert.equal(scene.cluster.streams.length, 0);
-  assert.equal(scene.world.timerCount, 0);
+  assert.equal(scene.platform.timerCount, 0);
 });
 
 test("a replica that cannot be filled says why", async () => {

@@ -110,7 +110,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     this.#signal = signal;
     this.#checkEveryMs = durationMs(checkEvery, "checkEvery");
     this.#opened = opened;
-    this.#freshMs = core.cluster.world.clock.monotonicMs();
+    this.#freshMs = core.cluster.platform.clock.monotonicMs();
     if (signal !== undefined) listen(signal, this.#waiting);
     const receiver: FeedReceiver = {
       changed: (changes) => this.#changed(changes),
@@ -149,7 +149,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
    * cluster cannot be asked, and after the replica has ended.
    */
   get staleness(): number {
-    return Math.ceil(this.#core.cluster.world.clock.monotonicMs() - this.#freshMs);
+    return Math.ceil(this.#core.cluster.platform.clock.monotonicMs() - this.#freshMs);
   }
 
   get size(): number {
@@ -211,7 +211,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
 
   /** Resolves when the replica shows every change that was acknowledged before this call, this client's own among them. */
   async sync(options: CallOptions = {}): Promise<void> {
-    const { clock, timers } = this.#core.cluster.world;
+    const { clock, timers } = this.#core.cluster.platform;
     const limits = limitsOf(options);
     const startedMs = clock.monotonicMs();
     const revision = await this.#readRevision(limits);
@@ -304,7 +304,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   #wait(): void {
-    this.#timer = this.#core.cluster.world.timers.after(this.#checkEveryMs, () => {
+    this.#timer = this.#core.cluster.platform.timers.after(this.#checkEveryMs, () => {
       this.#wait();
       if (this.#isChecking) this.#feed.askProgress();
       else void this.#check();
@@ -314,7 +314,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   /** Finds out how fresh the replica is. */
   async #check(): Promise<void> {
     this.#isChecking = true;
-    const askedMs = this.#core.cluster.world.clock.monotonicMs();
+    const askedMs = this.#core.cluster.platform.clock.monotonicMs();
     const finish = (error: unknown): void => {
       this.#goals.delete(goal);
       this.#isChecking = false;

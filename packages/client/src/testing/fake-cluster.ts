@@ -46,7 +46,7 @@ export interface Faults {
 }
 
 export class FakeCluster {
-  readonly world: Cluster["world"];
+  readonly platform: Cluster["platform"];
   readonly random: SeededRandom;
   readonly faults: Faults;
   readonly closing: AbortSignal = new AbortController().signal;
@@ -69,10 +69,10 @@ export class FakeCluster {
   /** How many revisions came after a new watcher was there and before the answer that says so. */
   beforeAnswer = 0;
 
-  constructor(world: ManualPlatform, seed: number, faults: Faults = { repeats: false, choosesIds: false }) {
+  constructor(platform: ManualPlatform, seed: number, faults: Faults = { repeats: false, choosesIds: false }) {
     this.random = new SeededRandom(seed);
     this.faults = faults;
-    this.world = { clock: world, timers: world, random: this.random, dial: () => Promise.reject() as never };
+    this.platform = { clock: platform, timers: platform, random: this.random, dial: () => Promise.reject() as never };
   }
 
   /** What there is at a revision. */

@@ -19,7 +19,7 @@ import * as methods from "../cluster/rpc-methods.ts";
  */
 export type Answer = object | ErrorKind | "nothing" | "hang up";
 
-export class FakeWorld extends ManualPlatform implements ClientPlatform {
+export class FakePlatform extends ManualPlatform implements ClientPlatform {
   readonly random: SeededRandom = new SeededRandom(1);
   readonly clock: this = this;
   readonly timers: this = this;
@@ -105,21 +105,21 @@ export class FakeMember {
   /** The methods that were called, by their last names, such as "Put". */
   readonly calls: string[] = [];
   readonly answers: Map<string, Answer | ((token: string | undefined, needsLeader: boolean) => Answer)> = new Map();
-  readonly #world: FakeWorld;
+  readonly #platform: FakePlatform;
   readonly #server: RpcServer;
   readonly #sockets: Set<FakeSocket> = new Set();
 
-  constructor(world: FakeWorld, url: string) {
+  constructor(platform: FakePlatform, url: string) {
     this.url = url;
-    this.#world = world;
-    this.memberId = BigInt(world.members.size + 1);
-    this.leases = world.leases;
-    world.members.set(url, this);
+    this.#platform = platform;
+    this.memberId = BigInt(platform.members.size + 1);
+    this.leases = platform.leases;
+    platform.members.set(url, this);
     const served = Object.values(methods).map((method): [string, RpcMethod] => [
       method.path,
       { kind: "unary", handle: (call, buffer, start, end) => this.#answer(call, method, buffer.subarray(start, end)) },
     ]);
-    this.#server = new RpcServer({ methods: new Map(served), clock: world, timers: world.memberTimers });
+    this.#server = new RpcServer({ methods: new Map(served), clock: platform, timers: platform.memberTimers });
   }
 
   accept(socket: FakeSocket): void {
@@ -132,7 +132,7 @@ export class FakeMember {
   async kill(): Promise<void> {
     this.isUp = false;
     for (const socket of this.#sockets) socket.destroy();
-    await this.#world.settles();
+    await this.#platform.settles();
   }
 
   /** The process ends as it should: it takes no more calls, and answers those that it has. */

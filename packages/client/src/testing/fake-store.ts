@@ -6,19 +6,19 @@ import type { ClientCore } from "../core.ts";
 import { UnknownOutcomeError } from "../errors.ts";
 import { KeySpace } from "../keys/key-space.ts";
 import { Lease } from "../lease/lease.ts";
-import { joinLine, type LineOptions, type Place } from "../recipes/wait-queue.ts";
+import { joinWaitQueue, type QueuePosition, type WaitQueueOptions } from "../recipes/wait-queue.ts";
 import { Store } from "../store.ts";
 import { WatchStreams } from "../watch/watch-streams.ts";
 import { FakeCluster, type Faults } from "./fake-cluster.ts";
 
 /** A store on a {@link FakeCluster}. It knows the transactions of lines alone, and no leases. */
 export class FakeStore {
-  readonly world: ManualPlatform = new ManualPlatform();
+  readonly platform: ManualPlatform = new ManualPlatform();
   readonly cluster: FakeCluster;
   readonly store: Store;
 
   constructor(seed = 1, faults?: Faults) {
-    this.cluster = new FakeCluster(this.world, seed, faults);
+    this.cluster = new FakeCluster(this.platform, seed, faults);
     const core = { cluster: this.cluster, watches: new WatchStreams(this.cluster) } as unknown as ClientCore;
     this.store = new Store(core, new KeySpace(""));
   }
@@ -27,7 +27,7 @@ export class FakeStore {
   async settle(steps = 60): Promise<void> {
     for (let i = 0; i < steps; i++) {
       this.cluster.step();
-      this.world.pass(5);
+      this.platform.pass(5);
       await new Promise(setImmediate);
     }
   }
@@ -38,18 +38,18 @@ const ROUND_TRIP_MS = 2;
 
 /** A store in which several programs change the same keys, each over a connection of its own. Time passes when the test lets it. */
 export class ContendedStore {
-  readonly world: ManualPlatform = new ManualPlatform();
+  readonly platform: ManualPlatform = new ManualPlatform();
   readonly random: SeededRandom = new SeededRandom(1);
   readonly #keys: Map<string, KeyValue> = new Map();
   #revision = 1;
 
   /** The store as one program has it, over a connection of its own. */
   connected(): Store {
-    const { world, random } = this;
+    const { platform, random } = this;
     const travel = (): Promise<void> =>
-      new Promise((resolve) => void world.after((ROUND_TRIP_MS * (90 + random.below(21))) / 200, resolve));
+      new Promise((resolve) => void platform.after((ROUND_TRIP_MS * (90 + random.below(21))) / 200, resolve));
     const cluster = {
-      world: { clock: world, timers: world, random },
+      world: { clock: platform, timers: platform, random },
       timeoutMs: 10_000,
       closing: new AbortController().signal,
       call: async ({ path }: Method<object, object>, request: Init<TxnRequest> & { readonly key: Uint8Array }) => {
@@ -64,9 +64,9 @@ export class ContendedStore {
   }
 
   async passes(ms: number): Promise<void> {
-    const untilMs = this.world.nowMs + ms;
+    const untilMs = this.platform.nowMs + ms;
     do await new Promise((resolve) => setImmediate(resolve));
-    while (this.world.fireNext(untilMs));
+    while (this.platform.fireNext(untilMs));
   }
 
   #read(key: Uint8Array): KeyValue[] {
@@ -99,7 +99,7 @@ export class ContendedStore {
 export type Fault = "answer lost" | "late" | Error;
 
 /** Leases and places in a line on a fake cluster, whose transactions go wrong as a test says. */
-export class FakeLine extends FakeStore {
+export class FakeWaitQueue extends FakeStore {
   /** For the next transactions, one after the other; null for none. */
   faults: (Fault | null)[] = [];
   /** Leases that the store has ended. */
@@ -127,16 +127,16 @@ export class FakeLine extends FakeStore {
   /** A lease whose renewals are only answered if the store has ended it. */
   lease(id: bigint, ttlSeconds = 1_000): Lease {
     const leases = { add() {}, remove() {}, renew: (lease: Lease) => this.ended.has(lease.id) && lease.renewed(0, 0) };
-    return new Lease({ cluster: this.cluster, leases } as never, id, ttlSeconds, this.world.nowMs, { ttl: 0 });
+    return new Lease({ cluster: this.cluster, leases } as never, id, ttlSeconds, this.platform.nowMs, { ttl: 0 });
   }
 
   /** Takes a place in the line of the lock or election "jobs". */
-  join(lease: Lease, options: LineOptions = {}): Promise<Place> {
-    return joinLine(this.store, "jobs/", lease, undefined, options);
+  join(lease: Lease, options: WaitQueueOptions = {}): Promise<QueuePosition> {
+    return joinWaitQueue(this.store, "jobs/", lease, undefined, options);
   }
 
   /** Waits for the turn of each place, and tells how far that is: "T" has its turn, "." waits, "x" is none any more. */
-  async turns(places: readonly Place[]): Promise<() => Promise<string>> {
+  async turns(places: readonly QueuePosition[]): Promise<() => Promise<string>> {
     const letters = places.map(() => ".");
     places.forEach((place, i) => {
       place.turn().then(

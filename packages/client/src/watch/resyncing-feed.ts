@@ -9,7 +9,7 @@ import { type Bound, keyAfter } from "@quorate/api";
 import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import { pause } from "../cluster/abortable-wait.ts";
-import { answerError } from "../cluster/error-mapping.ts";
+import { toStoreError } from "../cluster/error-mapping.ts";
 import { range } from "../cluster/rpc-methods.ts";
 import { futureRevision, UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import type { ClientCore } from "../core.ts";
@@ -49,7 +49,7 @@ export interface FeedOptions {
 }
 
 /** A revision, and the store in which it was read. */
-interface Place {
+interface Position {
   readonly revision: number;
   readonly store: ResponseHeader | null;
 }
@@ -69,7 +69,7 @@ export class Feed implements Receiver {
   /** The revision of each key that was told or was there before, by the key in Latin-1. Null for who does not resync. */
   readonly #known: Map<string, number> | null;
   /** It is not known which keys the receiver has, so only a listing of all will tell it which are gone. */
-  #isIgnorant: boolean;
+  #needsFullListing: boolean;
   #isPaused = false;
   #isListing = false;
   #isClosed = false;
@@ -83,7 +83,7 @@ export class Feed implements Receiver {
     this.#options = options;
     this.#receiver = receiver;
     this.#known = resync === false ? null : new Map();
-    this.#isIgnorant = resync === "from nothing";
+    this.#needsFullListing = resync === "from nothing";
     // Who resyncs has to hear of all changes to know which keys there are.
     const filters = resync !== false || only === undefined ? [] : [only === "put" ? DELETE : PUT];
     this.#subscription = new Subscription(
@@ -132,7 +132,7 @@ export class Feed implements Receiver {
 
   received(events: readonly Event[], endsRevision: boolean, sizeBytes: number): void {
     if (this.#known !== null) for (const event of events) this.#remember(event);
-    this.#tell({ events, listedAt: 0, isWhole: false, endsRevision, sizeBytes });
+    this.#deliver({ events, listedAt: 0, isWhole: false, endsRevision, sizeBytes });
   }
 
   progressed(revision: number): void {
@@ -160,7 +160,7 @@ export class Feed implements Receiver {
   }
 
   /** Reads keys by `read`, which returns where it did, until it succeeds. Then watches on from there. */
-  async #list(read: () => Promise<Place>): Promise<void> {
+  async #list(read: () => Promise<Position>): Promise<void> {
     this.#isListing = true;
     let attempt = read;
     while (!this.#isClosed) {
@@ -168,7 +168,7 @@ export class Feed implements Receiver {
         const { revision, store } = await attempt();
         if (this.#isClosed) return;
         const least = this.#subscription.next === 0 ? (this.#options.bound?.minRevision ?? 0) : 0;
-        if (revision < least) return this.failed(answerError(futureRevision(least, revision), "", false));
+        if (revision < least) return this.failed(toStoreError(futureRevision(least, revision), "", false));
         this.#subscription.moveTo(revision + 1, store);
         this.#isListing = false;
         this.#receiver.progressed(revision, true);
@@ -183,33 +183,33 @@ export class Feed implements Receiver {
           this.failed(error);
           return;
         }
-        await pause(this.#core.cluster.world.timers, PAUSE_MS);
+        await pause(this.#core.cluster.platform.timers, PAUSE_MS);
       }
     }
   }
 
   /** Learns which keys there are before the first change that is told. */
-  async #learn(): Promise<Place> {
+  async #learn(): Promise<Position> {
     const { from } = this.#options;
     if (from === 1) return { revision: 0, store: null };
     const learned = new Map<string, number>();
     // Until all are known, none is.
-    this.#isIgnorant = from > 0;
-    const place = await this.#read(from === 0 ? 0 : from - 1, true, ({ key, modRevision }) => {
+    this.#needsFullListing = from > 0;
+    const position = await this.#read(from === 0 ? 0 : from - 1, true, ({ key, modRevision }) => {
       learned.set(nameOf(key), modRevision);
     });
     for (const [name, revision] of learned) this.#known!.set(name, revision);
-    this.#isIgnorant = false;
-    return place;
+    this.#needsFullListing = false;
+    return position;
   }
 
   /** Lists all keys and tells what has changed. */
-  async #compare(): Promise<Place> {
+  async #compare(): Promise<Position> {
     const known = this.#known!;
     const gone = new Set(known.keys());
     let events: Event[] = [];
     let sizeBytes = 0;
-    const place = await this.#read(
+    const position = await this.#read(
       0,
       false,
       (kv) => {
@@ -221,22 +221,22 @@ export class Feed implements Receiver {
         sizeBytes += kv.key.length + kv.value.length;
       },
       async (listedAt) => {
-        this.#tell({ events, listedAt, isWhole: false, endsRevision: false, sizeBytes });
+        this.#deliver({ events, listedAt, isWhole: false, endsRevision: false, sizeBytes });
         events = [];
         sizeBytes = 0;
         if (this.#isPaused) await new Promise<void>((resolve) => (this.#resumed = resolve));
       },
     );
     // Keys that were not listed any more are not gone.
-    if (this.#isClosed) return place;
-    const { revision } = place;
+    if (this.#isClosed) return position;
+    const { revision } = position;
     for (const name of gone) {
       known.delete(name);
       events.push({ type: DELETE, kv: deleted(name, revision), prevKv: undefined });
     }
-    this.#tell({ events, listedAt: revision, isWhole: this.#isIgnorant, endsRevision: true, sizeBytes });
-    this.#isIgnorant = false;
-    return place;
+    this.#deliver({ events, listedAt: revision, isWhole: this.#needsFullListing, endsRevision: true, sizeBytes });
+    this.#needsFullListing = false;
+    return position;
   }
 
   /** Reads all keys at one revision, 0 for the newest, page by page. */
@@ -245,7 +245,7 @@ export class Feed implements Receiver {
     keysOnly: boolean,
     each: (kv: KeyValue) => void,
     pageEnded?: (revision: number) => Promise<void>,
-  ): Promise<Place> {
+  ): Promise<Position> {
     let { key } = this.#keys;
     let revision = at;
     let store: ResponseHeader | null = null;
@@ -271,7 +271,7 @@ export class Feed implements Receiver {
     else this.#known!.delete(name);
   }
 
-  #tell(changes: Changes): void {
+  #deliver(changes: Changes): void {
     const { only } = this.#options;
     if (this.#known === null || only === undefined) this.#receiver.changed(changes);
     else {

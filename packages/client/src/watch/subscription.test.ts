@@ -46,7 +46,7 @@ test("what comes from a future revision on is told, and nothing before, whenever
 test("while the revision is still to come, members tell the others of the stream their progress", async () => {
   const scene = new Scene(1, 99);
   await scene.settle();
-  scene.world.pass(ASK_MS);
+  scene.platform.pass(ASK_MS);
   await scene.settle();
   assert.notEqual(scene.cluster.streams[0]!.progressCount, 0);
 });

@@ -43,7 +43,7 @@ export interface SubscriptionStart {
 }
 
 /** Tokens that are refused one after the other, before the client gives up. */
-const TOKENS_REFUSED_MOST = 3;
+const TOKEN_RETRIES_MAX = 3;
 /** The pause after a member has ended the watcher without a reason, as a proxy may do again and again. */
 const PAUSE_MS = 100;
 
@@ -230,7 +230,7 @@ export class Subscription implements Subscriber {
     this.#watcher = null;
     const isTokenStale = STALE_TOKEN.has(cancelReason);
     if (isTokenStale) stream!.tokenRefused();
-    if (isTokenStale && ++this.#tokensRefused < TOKENS_REFUSED_MOST) this.#watch();
+    if (isTokenStale && ++this.#tokensRefused < TOKEN_RETRIES_MAX) this.#watch();
     else this.#ended(cancelReason, endpoint);
   }
 
@@ -270,7 +270,7 @@ export class Subscription implements Subscriber {
   /** The member has ended the watcher for a reason of its own. Without a reason, another watcher may do. */
   #ended(reason: string, endpoint: string): void {
     if (reason === "") {
-      this.#streams.cluster.world.timers.after(PAUSE_MS, () => {
+      this.#streams.cluster.platform.timers.after(PAUSE_MS, () => {
         if (this.#watcher === null) this.#watch();
       });
       return;

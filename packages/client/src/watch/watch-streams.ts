@@ -11,14 +11,14 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
-import { pauseWithin } from "../cluster/abortable-wait.ts";
+import { jitteredBackoffMs } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
 import { status, watch } from "../cluster/rpc-methods.ts";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
 
 export class WatchStreams {
-  readonly cluster: Pick<Cluster, "call" | "seenRevision" | "stream" | "world">;
+  readonly cluster: Pick<Cluster, "call" | "seenRevision" | "stream" | "platform">;
   /** How old the member of these streams may become, in milliseconds. */
   readonly maxAgeMs: number;
   readonly #byAge: Map<number, WatchStreams> = new Map();
@@ -65,7 +65,7 @@ export class WatchStreams {
   /** `stream` was lost with these watchers. */
   ended(stream: SharedStream, watchers: readonly Watcher[], error: StoreError | null): void {
     this.retire(stream);
-    const isFinal = error !== null && isLasting(error);
+    const isFinal = error !== null && isPermanent(error);
     if (!isFinal) this.#rest();
     for (const watcher of watchers) {
       const { subscriber } = watcher;
@@ -82,10 +82,10 @@ export class WatchStreams {
 
   /** Puts off new watchers, but not the first time after a member has answered. */
   #rest(): void {
-    const { timers, random } = this.cluster.world;
+    const { timers, random } = this.cluster.platform;
     const failures = this.#failures++;
     if (this.#pause !== null) return;
-    this.#pause = timers.after(failures === 0 ? 0 : pauseWithin(random, failures - 1), () => {
+    this.#pause = timers.after(failures === 0 ? 0 : jitteredBackoffMs(random, failures - 1), () => {
       this.#pause = null;
       const waiting = [...this.#waiting];
       this.#waiting.clear();
@@ -98,7 +98,7 @@ export class WatchStreams {
 const SHARED_AGES_MAX = 64;
 
 /** Whether no member and no later time will help. */
-function isLasting(error: StoreError): boolean {
+function isPermanent(error: StoreError): boolean {
   return (
     error instanceof ClosedError ||
     (error instanceof AccessError && !error.retryable) ||
@@ -314,10 +314,10 @@ class SharedStream implements StreamHandler {
   }
 
   #wait(): void {
-    this.#timer = this.#streams.cluster.world.timers.after(ASK_MS, () => this.#look());
+    this.#timer = this.#streams.cluster.platform.timers.after(ASK_MS, () => this.#checkLiveness());
   }
 
-  #look(): void {
+  #checkLiveness(): void {
     if (this.#hasHeard) {
       this.#isProbed = false;
       // What a living stream has not answered by now, it never will.

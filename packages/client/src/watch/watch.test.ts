@@ -68,7 +68,7 @@ test("every watch tells every change once and in order, whatever streams and mem
       cluster.write(Object.fromEntries(names.map((name) => [name, random.oneIn(3) ? null : `${round}`])));
       if (random.oneIn(15) && cluster.streams.length > 0) random.pick(cluster.streams).break();
       if (random.oneIn(20)) cluster.lag = random.below(3);
-      if (random.oneIn(6)) scene.world.pass(ASK_MS);
+      if (random.oneIn(6)) scene.platform.pass(ASK_MS);
       await scene.settle(random.below(4));
     }
     const isDone = ({ prefix, from, events }: (typeof readings)[0]): boolean =>
@@ -196,7 +196,7 @@ test("all watches share a stream, which ends with the last of them", async () =>
   for (const watch of watches) watch.close();
   assert.equal(scene.cluster.streams.length, 0);
   await scene.settle();
-  assert.equal(scene.world.timerCount, 0);
+  assert.equal(scene.platform.timerCount, 0);
 });
 
 test("an idle watch does not fall behind a compaction", async () => {
@@ -208,7 +208,7 @@ test("an idle watch does not fall behind a compaction", async () => {
   await scene.settle();
   new Reading(scene.watch("", { from: scene.cluster.revision + 1 }));
   for (let i = 0; i < 4; i++) {
-    scene.world.pass(ASK_MS);
+    scene.platform.pass(ASK_MS);
     await scene.settle();
   }
   scene.cluster.compact(scene.cluster.revision);
@@ -227,7 +227,7 @@ test("progress that a member tells before it has sent all events moves no watch 
   for (let i = 0; i < 9; i++) scene.cluster.write({ a: `${i}` });
   for (let i = 0; i < 4; i++) {
     await scene.settle();
-    scene.world.pass(ASK_MS);
+    scene.platform.pass(ASK_MS);
   }
   assert(scene.cluster.streams[0]!.progressCount > 0);
   scene.cluster.streams[0]!.break();
@@ -254,9 +254,9 @@ test("progress that was told before a watch was created does not move it past ev
   scene.watch("");
   await scene.settle();
   // The first answer makes the client ask for the member's version.
-  scene.world.pass(ASK_MS);
+  scene.platform.pass(ASK_MS);
   await scene.settle();
-  scene.world.pass(ASK_MS);
+  scene.platform.pass(ASK_MS);
   scene.watch("", { from: 3 });
   send({ watchId: 2n, created: true });
   send({ watchId: -1n });
@@ -273,7 +273,7 @@ test("a stream that falls silent is replaced", async () => {
   scene.cluster.streams[0]!.isSilent = true;
   scene.cluster.write({ a: "1" });
   for (let i = 0; i < 4; i++) {
-    scene.world.pass(ASK_MS);
+    scene.platform.pass(ASK_MS);
     await scene.settle();
   }
   assert.deepEqual(told(reading.items), ["2 put a 1"]);
@@ -289,7 +289,7 @@ test("a stream whose watchers lag is not taken for silent", async () => {
   await scene.settle();
   const [stream] = scene.cluster.streams;
   for (let i = 0; i < 6; i++) {
-    scene.world.pass(ASK_MS);
+    scene.platform.pass(ASK_MS);
     await scene.settle();
   }
   assert.equal(scene.cluster.streams[0], stream);
@@ -338,7 +338,7 @@ test("started resolves when a member watches, and rejects if that takes too long
   other.close();
   await ended;
   watch.close();
-  assert.equal(scene.world.timerCount, 0);
+  assert.equal(scene.platform.timerCount, 0);
 });
 
 test("a watch that the member ends without a reason goes on", async () => {

@@ -149,7 +149,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     if (this.#hasStarted) return Promise.resolve();
     const { signal, timeoutMs = this.#cluster.timeoutMs } = limitsOf(options);
     const late = (): string => "no member has begun to watch in time";
-    const wait = new Wait(this.#cluster.world.timers, { signal, timeoutMs }, late);
+    const wait = new Wait(this.#cluster.platform.timers, { signal, timeoutMs }, late);
     if (this.#isOver) wait.end(this.#end ?? closed());
     else this.#starting.push(wait);
     return wait.promise;

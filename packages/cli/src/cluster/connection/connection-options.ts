@@ -6,7 +6,7 @@
  */
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
-import { TlsDialler } from "@quorate/client/machine";
+import { TlsDialer } from "@quorate/client/machine";
 import { ClientTls } from "@quorate/server/client-tls";
 import { directoryWithCa, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
 import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
@@ -145,7 +145,7 @@ export function credentialsAsOf(values: OptionValues, wallMs: number): Credentia
 function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allowExpired: boolean): Credentials["tls"] {
   const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
   const given = { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
-  const dialler = new TlsDialler(asUsage(() => source.tls(given, allowExpired)));
+  const dialler = new TlsDialer(asUsage(() => source.tls(given, allowExpired)));
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 

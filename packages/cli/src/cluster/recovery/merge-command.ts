@@ -267,7 +267,7 @@ async function dismiss(
  * close it.
  */
 async function clusterOf({ report, connection }: Target): Promise<Cluster> {
-  const [{ Cluster, readEndpoints }, { machineWorld }] = await Promise.all([
+  const [{ Cluster, readEndpoints }, { nodePlatform }] = await Promise.all([
     import("@quorate/client/cluster"),
     import("@quorate/client/machine"),
   ]);
@@ -275,7 +275,7 @@ async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const voter = voters.find((each) => each.report?.leader != null) ?? voters[0] ?? report.members[0]!;
   const address = addressOf(voter, connection);
   const { tls, user = null } = connection.credentials;
-  const machine = machineWorld(undefined, "quorate cluster merge");
+  const machine = nodePlatform(undefined, "quorate cluster merge");
   const world = address.isTls ? { ...machine, dial: () => tls.connect(address) } : machine;
   const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
   return new Cluster(world, { endpoints, user, discovers: false, timeoutMs: RPC_TIMEOUT_MS });

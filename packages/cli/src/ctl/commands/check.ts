@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { StoreError } from "@quorate/client";
 import { methods, readEndpoints } from "@quorate/client/cluster";
-import { TlsDialler } from "@quorate/client/machine";
+import { TlsDialer } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
 import { quoted } from "../../command-line/go-formatting.ts";
@@ -63,7 +63,7 @@ const perf: CtlCommand = {
 };
 
 async function runRateLimited(session: Session, load: Load, perSecond: number, clientCount: number): Promise<number> {
-  const { world: platform } = (await session.connect()).cluster;
+  const { platform } = (await session.connect()).cluster;
   const seconds = Math.max(1, Math.round(SECONDS * shareOf(session)));
   const startedMs = platform.clock.monotonicMs();
   const passed = (): number => Math.min(Math.floor((platform.clock.monotonicMs() - startedMs) / 1000), seconds);
@@ -151,7 +151,7 @@ const datascale: CtlCommand = {
         session,
         `Start data scale check for work load [${count} key-value pairs, ${KEY_BYTES + VALUE_BYTES} bytes per key-value, ${clientCount} concurrent clients].`,
       );
-      const { world: platform } = (await session.connect()).cluster;
+      const { platform } = (await session.connect()).cluster;
       const bar = new ProgressBar(count, () => load.completedCount, session.io.progress, platform);
       const { isInterrupted } = await load.run(new CountLimiter(count));
       bar.finish();
@@ -194,7 +194,7 @@ export async function residentBytes(endpoint: string, { values, clientFile }: Se
   const given = tlsOf(values, "");
   const tls = clientFile?.tls(given) ?? given;
   const { url, host, port, isSecure } = readEndpoints(endpoint, tls === undefined ? "http" : "https")[0]!;
-  const createConnection = (): Socket => new TlsDialler(tls ?? {}).connect({ host, port }, host, ["http/1.1"]);
+  const createConnection = (): Socket => new TlsDialer(tls ?? {}).connect({ host, port }, host, ["http/1.1"]);
   let text: string;
   try {
     text = await fetched(`${url}/metrics`.replace(/^https:/, "http:"), isSecure ? { createConnection } : {});

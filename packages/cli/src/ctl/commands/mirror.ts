@@ -40,7 +40,7 @@ const PAUSE_MS = 500;
 export class Mirror {
   readonly #source: Store;
   readonly #destination: Destination;
-  readonly #timers: Cluster["world"]["timers"];
+  readonly #timers: Cluster["platform"]["timers"];
   readonly #options: MirrorOptions;
   readonly #prefixBytes: number;
   readonly #destinationPrefix: Buffer;
@@ -52,7 +52,7 @@ export class Mirror {
   constructor(source: Store, destination: Cluster, options: MirrorOptions) {
     this.#source = source;
     this.#destination = new Destination(destination);
-    this.#timers = destination.world.timers;
+    this.#timers = destination.platform.timers;
     this.#options = options;
     this.#prefixBytes = Buffer.byteLength(options.prefix);
     this.#destinationPrefix = Buffer.from(options.destinationPrefix);

@@ -18,8 +18,8 @@ import { type StoreError, UnavailableError } from "@quorate/client";
 import {
   type Cluster,
   type ClusterStream,
-  isAloneOnly,
   isBehind,
+  isNoLeaderOrLearner,
   methods,
   type StreamAge,
 } from "@quorate/client/cluster";
@@ -159,7 +159,7 @@ export class WatchStream {
     this.#created = new Map();
     this.#creating = null;
     this.#waiting = [];
-    const isUnable = error?.cause instanceof RpcError && (isAloneOnly(error.cause) || isBehind(error.cause));
+    const isUnable = error?.cause instanceof RpcError && (isNoLeaderOrLearner(error.cause) || isBehind(error.cause));
     this.#unableCount = isUnable ? this.#unableCount + 1 : 0;
     const isPermanent = error !== null && !(error instanceof UnavailableError) && !error.retryable;
     if (isPermanent || (isUnable && this.#unableCount >= this.#cluster.addressCount)) {
