@@ -18,7 +18,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "protobuf-raft": "raft/src/codec.test.ts",
   "peer-frames": "server/src/peers/message-frames.test.ts",
   "member-json": "membership/src/member-json.test.ts",
-  certificates: "certificates/src/judge.property.test.ts",
+  certificates: "certificates/src/verify-peer.property.test.ts",
   "tls-hello": "server/src/tls/client-hello.test.ts",
   jwt: "server/src/auth/jwt-tokens.property.test.ts",
   invitations: "lifecycle/src/join/join-token.test.ts",

@@ -13,7 +13,7 @@
  * sign, and purposes, name constraints and policies are met by the chain as a whole. One good chain is enough.
  */
 import type { KeyObject } from "node:crypto";
-import type { Authorities } from "./authorities.ts";
+import type { Authorities } from "./ca-pool.ts";
 import type { Certificate } from "./certificate.ts";
 import { ANY_POLICY, Purpose } from "./extensions.ts";
 import { forbiddenName } from "./name-constraints.ts";

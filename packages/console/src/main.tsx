@@ -3,14 +3,14 @@ import "./styles.css";
 import { type ComponentType, render } from "preact";
 import { useEffect } from "preact/hooks";
 import { AccessPage } from "./access/access-page.tsx";
-import { Account, LogIn } from "./access/log-in.tsx";
+import { Account, LogIn } from "./access/login.tsx";
 import { ClusterPage } from "./cluster/cluster-page.tsx";
+import { Notice } from "./components/notice.tsx";
 import { KeysPage } from "./keys/keys-page.tsx";
 import { LeasesPage } from "./leases/leases-page.tsx";
 import { LoadPage } from "./load/load-page.tsx";
-import { Page, PageContext, usePage, useSession } from "./page.ts";
-import { Notice } from "./parts/notice.tsx";
-import { hrefOf, type PageProps, usePlace } from "./place.ts";
+import { Page, PageContext, usePage, useSession } from "./page-hooks.ts";
+import { hrefOf, type PageProps, usePlace } from "./routing.ts";
 
 /** The frame around every page: the menu, who is logged in, and the window to log in. */
 function Shell() {

@@ -8,9 +8,9 @@ import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { literalBlock } from "./hpack/encoder.ts";
 import { clientPreface, FrameType } from "./http2/frames.ts";
 import { RpcServer } from "./server/server.ts";
-import { joined } from "./testing/joined.ts";
+import { joined } from "./testing/client-server-pair.ts";
+import { frame, message, requestFields, settings, uint32, WirePeer } from "./testing/raw-client.ts";
 import { CountingObserver, Holding, testMethods } from "./testing/services.ts";
-import { frame, message, requestFields, settings, uint32, WirePeer } from "./testing/wire-peer.ts";
 
 const paths = ["/t.Test/Echo", "/t.Test/Hold", "/t.Test/Chat", "/t.Test/Count", "/t.Test/Sum", "/t.Test/Fail", "/nope"];
 

@@ -15,9 +15,9 @@ export { ChunkedBody } from "./http1/chunked-body.ts";
 export type { AcceptedHttp1, Http1Hooks } from "./http1/connection.ts";
 export { type Reader, ReadingTurns } from "./http2/connection-set.ts";
 export { clientPreface } from "./http2/frames.ts";
-export type { BodySource } from "./http2/output.ts";
+export type { BodySource } from "./http2/output-buffer.ts";
 export { DEFAULT_LIMITS, InvalidLimit, type RpcLimits } from "./limits.ts";
-export { Inbox, type InboxSource } from "./server/inbox.ts";
+export { Inbox, type InboxSource } from "./server/message-inbox.ts";
 export type {
   AcceptedSocket,
   CallOwner,

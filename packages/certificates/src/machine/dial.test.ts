@@ -3,7 +3,7 @@ import { get } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { describe, test } from "node:test";
 import { createServer, type TLSSocket } from "node:tls";
-import { Authorities } from "../authorities.ts";
+import { Authorities } from "../ca-pool.ts";
 import { readCertificate } from "../certificate.ts";
 import { certificatesIn } from "../pem.ts";
 import { alternativeNames, type BuiltCertificate, buildCertificate } from "../testing/certificate-builder.ts";

@@ -11,9 +11,9 @@ import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { isIP } from "node:net";
 import type { DetailedPeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from "node:tls";
-import type { Authorities } from "../authorities.ts";
-import { judge } from "../judge.ts";
+import type { Authorities } from "../ca-pool.ts";
 import type { Refusal } from "../verify.ts";
+import { judge } from "../verify-peer.ts";
 
 /**
  * OpenSSL's security level, which decides what keys it accepts: RSA from 1024 bits on, as Go does. Node's default is 2048, and a

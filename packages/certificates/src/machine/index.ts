@@ -9,5 +9,5 @@ export {
   SECURITY_LEVEL,
   shownBy,
 } from "./dial.ts";
-export { glanceAt } from "./glance.ts";
-export { SystemTrust } from "./trust.ts";
+export { glanceAt } from "./inspect-certificates.ts";
+export { SystemTrust } from "./system-trust.ts";

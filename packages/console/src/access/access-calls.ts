@@ -1,6 +1,7 @@
 /** What the page "Users and roles" asks the member for. Each of these calls is an entry of the cluster's log, even the reads. */
+
+import { CallError, isDenied, isFromLearner, type Member } from "../member/api-client.ts";
 import { base64Of, bytesOfBase64 } from "../member/bytes.ts";
-import { CallError, isDenied, isFromLearner, type Member } from "../member/member.ts";
 import { ALL_KEYS, type KeyRange, type Permission } from "./permissions.ts";
 
 /** The user and the role that may do everything. */

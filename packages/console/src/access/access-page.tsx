@@ -2,13 +2,13 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import { Button, Link } from "../components/controls.tsx";
+import { Card, usePart } from "../components/lists.tsx";
+import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { isDenied, type Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
-import { isDenied, type Member } from "../member/member.ts";
-import { useLive, useSession } from "../page.ts";
-import { Button, Link } from "../parts/controls.tsx";
-import { Card, usePart } from "../parts/lists.tsx";
-import { Empty, Notice, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf, type PageProps } from "../place.ts";
+import { useLive, useSession } from "../page-hooks.ts";
+import { goTo, hrefOf, type PageProps } from "../routing.ts";
 import { isAuthenticationOn, listRoles, listUsers, readRole, readUser } from "./access-calls.ts";
 import { AuthenticationCard } from "./authentication.tsx";
 import { PermissionList } from "./permission-list.tsx";

@@ -1,12 +1,12 @@
 /** Says whether clients have to log in, and turns that on and off. */
 
 import { useEffect, useState } from "preact/hooks";
-import type { Member } from "../member/member.ts";
-import { usePage } from "../page.ts";
-import { Button } from "../parts/controls.tsx";
-import { Confirmation } from "../parts/dialog.tsx";
-import { countText } from "../parts/figures.ts";
-import { Trouble } from "../parts/notice.tsx";
+import { Button } from "../components/controls.tsx";
+import { Confirmation } from "../components/dialog.tsx";
+import { countText } from "../components/figures.ts";
+import { Trouble } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
+import { usePage } from "../page-hooks.ts";
 import { addUser, listUsers, logIn, manage, ROOT, readUser, turnAuthentication } from "./access-calls.ts";
 import { NewPassword } from "./users.tsx";
 

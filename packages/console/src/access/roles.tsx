@@ -1,13 +1,13 @@
 /** One role: what it allows, and who has it. */
 
 import { useEffect, useState } from "preact/hooks";
+import { Button, Link, TextField } from "../components/controls.tsx";
+import { Confirmation } from "../components/dialog.tsx";
+import { Card, Detail } from "../components/lists.tsx";
+import { Empty, Notice, Trouble } from "../components/notice.tsx";
 import { shownText } from "../member/bytes.ts";
-import { useLive, usePage } from "../page.ts";
-import { Button, Link, TextField } from "../parts/controls.tsx";
-import { Confirmation } from "../parts/dialog.tsx";
-import { Card, Detail } from "../parts/lists.tsx";
-import { Empty, Notice, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf } from "../place.ts";
+import { useLive, usePage } from "../page-hooks.ts";
+import { goTo, hrefOf } from "../routing.ts";
 import { grant, manage, ROOT, type RoleUsers, readRole, refusedText, revoke, usersOfRole } from "./access-calls.ts";
 import { PermissionList, RangeText, rightsText } from "./permission-list.tsx";
 import { describe, type Permission, type RangeKind, rangeOf } from "./permissions.ts";

@@ -1,14 +1,14 @@
 /** One user: the roles, what they allow in all, and what can be changed. */
 
 import { useState } from "preact/hooks";
+import { Button, Link, TextField } from "../components/controls.tsx";
+import { Confirmation, useDeed } from "../components/dialog.tsx";
+import { Card, Detail } from "../components/lists.tsx";
+import { Empty, Trouble } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
-import type { Member } from "../member/member.ts";
-import { useLive, usePage, useSession } from "../page.ts";
-import { Button, Link, TextField } from "../parts/controls.tsx";
-import { Confirmation, useDeed } from "../parts/dialog.tsx";
-import { Card, Detail } from "../parts/lists.tsx";
-import { Empty, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf } from "../place.ts";
+import { useLive, usePage, useSession } from "../page-hooks.ts";
+import { goTo, hrefOf } from "../routing.ts";
 import { addUser, listRoles, manage, ROOT, readRole, readUser, refusedText } from "./access-calls.ts";
 import { PermissionList } from "./permission-list.tsx";
 import { combined } from "./permissions.ts";

@@ -1,11 +1,11 @@
 /** Asks for a second look before something is done to the cluster: says what it does, and to whom. */
 
 import { type Alarm, type ClusterReport, leaderOf, nameOf, type ReportedMember } from "@quorate/health";
-import type { Member } from "../member/member.ts";
-import { Confirmation } from "../parts/dialog.tsx";
-import { sizeText } from "../parts/figures.ts";
+import { Confirmation } from "../components/dialog.tsx";
+import { sizeText } from "../components/figures.ts";
+import type { Member } from "../member/api-client.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
-import { decimalOf, OnlyAt } from "./only-at.tsx";
+import { decimalOf, OnlyAt } from "./member-specific-action.tsx";
 import { usageText } from "./usage.ts";
 
 export type Action =

@@ -1,10 +1,10 @@
 /** Gives a learner its vote, or removes a member. The steps, their arithmetic and the refusals are those of the commands. */
 import { type ClusterReport, memberStatesOf, nameOf, planOf, quorumText, type ReportedMember } from "@quorate/health";
-import type { Member } from "../member/member.ts";
-import { Button } from "../parts/controls.tsx";
-import { Dialog } from "../parts/dialog.tsx";
-import { Notice } from "../parts/notice.tsx";
-import { decimalOf, OnlyAt } from "./only-at.tsx";
+import { Button } from "../components/controls.tsx";
+import { Dialog } from "../components/dialog.tsx";
+import { Notice } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
+import { decimalOf, OnlyAt } from "./member-specific-action.tsx";
 
 interface ChangeDialogProps {
   readonly kind: "promote" | "remove";

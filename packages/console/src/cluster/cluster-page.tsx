@@ -1,5 +1,5 @@
 /** Shows whether the cluster is well, what to do if not, and how each member is. */
-import { Button } from "../parts/controls.tsx";
+import { Button } from "../components/controls.tsx";
 import "./cluster.css";
 import {
   backupsText,
@@ -16,13 +16,13 @@ import {
   type ReportedMember,
   type SelfReport,
 } from "@quorate/health";
+import { Command, clusterCommand, ctl, ownCommand, userOfCommands } from "../components/command.tsx";
+import { useDeed } from "../components/dialog.tsx";
+import { Notice, Trouble } from "../components/notice.tsx";
+import { isUnanswered } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
-import { isUnanswered } from "../member/member.ts";
-import { useLive, usePage, useSession } from "../page.ts";
-import { Command, clusterCommand, ctl, ownCommand, userOfCommands } from "../parts/command.tsx";
-import { useDeed } from "../parts/dialog.tsx";
-import { Notice, Trouble } from "../parts/notice.tsx";
-import type { PageProps } from "../place.ts";
+import { useLive, usePage, useSession } from "../page-hooks.ts";
+import type { PageProps } from "../routing.ts";
 import { type Action, ActionDialog } from "./action-dialog.tsx";
 import { MemberCard } from "./member-card.tsx";
 import { ObserverList } from "./observer-list.tsx";

@@ -11,8 +11,8 @@ import {
   remainingText,
   type SelfReport,
 } from "@quorate/health";
-import { Button, Fact } from "../parts/controls.tsx";
-import { countText, sizeText } from "../parts/figures.ts";
+import { Button, Fact } from "../components/controls.tsx";
+import { countText, sizeText } from "../components/figures.ts";
 import type { Action } from "./action-dialog.tsx";
 import { usageText } from "./usage.ts";
 

@@ -1,14 +1,14 @@
 /** The second look before keys are deleted: how many, and which. */
 
 import { useEffect, useRef, useState } from "preact/hooks";
+import { TextField } from "../components/controls.tsx";
+import { Confirmation } from "../components/dialog.tsx";
+import { countText, sizeText } from "../components/figures.ts";
+import { Some } from "../components/lists.tsx";
+import { Trouble } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
 import { keyBehind, keyOfText } from "../member/bytes.ts";
-import type { Member } from "../member/member.ts";
-import { usePage } from "../page.ts";
-import { TextField } from "../parts/controls.tsx";
-import { Confirmation } from "../parts/dialog.tsx";
-import { countText, sizeText } from "../parts/figures.ts";
-import { Some } from "../parts/lists.tsx";
-import { Trouble } from "../parts/notice.tsx";
+import { usePage } from "../page-hooks.ts";
 import { countKeys, type KeyRecord, type ListPage, listKeys, rangeBelow, removeKey, removeRange } from "./key-calls.ts";
 
 interface DeleteKeyProps {

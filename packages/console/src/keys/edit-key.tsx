@@ -4,16 +4,16 @@
  */
 
 import { useEffect, useRef, useState } from "preact/hooks";
+import { Button, focusIfLost, TextField } from "../components/controls.tsx";
+import { sizeText } from "../components/figures.ts";
+import { Notice, Trouble } from "../components/notice.tsx";
 import { grantLease, revokeLease } from "../leases/lease-calls.ts";
+import type { Member } from "../member/api-client.ts";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
-import type { Member } from "../member/member.ts";
-import { usePage } from "../page.ts";
-import { Button, focusIfLost, TextField } from "../parts/controls.tsx";
-import { sizeText } from "../parts/figures.ts";
-import { Notice, Trouble } from "../parts/notice.tsx";
+import { usePage } from "../page-hooks.ts";
 import { bytesOfEdited, type Draft, editedForm, secondsOf } from "./drafts.ts";
 import { type KeyRecord, type Outcome, writeKey } from "./key-calls.ts";
-import { DifferenceView } from "./value/difference-view.tsx";
+import { DifferenceView } from "./value/diff-view.tsx";
 import { readValue } from "./value/value.ts";
 import { download } from "./value/value-view.tsx";
 

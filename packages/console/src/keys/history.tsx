@@ -1,17 +1,17 @@
 /** A key's versions: when and by whom each was made, any two side by side, and an old one brought back. */
 
 import { useEffect, useState } from "preact/hooks";
+import { Button } from "../components/controls.tsx";
+import { sizeText } from "../components/figures.ts";
+import { Notice, Trouble } from "../components/notice.tsx";
+import { CallError, type Member, readLines } from "../member/api-client.ts";
 import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
-import { CallError, type Member, readLines } from "../member/member.ts";
-import { usePage } from "../page.ts";
-import { Button } from "../parts/controls.tsx";
-import { sizeText } from "../parts/figures.ts";
-import { Notice, Trouble } from "../parts/notice.tsx";
-import { hrefOf } from "../place.ts";
+import { usePage } from "../page-hooks.ts";
+import { hrefOf } from "../routing.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
-import type { Past } from "./past.ts";
-import { authorOf, type Stamp, timeText, timeZoneName } from "./stamps.ts";
-import { DifferenceView } from "./value/difference-view.tsx";
+import type { Past } from "./point-in-time.ts";
+import { authorOf, type Stamp, timeText, timeZoneName } from "./revision-metadata.ts";
+import { DifferenceView } from "./value/diff-view.tsx";
 
 interface HistoryViewProps {
   readonly keyBytes: Uint8Array;

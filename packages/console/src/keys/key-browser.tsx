@@ -3,17 +3,17 @@
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { readRole, readUser } from "../access/access-calls.ts";
 import { describe } from "../access/permissions.ts";
+import { isTakenElsewhere, Link } from "../components/controls.tsx";
+import { Notice, Trouble } from "../components/notice.tsx";
+import { isRefusal, type Member, refusalInWords } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
-import { isRefusal, type Member, refusalInWords } from "../member/member.ts";
-import { pause, useFollowed, usePage, useSession } from "../page.ts";
-import { isTakenElsewhere, Link } from "../parts/controls.tsx";
-import { Notice, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf } from "../place.ts";
+import { pause, useFollowed, usePage, useSession } from "../page-hooks.ts";
+import { goTo, hrefOf } from "../routing.ts";
 import { type ListRequest, listKeys } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
-import type { Past } from "./past.ts";
-import { renewShown } from "./shown-keys.ts";
+import type { Past } from "./point-in-time.ts";
 import { TreeView } from "./tree-view.tsx";
+import { renewShown } from "./visible-keys.ts";
 
 const SEPARATORS = ["/", ":", ".", "-", "|"] as const;
 /** After the last letter, and after the last movement, before the member is asked. */

@@ -1,6 +1,7 @@
 /** What the page "Keys" asks the member for: keys with their values, and changes that happen only if nobody else was faster. */
 
 import { decimalOfId, hexOfId } from "../leases/lease-calls.ts";
+import type { Member } from "../member/api-client.ts";
 import {
   base64Of,
   bytesOfBase64,
@@ -11,8 +12,7 @@ import {
   prefixEnd,
   textOfKey,
 } from "../member/bytes.ts";
-import type { Member } from "../member/member.ts";
-import type { HistoryCalls } from "./past.ts";
+import type { HistoryCalls } from "./point-in-time.ts";
 
 export interface KeyRecord {
   readonly key: Uint8Array;

@@ -3,7 +3,7 @@ import { beforeEach, describe, it } from "node:test";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
 import type { ListEntry, ListPage, ListRequest } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
-import { rangesBetween, renewShown } from "./shown-keys.ts";
+import { rangesBetween, renewShown } from "./visible-keys.ts";
 
 const never = new AbortController().signal;
 

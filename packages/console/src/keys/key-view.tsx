@@ -2,19 +2,19 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { Button, Fact, focusIfLost, Link } from "../components/controls.tsx";
+import { countText, durationText, sizeText } from "../components/figures.ts";
+import { Notice, Trouble } from "../components/notice.tsx";
 import { readLease } from "../leases/lease-calls.ts";
 import { keyBehind, keyOfText } from "../member/bytes.ts";
-import { useFollowed, useLive, usePage, useSession } from "../page.ts";
-import { Button, Fact, focusIfLost, Link } from "../parts/controls.tsx";
-import { countText, durationText, sizeText } from "../parts/figures.ts";
-import { Notice, Trouble } from "../parts/notice.tsx";
-import { hrefOf } from "../place.ts";
+import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";
+import { hrefOf } from "../routing.ts";
 import { DeleteKey } from "./delete-keys.tsx";
 import { type Draft, editedForm } from "./drafts.ts";
 import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
 import { type KeyRecord, readKey } from "./key-calls.ts";
-import type { Past } from "./past.ts";
+import type { Past } from "./point-in-time.ts";
 import { readKubernetes } from "./value/kubernetes.ts";
 import { KIND_NAMES, readValue } from "./value/value.ts";
 import { ValueView } from "./value/value-view.tsx";

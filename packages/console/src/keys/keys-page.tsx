@@ -1,19 +1,19 @@
 /** Shows the keys as a tree, and one of them with its value: as they are, or as they were at a moment. */
 
 import { useState } from "preact/hooks";
+import { Command, curl, userOfCommands } from "../components/command.tsx";
+import { Button, TextField } from "../components/controls.tsx";
+import { Confirmation } from "../components/dialog.tsx";
+import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
-import type { Member } from "../member/member.ts";
-import { usePage, useSession } from "../page.ts";
-import { Command, curl, userOfCommands } from "../parts/command.tsx";
-import { Button, TextField } from "../parts/controls.tsx";
-import { Confirmation } from "../parts/dialog.tsx";
-import { Empty, Notice, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf, type PageProps } from "../place.ts";
+import { usePage, useSession } from "../page-hooks.ts";
+import { goTo, hrefOf, type PageProps } from "../routing.ts";
 import { DeleteBelow } from "./delete-keys.tsx";
 import { KeyBrowser } from "./key-browser.tsx";
 import { readKey } from "./key-calls.ts";
 import { KeyView } from "./key-view.tsx";
-import { BackToNow, ChooseTime, NoPastNotice, PastMark, usePast } from "./past-view.tsx";
+import { BackToNow, ChooseTime, NoPastNotice, PastMark, usePast } from "./point-in-time-view.tsx";
 import "./keys.css";
 
 type Asked = { readonly what: "new" | "delete"; readonly prefix: string } | { readonly what: "time" };

@@ -4,11 +4,11 @@
  */
 
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Button } from "../components/controls.tsx";
+import { countText } from "../components/figures.ts";
+import { isRefusal } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
-import { isRefusal } from "../member/member.ts";
-import { Button } from "../parts/controls.tsx";
-import { countText } from "../parts/figures.ts";
-import { goTo, hrefOf } from "../place.ts";
+import { goTo, hrefOf } from "../routing.ts";
 import { type Change, type KeyTree, type Level, NEXT_PAGE, type Row, type Search } from "./key-tree.ts";
 
 const ROW_PX = 32;

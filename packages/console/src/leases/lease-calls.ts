@@ -2,8 +2,9 @@
  * What the page "Leases and locks" asks the member for. Ids of leases are 16 hexadecimal digits, as etcdctl writes them; the API
  * has them in decimal.
  */
+
+import { CallError, isDenied, type Member } from "../member/api-client.ts";
 import { base64Of, bytesOfBase64, prefixEnd } from "../member/bytes.ts";
-import { CallError, isDenied, type Member } from "../member/member.ts";
 
 export interface Lease {
   readonly id: string;

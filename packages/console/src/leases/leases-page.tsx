@@ -1,11 +1,11 @@
 /** Shows who holds locks and leads elections, and the leases that these and other keys live by. */
 import { useState } from "preact/hooks";
-import { isDenied } from "../member/member.ts";
-import { useLive } from "../page.ts";
-import { useDeed } from "../parts/dialog.tsx";
-import { Card } from "../parts/lists.tsx";
-import { Notice, Trouble } from "../parts/notice.tsx";
-import type { PageProps } from "../place.ts";
+import { useDeed } from "../components/dialog.tsx";
+import { Card } from "../components/lists.tsx";
+import { Notice, Trouble } from "../components/notice.tsx";
+import { isDenied } from "../member/api-client.ts";
+import { useLive } from "../page-hooks.ts";
+import type { PageProps } from "../routing.ts";
 import { listLeases } from "./lease-calls.ts";
 import { FindLease, LeaseList, LeaseView, RevokeLease } from "./leases.tsx";
 import { shownAt } from "./lock-finder.ts";

@@ -1,15 +1,15 @@
 /** Leases: all of them, and one with what ends with it. */
 
 import { useEffect, useState } from "preact/hooks";
+import { Button, Fact, Link } from "../components/controls.tsx";
+import { Confirmation, useDeed } from "../components/dialog.tsx";
+import { countText, durationText } from "../components/figures.ts";
+import { Card, Detail, Find, Some, usePart } from "../components/lists.tsx";
+import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
-import type { Member } from "../member/member.ts";
-import { useLive, usePage } from "../page.ts";
-import { Button, Fact, Link } from "../parts/controls.tsx";
-import { Confirmation, useDeed } from "../parts/dialog.tsx";
-import { countText, durationText } from "../parts/figures.ts";
-import { Card, Detail, Find, Some, usePart } from "../parts/lists.tsx";
-import { Empty, Notice, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf } from "../place.ts";
+import { useLive, usePage } from "../page-hooks.ts";
+import { goTo, hrefOf } from "../routing.ts";
 import { type Lease, readLease, revokeLease } from "./lease-calls.ts";
 import { idOfText, lockNameOf } from "./lock-finder.ts";
 

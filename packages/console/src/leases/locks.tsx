@@ -1,15 +1,15 @@
 /** Locks and elections: all that were found, and one with who has it and who waits. */
 
 import { useState } from "preact/hooks";
+import { Button, Link } from "../components/controls.tsx";
+import { useDeed } from "../components/dialog.tsx";
+import { countText } from "../components/figures.ts";
+import { Card, Detail, Find, Pager, pageStart } from "../components/lists.tsx";
+import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { isDenied, type Member } from "../member/api-client.ts";
 import { keyOfText, shownBytes, textOfKey } from "../member/bytes.ts";
-import { isDenied, type Member } from "../member/member.ts";
-import { useLive } from "../page.ts";
-import { Button, Link } from "../parts/controls.tsx";
-import { useDeed } from "../parts/dialog.tsx";
-import { countText } from "../parts/figures.ts";
-import { Card, Detail, Find, Pager, pageStart } from "../parts/lists.tsx";
-import { Empty, Notice, Trouble } from "../parts/notice.tsx";
-import { goTo, hrefOf } from "../place.ts";
+import { useLive } from "../page-hooks.ts";
+import { goTo, hrefOf } from "../routing.ts";
 import { type Contender, type Lease, readContenders, readLease } from "./lease-calls.ts";
 import { KeyLink, KeyLinks, RevokeLease, TimeLeft } from "./leases.tsx";
 import { isCandidate, LockFinder, lockNameOf, placeOfLock } from "./lock-finder.ts";

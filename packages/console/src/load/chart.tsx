@@ -2,7 +2,7 @@
 import "uplot/dist/uPlot.min.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import type { Sample } from "./samples.ts";
+import type { Sample } from "./metric-samples.ts";
 
 /** What of a sample a line shows. */
 export type Figure = Exclude<keyof Sample, "at">;

@@ -1,9 +1,9 @@
 /** Shows what the member that serves this page has to do, and how long it takes. */
 import "./load.css";
-import { useLive, usePage } from "../page.ts";
-import { countText, sizeText } from "../parts/figures.ts";
-import { Trouble } from "../parts/notice.tsx";
-import type { PageProps } from "../place.ts";
+import { countText, sizeText } from "../components/figures.ts";
+import { Trouble } from "../components/notice.tsx";
+import { useLive, usePage } from "../page-hooks.ts";
+import type { PageProps } from "../routing.ts";
 import { Chart, type ChartProps, type Figure } from "./chart.tsx";
 
 const EVERY_MS = 2000;

@@ -13,7 +13,7 @@ import { RpcError, StatusCode, statusOfHttp, statusOfReset, unseen } from "../gr
 import type { Connection } from "../http2/connection.ts";
 import { ErrorCode, FrameFlag } from "../http2/frames.ts";
 import type { AbortReason } from "../http2/streams.ts";
-import type { RequestHead, ResponseHead } from "./heads.ts";
+import type { RequestHead, ResponseHead } from "./header-cache.ts";
 
 /** Called once: after `unary` has returned, or by `cancel`. The response may be kept. */
 export type UnaryDone = (error: RpcError | null, response: Uint8Array | null) => void;

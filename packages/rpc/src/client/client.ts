@@ -18,7 +18,7 @@ import { ConnectionSet } from "../http2/connection-set.ts";
 import { clientPreface, DEFAULT_WINDOW_BYTES, ErrorCode, SettingId, STREAM_ID_MAX } from "../http2/frames.ts";
 import { type RpcLimits, resolveLimits } from "../limits.ts";
 import { ClientCall, ClientStream, type ClientStreamHandler, type UnaryDone } from "./call.ts";
-import { RequestHeads, type ResponseHead, ResponseHeadReader } from "./heads.ts";
+import { RequestHeads, type ResponseHead, ResponseHeadReader } from "./header-cache.ts";
 
 export interface RpcClientOptions {
   /** A new socket to the server, connected or connecting. Errors are reported by the socket. */

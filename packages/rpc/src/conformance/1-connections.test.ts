@@ -1,8 +1,19 @@
 /** RFC 9113, sections 3 and 4: how a connection begins, and what a frame is. */
 import { literalBlock } from "../hpack/encoder.ts";
 import { clientPreface, FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
-import { frame, message, settings } from "../testing/wire-peer.ts";
-import { call, continuation, data, get, getFields, goaway, headers, ping, priority, rules } from "./conversation.ts";
+import { frame, message, settings } from "../testing/raw-client.ts";
+import {
+  call,
+  continuation,
+  data,
+  get,
+  getFields,
+  goaway,
+  headers,
+  ping,
+  priority,
+  rules,
+} from "./rfc-test-harness.ts";
 
 const { EndHeaders, EndStream } = FrameFlag;
 

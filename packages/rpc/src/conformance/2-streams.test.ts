@@ -1,6 +1,6 @@
 /** RFC 9113, section 5: the life of a stream, and what an error ends. */
 import { FrameFlag, FrameType } from "../http2/frames.ts";
-import { frame, message, settings } from "../testing/wire-peer.ts";
+import { frame, message, settings } from "../testing/raw-client.ts";
 import {
   call,
   continuation,
@@ -16,7 +16,7 @@ import {
   rules,
   STREAMS_MAX,
   windowUpdate,
-} from "./conversation.ts";
+} from "./rfc-test-harness.ts";
 
 const { EndHeaders, EndStream, Priority } = FrameFlag;
 const PONG = "pong are you?";

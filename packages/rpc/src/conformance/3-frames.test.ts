@@ -1,7 +1,7 @@
 /** RFC 9113, sections 6 and 7: each type of frame, and the codes of errors. */
 import { literalBlock } from "../hpack/encoder.ts";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
-import { frame, message, settings, uint32 } from "../testing/wire-peer.ts";
+import { frame, message, settings, uint32 } from "../testing/raw-client.ts";
 import {
   call,
   continuation,
@@ -17,7 +17,7 @@ import {
   reset,
   rules,
   windowUpdate,
-} from "./conversation.ts";
+} from "./rfc-test-harness.ts";
 
 const { Ack, EndStream, Padded, Priority } = FrameFlag;
 const PONG = "pong are you?";

@@ -1,7 +1,7 @@
 /** RFC 9113, section 8: what a request is, and what makes it malformed. */
 import { FrameFlag, FrameType } from "../http2/frames.ts";
-import { frame, message, uint32 } from "../testing/wire-peer.ts";
-import { call, data, ENDS, type Fields, get, getFields, goaway, headers, ping, rules } from "./conversation.ts";
+import { frame, message, uint32 } from "../testing/raw-client.ts";
+import { call, data, ENDS, type Fields, get, getFields, goaway, headers, ping, rules } from "./rfc-test-harness.ts";
 
 const { EndHeaders } = FrameFlag;
 const MALFORMED = "1 reset ProtocolError";

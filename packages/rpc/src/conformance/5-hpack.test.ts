@@ -2,8 +2,8 @@
 import { literalBlock, writeInteger } from "../hpack/encoder.ts";
 import { huffmanEncode, huffmanLength } from "../hpack/huffman.ts";
 import { FrameType } from "../http2/frames.ts";
-import { frame } from "../testing/wire-peer.ts";
-import { ENDS, getFields, goaway, type Rule, rules } from "./conversation.ts";
+import { frame } from "../testing/raw-client.ts";
+import { ENDS, getFields, goaway, type Rule, rules } from "./rfc-test-harness.ts";
 
 const broken = goaway("CompressionError");
 

@@ -13,7 +13,7 @@ import type { gunzipSync } from "node:zlib";
 import { copyBytes } from "@quorate/platform";
 import type { Connection } from "../http2/connection.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType, writeFrameHeader, writeUint32 } from "../http2/frames.ts";
-import { type BodySource, SHARED_PIECE_BYTES } from "../http2/output.ts";
+import { type BodySource, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import { Stream } from "../http2/streams.ts";
 import { quoted } from "./headers.ts";
 import { StatusCode } from "./status.ts";

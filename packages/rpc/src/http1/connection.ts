@@ -26,11 +26,11 @@ import { LONG_CHUNK_BYTES, type Reader, type ReadingTurns } from "../http2/conne
 import type { CloseReason } from "../http2/transport.ts";
 import type { RpcLimits } from "../limits.ts";
 import type { AcceptedSocket } from "../server/method.ts";
-import type { HttpDate } from "./answer-head.ts";
-import { type AnswerHeads, fieldLines, statusLine } from "./answer-head.ts";
 import { ChunkedBody } from "./chunked-body.ts";
 import { type ExchangeCarrier, Http1Exchange, Outbox } from "./exchange.ts";
 import { CHUNKED, type HeadReader, type Refusal } from "./request-head.ts";
+import type { HttpDate } from "./response-head.ts";
+import { type AnswerHeads, fieldLines, statusLine } from "./response-head.ts";
 
 /** What the caller of `RpcServer.acceptHttp1` knows about the socket, and wants done with its requests. */
 export interface AcceptedHttp1 extends AcceptedSocket {

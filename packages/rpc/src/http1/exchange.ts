@@ -9,10 +9,10 @@ import {
   isBodiless,
 } from "../http/exchange.ts";
 import { BudgetShare, type MemoryBudget } from "../http2/connection-set.ts";
-import { Output, SendQueue, SHARED_PIECE_BYTES } from "../http2/output.ts";
+import { Output, SendQueue, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import type { ServerPeer } from "../server/method.ts";
-import type { AnswerHeads } from "./answer-head.ts";
 import type { Http1Request } from "./request-head.ts";
+import type { AnswerHeads } from "./response-head.ts";
 
 /** What an exchange needs of its connection. */
 export interface ExchangeCarrier extends ServerPeer {

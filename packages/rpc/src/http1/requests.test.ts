@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type FuzzRandom, property } from "@quorate/platform/testing";
-import { TextScene } from "../testing/wire-peer.ts";
+import { TextScene } from "../testing/raw-client.ts";
 
 const HOST = "Host: a\r\n";
 

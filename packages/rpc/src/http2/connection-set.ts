@@ -1,7 +1,7 @@
 /** What the connections of one server or client share: their timers, the memory for what waits, and the time to read. */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
-import { SpareSlabs } from "./output.ts";
+import { SpareSlabs } from "./output-buffer.ts";
 
 /** What the set needs from its connections. */
 export interface KeptConnection {

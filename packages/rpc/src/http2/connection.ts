@@ -25,7 +25,7 @@ import {
   SettingId,
 } from "./frames.ts";
 import { HeaderBlock } from "./header-block.ts";
-import type { SendQueue } from "./output.ts";
+import type { SendQueue } from "./output-buffer.ts";
 import { Floods, ReceiveWindows, type WindowGranter } from "./peer-limits.ts";
 import type { Stream } from "./streams.ts";
 import { ClosedStreams } from "./streams.ts";

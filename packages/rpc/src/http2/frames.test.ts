@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { frame, settings, uint32 } from "../testing/wire-peer.ts";
+import { frame, settings, uint32 } from "../testing/raw-client.ts";
 import { ErrorCode, FrameReader, type FrameSink, FrameType } from "./frames.ts";
 
 class Recorder implements FrameSink {

@@ -8,7 +8,7 @@
  *   └───────────────────────┴───────┴───────┴───────────────────────────────┘
  */
 import { NO_BYTES } from "@quorate/platform";
-import type { Output } from "./output.ts";
+import type { Output } from "./output-buffer.ts";
 
 export const FrameType = {
   Data: 0,

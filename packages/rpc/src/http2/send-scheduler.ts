@@ -9,8 +9,8 @@
 import { assert, copyBytes } from "@quorate/platform";
 import type { BudgetShare } from "./connection-set.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameFlag, FrameType, writeFrameHeader } from "./frames.ts";
-import type { Output } from "./output.ts";
-import { type BodySource, SendQueue } from "./output.ts";
+import type { Output } from "./output-buffer.ts";
+import { type BodySource, SendQueue } from "./output-buffer.ts";
 import type { Stream } from "./streams.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** The streams of an HTTP/2 connection: what is known of each, the table of those that are open, and a memory of those that were. */
 
 import { assert } from "@quorate/platform";
-import type { SendQueue } from "./output.ts";
+import type { SendQueue } from "./output-buffer.ts";
 
 /** Why a stream ended before its time: it was reset, or the connection was lost. */
 export type AbortReason = "cancelled" | "connection";

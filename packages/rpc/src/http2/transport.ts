@@ -33,8 +33,8 @@ import {
   STREAM_ID_MAX,
   writeFrameHeader,
 } from "./frames.ts";
-import type { SendQueue, SpareSlabs } from "./output.ts";
-import { Output } from "./output.ts";
+import type { SendQueue, SpareSlabs } from "./output-buffer.ts";
+import { Output } from "./output-buffer.ts";
 import { headersFlags, type SchedulerOwner, SendScheduler } from "./send-scheduler.ts";
 import type { Stream } from "./streams.ts";
 import { StreamTable } from "./streams.ts";

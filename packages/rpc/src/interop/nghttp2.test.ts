@@ -8,8 +8,8 @@ import { join } from "node:path";
 import test from "node:test";
 import { without } from "../../../../tests/harness/programs.ts";
 import { RpcServer } from "../index.ts";
+import { message } from "../testing/raw-client.ts";
 import { realClock, realTimers, testMethods } from "../testing/services.ts";
-import { message } from "../testing/wire-peer.ts";
 
 async function withServer(run: (url: string, folder: string) => Promise<void>): Promise<void> {
   const server = new RpcServer({ methods: testMethods(), clock: realClock, timers: realTimers });

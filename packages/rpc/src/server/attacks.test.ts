@@ -12,8 +12,8 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import { ErrorCode, FrameFlag, FrameType } from "../http2/frames.ts";
 import { DEFAULT_LIMITS, type RpcLimits } from "../limits.ts";
+import { frame, message, requestFields, settings, uint32, WirePeer } from "../testing/raw-client.ts";
 import { CountingObserver, Holding, testMethods } from "../testing/services.ts";
-import { frame, message, requestFields, settings, uint32, WirePeer } from "../testing/wire-peer.ts";
 import type { CallOwner, Method, ServerCall } from "./method.ts";
 import { RpcServer } from "./server.ts";
 

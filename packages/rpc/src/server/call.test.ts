@@ -1,5 +1,5 @@
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { joined } from "../testing/joined.ts";
+import { joined } from "../testing/client-server-pair.ts";
 import { serverCallSuite } from "../testing/server-call-suite.ts";
 import type { Method, ServerCall } from "./method.ts";
 

@@ -13,8 +13,12 @@ import { GrpcStream, MESSAGE_PREFIX_BYTES } from "../grpc/grpc-stream.ts";
 import { decodeBinaryValue, firstValue } from "../grpc/headers.ts";
 import { StatusCode } from "../grpc/status.ts";
 import { ErrorCode, FRAME_HEADER_BYTES, FrameType, writeFrameHeader, writeUint32 } from "../http2/frames.ts";
-import { type BodySource, SHARED_PIECE_BYTES } from "../http2/output.ts";
+import { type BodySource, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import type { AbortReason } from "../http2/streams.ts";
+import { Inbox, type InboxSource } from "./message-inbox.ts";
+import type { CallOwner, Method, ObservedCall, ServerCall } from "./method.ts";
+import type { RequestConnection } from "./request-connection.ts";
+import type { RequestHead } from "./request-head.ts";
 import {
   failureOnly,
   failureTrailers,
@@ -25,11 +29,7 @@ import {
   responseHeadersFrame,
   responseHeadersWith,
   unknownEncoding,
-} from "./answers.ts";
-import { Inbox, type InboxSource } from "./inbox.ts";
-import type { CallOwner, Method, ObservedCall, ServerCall } from "./method.ts";
-import type { RequestConnection } from "./request-connection.ts";
-import type { RequestHead } from "./request-head.ts";
+} from "./response-headers.ts";
 
 export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed, InboxSource {
   declare readonly connection: RequestConnection;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { joined } from "../testing/joined.ts";
+import { joined } from "../testing/client-server-pair.ts";
 import { Holding, testMethods } from "../testing/services.ts";
 import type { ObservedCall, RpcHooks } from "./method.ts";
 

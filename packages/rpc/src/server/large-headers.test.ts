@@ -9,8 +9,8 @@ import { HpackEncoder, literalBlock } from "../hpack/encoder.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
 import { DEFAULT_LIMITS, type RpcLimits } from "../limits.ts";
+import { frame, message, requestFields, uint32, WirePeer } from "../testing/raw-client.ts";
 import { testMethods } from "../testing/services.ts";
-import { frame, message, requestFields, uint32, WirePeer } from "../testing/wire-peer.ts";
 import type { Method } from "./method.ts";
 import { RpcServer } from "./server.ts";
 

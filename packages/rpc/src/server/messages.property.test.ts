@@ -4,8 +4,8 @@ import { gzipSync } from "node:zlib";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { type FuzzRandom, property } from "@quorate/platform/testing";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
+import { frame, message, requestFields, WirePeer } from "../testing/raw-client.ts";
 import { testMethods } from "../testing/services.ts";
-import { frame, message, requestFields, WirePeer } from "../testing/wire-peer.ts";
 import { RpcServer } from "./server.ts";
 
 /** What a stream that sends each message back answers, when each piece is a DATA frame. */

@@ -3,7 +3,7 @@
  * implemented by call.ts, connections by server-connection.ts.
  */
 import type { Duplex } from "node:stream";
-import type { BodySource } from "../http2/output.ts";
+import type { BodySource } from "../http2/output-buffer.ts";
 
 /**
  * One method of a service. `handle` is called when the client has sent its message and closed its half of the stream, so

@@ -7,9 +7,9 @@ import test from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import { clientPreface, FrameFlag, FrameType } from "../http2/frames.ts";
-import { FakeSocket } from "../testing/joined.ts";
+import { FakeSocket } from "../testing/client-server-pair.ts";
+import { frame, message, requestFields, settings, WirePeer } from "../testing/raw-client.ts";
 import { CountingObserver, Holding, testMethods } from "../testing/services.ts";
-import { frame, message, requestFields, settings, WirePeer } from "../testing/wire-peer.ts";
 import type { Method, ServerCall, StreamHandler } from "./method.ts";
 import { RpcServer } from "./server.ts";
 

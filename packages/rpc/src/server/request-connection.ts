@@ -1,6 +1,6 @@
 /** What the streams of a server's connection use of it: calls, plain requests and refused ones. */
 import type { Deadlines } from "../grpc/deadlines.ts";
-import type { HttpDate } from "../http1/answer-head.ts";
+import type { HttpDate } from "../http1/response-head.ts";
 import type { Connection } from "../http2/connection.ts";
 import type { Reader, ReadingTurns } from "../http2/connection-set.ts";
 import { ErrorCode } from "../http2/frames.ts";
@@ -17,7 +17,7 @@ export interface RequestConnection extends Connection, ServerPeer {
 }
 
 /**
- * The queue of one connection's requests that are not gRPC (plain-exchange.ts). While the client has many bytes of earlier
+ * The queue of one connection's requests that are not gRPC (non-grpc-exchange.ts). While the client has many bytes of earlier
  * answers to read, further requests wait: a client may ask for the metrics ten thousand times and read nothing. Answers that
  * are sent in pieces have limits of their own. One that the client does not read keeps nobody waiting, but many together do.
  */

@@ -9,7 +9,7 @@ import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { HpackEncoder } from "../hpack/encoder.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
-import { frame, message, requestFields, WirePeer } from "../testing/wire-peer.ts";
+import { frame, message, requestFields, WirePeer } from "../testing/raw-client.ts";
 import type { Method } from "./method.ts";
 import { RpcServer } from "./server.ts";
 

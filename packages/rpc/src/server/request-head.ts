@@ -14,8 +14,8 @@ import { type FieldSink, type HpackDecoder, SeenBlocks } from "../hpack/decoder.
 import { FieldKind, type HeaderField } from "../hpack/header-field.ts";
 import type { HttpRequest } from "../http/exchange.ts";
 import type { RpcLimits } from "../limits.ts";
-import { failureOnly, headersTooLarge } from "./answers.ts";
 import type { Method } from "./method.ts";
+import { failureOnly, headersTooLarge } from "./response-headers.ts";
 
 export interface RequestHead {
   readonly route: Route;

@@ -7,18 +7,18 @@ import type { Deadlines } from "../grpc/deadlines.ts";
 import { StatusCode } from "../grpc/status.ts";
 import type { FieldSink } from "../hpack/decoder.ts";
 import type { HttpExchange, HttpHandler } from "../http/exchange.ts";
-import type { HttpDate } from "../http1/answer-head.ts";
+import type { HttpDate } from "../http1/response-head.ts";
 import { Connection, type ConnectionOwner } from "../http2/connection.ts";
 import { clientPreface, DEFAULT_WINDOW_BYTES, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
-import { failureOnly, plainHeadersTooLarge } from "./answers.ts";
 import { Call } from "./call.ts";
 import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
-import { PlainExchange } from "./plain-exchange.ts";
+import { PlainExchange } from "./non-grpc-exchange.ts";
 import type { RequestConnection } from "./request-connection.ts";
 import { PlainLine, RefusedRequest } from "./request-connection.ts";
 import type { PlainRequest, Router } from "./request-head.ts";
 import { HeadReader, type RequestHead, TrailerCheck } from "./request-head.ts";
+import { failureOnly, plainHeadersTooLarge } from "./response-headers.ts";
 
 /** What all connections of a server share. */
 export interface ServerContext extends ConnectionOwner {

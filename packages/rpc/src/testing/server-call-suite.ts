@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NO_BYTES } from "@quorate/platform";
-import type { BodySource } from "../http2/output.ts";
+import type { BodySource } from "../http2/output-buffer.ts";
 import type { CallOwner, ServerCall } from "../server/method.ts";
 
 /** A call that a service has got, and its client. */

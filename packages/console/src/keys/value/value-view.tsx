@@ -2,8 +2,8 @@
 
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { Button } from "../../parts/controls.tsx";
-import { sizeText } from "../../parts/figures.ts";
+import { Button } from "../../components/controls.tsx";
+import { sizeText } from "../../components/figures.ts";
 import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 

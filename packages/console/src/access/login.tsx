@@ -1,0 +1,115 @@
+/** Who is logged in: the corner of the page that says so, and the window to log in. */
+
+import { useRef, useState } from "preact/hooks";
+import { Button } from "../components/controls.tsx";
+import { Dialog } from "../components/dialog.tsx";
+import { Notice, Trouble } from "../components/notice.tsx";
+import { CallError } from "../member/api-client.ts";
+import { shownText } from "../member/bytes.ts";
+import { useLiveInFrame, usePage, useSession } from "../page-hooks.ts";
+import { hrefOf } from "../routing.ts";
+import { isAuthenticationOn, logIn } from "./access-calls.ts";
+
+const EVERY_MS = 3000;
+
+/** The corner of the page that says who is logged in. */
+export function Account() {
+  const { member } = usePage();
+  const { session, isAuthenticationOn: isOn } = useSession();
+  if (isOn === null) return <FindOut />;
+  if (!isOn) {
+    return (
+      <a class="account" href={hrefOf("access")} title="Authentication is off">
+        No log-in needed
+      </a>
+    );
+  }
+  if (session === null) {
+    return <Button text="Log in" class="primary" onClick={() => member.askToLogIn(true)} />;
+  }
+  return (
+    <span class="account">
+      <bdi>{shownText(session.user)}</bdi>
+      <Button text="Log out" class="quiet" onClick={() => member.logOut()} />
+    </span>
+  );
+}
+
+/** Shows nothing, and asks until it is known whether the cluster asks for users. */
+function FindOut() {
+  useLiveInFrame(isAuthenticationOn, EVERY_MS);
+  return null;
+}
+
+/** The window in which a user logs in, for the first time or because the last log-in has ended. */
+export function LogIn() {
+  const { member } = usePage();
+  const { lastUser } = useSession();
+  const [error, setError] = useState<Error | null>(null);
+  const [isBusy, setBusy] = useState(false);
+  const password = useRef<HTMLInputElement>(null);
+  const submit = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
+    const fields = new FormData(event.currentTarget as HTMLFormElement);
+    const user = String(fields.get("username"));
+    setBusy(true);
+    setError(null);
+    try {
+      await logIn(member, user, String(fields.get("password")));
+    } catch (reason) {
+      if (isOff(reason as Error)) member.noteAuthentication(false);
+      setError(explained(reason as Error));
+      setBusy(false);
+      password.current?.select();
+    }
+  };
+  return (
+    <Dialog title={lastUser === null ? "Log in" : "Log in again"} onClose={() => member.askToLogIn(false)}>
+      <form onSubmit={submit}>
+        {lastUser !== null && (
+          <Notice kind="info">Your log-in has ended. What you have typed on the page is still there.</Notice>
+        )}
+        <label>
+          User
+          <input
+            name="username"
+            autocomplete="username"
+            autocapitalize="none"
+            spellcheck={false}
+            defaultValue={lastUser ?? ""}
+            required
+            autofocus={lastUser === null}
+          />
+        </label>
+        <label>
+          Password
+          <input
+            ref={password}
+            name="password"
+            type="password"
+            autocomplete="current-password"
+            required
+            autofocus={lastUser !== null}
+          />
+        </label>
+        <Trouble error={error} />
+        <button type="submit" class="primary" disabled={isBusy}>
+          {isBusy ? "Logging in …" : "Log in"}
+        </button>
+      </form>
+    </Dialog>
+  );
+}
+
+function isOff({ message }: Error): boolean {
+  return message.includes("authentication is not enabled");
+}
+
+function explained(error: Error): Error {
+  if (error.message.includes("authentication failed")) return new Error("the user or the password is wrong");
+  if (isOff(error)) return new Error("nobody needs to log in, because authentication is off");
+  if (error instanceof CallError && error.status === 0) {
+    return new Error("the member does not answer, so your password could not be checked; try again in a moment");
+  }
+  return error;
+}

@@ -1,0 +1,104 @@
+/** Windows over the page, and what comes of them. */
+
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { Member } from "../member/api-client.ts";
+import { usePage } from "../page-hooks.ts";
+import { Button } from "./controls.tsx";
+import { Done, Trouble } from "./notice.tsx";
+
+interface DialogProps {
+  readonly title: string;
+  readonly onClose: () => void;
+  readonly children: ComponentChildren;
+}
+
+/** A window over the page, which keeps the keyboard's focus inside and closes on Escape. */
+export function Dialog({ title, onClose, children }: DialogProps) {
+  const element = useRef<HTMLDialogElement>(null);
+  // useEffect would run after the next paint, and until then the page behind the dialog would take what the user types.
+  useLayoutEffect(() => {
+    const dialog = element.current;
+    const opener = document.activeElement;
+    dialog?.showModal();
+    return () => {
+      dialog?.close();
+      // The browser gives the focus back only if the dialog is still part of the page.
+      if (opener instanceof HTMLElement) opener.focus();
+    };
+  }, []);
+  const cancelled = (event: Event): void => {
+    event.preventDefault();
+    onClose();
+  };
+  return (
+    <dialog ref={element} aria-label={title} onCancel={cancelled}>
+      <header>
+        <h2>{title}</h2>
+        <Button text="✕" class="quiet" aria-label="Close" onClick={onClose} />
+      </header>
+      {children}
+    </dialog>
+  );
+}
+
+interface ConfirmationProps {
+  readonly title: string;
+  /** What the button says: the deed itself, as in "Delete the key". */
+  readonly button: string;
+  /** Something will be gone. Default false. */
+  readonly isDangerous?: boolean;
+  /** False while something that has to be known or filled in is missing. Default true. */
+  readonly isReady?: boolean;
+  /** As in "delete the key a", for a user who may not. */
+  readonly action?: string;
+  /** Resolves with a sentence that says what was done. */
+  readonly run: (member: Member) => Promise<string>;
+  /** Called with what was done, or null if nothing was. */
+  readonly onClose: (done: string | null) => void;
+  readonly children: ComponentChildren;
+}
+
+/** Asks for a second look before something is done: says what it does, and to whom. */
+export function Confirmation(props: ConfirmationProps) {
+  const { title, button, isDangerous = false, isReady = true, action, run, onClose, children } = props;
+  const { member } = usePage();
+  const [error, setError] = useState<Error | null>(null);
+  const [isBusy, setBusy] = useState(false);
+  const submit = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
+    setBusy(true);
+    try {
+      onClose(await run(member));
+    } catch (reason) {
+      setError(reason as Error);
+      setBusy(false);
+    }
+  };
+  return (
+    <Dialog title={title} onClose={() => onClose(null)}>
+      <form onSubmit={submit}>
+        <div>{children}</div>
+        <Trouble error={error} action={action} />
+        <div class="row">
+          <Button text="Cancel" class="push" onClick={() => onClose(null)} />
+          <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy || !isReady}>
+            {isBusy ? "Working …" : button}
+          </button>
+        </div>
+      </form>
+    </Dialog>
+  );
+}
+
+/** What the user is asked to confirm, and what was done then. `closed` is called after each time. */
+export function useDeed<Asked>(closed: () => void) {
+  const [asked, ask] = useState<Asked | null>(null);
+  const [text, setText] = useState<string | null>(null);
+  const close = (outcome: string | null): void => {
+    ask(null);
+    setText(outcome);
+    closed();
+  };
+  return { asked, ask, close, done: text !== null && <Done text={text} onDismiss={() => setText(null)} /> };
+}

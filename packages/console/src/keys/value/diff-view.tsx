@@ -1,0 +1,121 @@
+/** Two values side by side, with what differs set apart. On a phone one stands below the other, line by line. */
+
+import { useMemo, useState } from "preact/hooks";
+import { Button } from "../../components/controls.tsx";
+import { countText } from "../../components/figures.ts";
+import { compareLines, differingBytes, foldSame, type Line, type LinePair, sharedEnds } from "./diff.ts";
+import { hexLines, layOutJson, readValue } from "./value.ts";
+
+/** Rows drawn at first, and with each "more". */
+const ROWS = 300;
+/** A longer line is drawn only where it differs, with some of what stands around it. */
+const LINE_CHARACTERS = 2000;
+const AROUND_CHARACTERS = 200;
+/** Bytes compared line by line, from the first difference on. */
+const BYTES = 2048;
+/** Lines this long say little in a comparison, so JSON is laid out first. */
+const LONG_LINE = 80;
+
+interface DifferenceViewProps {
+  readonly left: Uint8Array;
+  readonly right: Uint8Array;
+  readonly leftTitle: string;
+  readonly rightTitle: string;
+}
+
+interface Comparison {
+  readonly note: string | null;
+  readonly rows: readonly (LinePair | number)[];
+}
+
+export function DifferenceView({ left, right, leftTitle, rightTitle }: DifferenceViewProps) {
+  const { note, rows } = useMemo(() => compare(left, right), [left, right]);
+  const [count, setCount] = useState(ROWS);
+  const isSame = rows.every((row) => typeof row === "number" || row.isSame);
+  if (isSame) return <p class="empty">{note ?? "Both are the same."}</p>;
+  return (
+    <div class="difference">
+      {note !== null && <p class="faint">{note}</p>}
+      <div class="difference-head">
+        <span>− {leftTitle}</span>
+        <span>+ {rightTitle}</span>
+      </div>
+      <div class="difference-rows">
+        {rows.slice(0, count).map((row) =>
+          typeof row === "number" ? (
+            <div class="difference-folded">
+              {countText(row)} {row === 1 ? "line" : "lines"} the same
+            </div>
+          ) : (
+            <Pair {...row} />
+          ),
+        )}
+      </div>
+      {rows.length > count && (
+        <Button text={`Show more of ${countText(rows.length)} lines`} onClick={() => setCount(count + 4 * ROWS)} />
+      )}
+    </div>
+  );
+}
+
+function Pair({ left, right, isSame }: LinePair) {
+  const ends = left === null || right === null || isSame ? null : sharedEnds(left.text, right.text);
+  return (
+    <div class={`difference-pair ${isSame ? "same" : ""}`}>
+      <Side line={left} ends={ends} change={isSame ? null : "removed"} />
+      <Side line={right} ends={ends} change={isSame ? null : "added"} />
+    </div>
+  );
+}
+
+interface SideProps {
+  readonly line: Line | null;
+  /** What the line shares with the one beside it. */
+  readonly ends: { readonly start: number; readonly end: number } | null;
+  readonly change: "removed" | "added" | null;
+}
+
+function Side({ line, ends, change }: SideProps) {
+  if (line === null) return <div class="difference-side none" />;
+  const { number, text } = line;
+  const { start, end } = ends ?? { start: 0, end: 0 };
+  const from = text.length > LINE_CHARACTERS ? Math.max(0, start - AROUND_CHARACTERS) : 0;
+  const to = text.length > LINE_CHARACTERS ? Math.min(text.length, from + LINE_CHARACTERS) : text.length;
+  const middleEnd = Math.max(start, text.length - end);
+  return (
+    <div class={`difference-side ${change ?? ""}`}>
+      <span class="difference-number">{number}</span>
+      <span class="difference-sign">{change === null ? " " : change === "removed" ? "−" : "+"}</span>
+      <span class="difference-line">
+        {from > 0 && "…"}
+        {ends === null ? (
+          text.slice(from, to)
+        ) : (
+          <>
+            {text.slice(from, start)}
+            <mark>{text.slice(start, Math.min(middleEnd, to))}</mark>
+            {text.slice(middleEnd, to)}
+          </>
+        )}
+        {to < text.length && "…"}
+      </span>
+    </div>
+  );
+}
+
+function compare(left: Uint8Array, right: Uint8Array): Comparison {
+  const [a, b] = [readValue(left), readValue(right)];
+  if (a.text === null || b.text === null) {
+    const { sentence, first } = differingBytes(left, right);
+    const lines = (value: Uint8Array): string => hexLines(value.subarray(first, first + BYTES), 8, first).join("\n");
+    return { note: sentence, rows: foldSame(compareLines(lines(left), lines(right))) };
+  }
+  const hasLongLines = [a.text, b.text].some((text) => text.split("\n").some(({ length }) => length > LONG_LINE));
+  if (hasLongLines && a.kind === "json" && b.kind === "json") {
+    const pairs = compareLines(layOutJson(a.text), layOutJson(b.text));
+    if (pairs.some(({ isSame }) => !isSame)) {
+      return { note: "The JSON is laid out in lines here, to compare it.", rows: foldSame(pairs) };
+    }
+  }
+  return { note: null, rows: foldSame(compareLines(a.text, b.text)) };
+}

@@ -1,0 +1,160 @@
+/**
+ * Compares two texts line by line: the fewest lines to take away and to add (Myers, "An O(ND) Difference Algorithm and Its
+ * Variations", 1986). Texts that have hardly anything in common would take long, so beyond a limit all of the rest counts as replaced.
+ */
+import { countText } from "../../components/figures.ts";
+
+export interface Line {
+  /** From 1 on. */
+  readonly number: number;
+  readonly text: string;
+}
+
+/** Lines that stand beside each other; null: there is none on that side. */
+export interface LinePair {
+  readonly left: Line | null;
+  readonly right: Line | null;
+  readonly isSame: boolean;
+}
+
+/** Lines to take away and to add, in all, that are looked for. Memory grows with its square: 4 MB here. */
+const CHANGES_MAX = 1000;
+
+export function compareLines(left: string, right: string): readonly LinePair[] {
+  const a = linesOf(left);
+  const b = linesOf(right);
+  let start = 0;
+  while (start < a.length && start < b.length && a[start] === b[start]) start++;
+  let aEnd = a.length;
+  let bEnd = b.length;
+  while (aEnd > start && bEnd > start && a[aEnd - 1] === b[bEnd - 1]) {
+    aEnd--;
+    bEnd--;
+  }
+  const pairs: LinePair[] = [];
+  let i = 0;
+  let j = 0;
+  const addSame = (until: number): void => {
+    for (; i < until; i++, j++) pairs.push({ left: lineOf(a, i), right: lineOf(b, j), isSame: true });
+  };
+  const addChanged = (aUntil: number, bUntil: number): void => {
+    while (i < aUntil || j < bUntil) {
+      const pair = {
+        left: i < aUntil ? lineOf(a, i++) : null,
+        right: j < bUntil ? lineOf(b, j++) : null,
+        isSame: false,
+      };
+      pairs.push(pair);
+    }
+  };
+  for (const [aAt, bAt] of sharedLines(a.slice(start, aEnd), b.slice(start, bEnd))) {
+    if (i < start) addSame(start);
+    addChanged(start + aAt, start + bAt);
+    addSame(start + aAt + 1);
+  }
+  if (i < start) addSame(start);
+  addChanged(aEnd, bEnd);
+  addSame(a.length);
+  return pairs;
+}
+
+/** An empty text has no line. */
+function linesOf(text: string): string[] {
+  return text === "" ? [] : text.split("\n");
+}
+
+function lineOf(lines: readonly string[], index: number): Line {
+  return { number: index + 1, text: lines[index]! };
+}
+
+/** The places of the lines that stay, in both, from top to bottom. */
+function sharedLines(a: readonly string[], b: readonly string[]): [number, number][] {
+  const most = Math.min(a.length + b.length, CHANGES_MAX);
+  // How far one gets in `a` on each diagonal (place in a − place in b) with the changes so far; `most + 1` is diagonal 0.
+  const middle = most + 1;
+  const reached = new Int32Array(2 * most + 3);
+  const steps: Int32Array[] = [];
+  for (let changes = 0; changes <= most; changes++) {
+    steps.push(reached.slice(middle - changes - 1, middle + changes + 2));
+    for (let diagonal = -changes; diagonal <= changes; diagonal += 2) {
+      const at = middle + diagonal;
+      const isAdded = diagonal === -changes || (diagonal !== changes && reached[at - 1]! < reached[at + 1]!);
+      let x = isAdded ? reached[at + 1]! : reached[at - 1]! + 1;
+      while (x < a.length && x - diagonal < b.length && a[x] === b[x - diagonal]) x++;
+      reached[at] = x;
+      if (x >= a.length && x - diagonal >= b.length) return wayBack(steps, a.length, b.length);
+    }
+  }
+  return [];
+}
+
+/** Follows the steps from the end of both texts to their beginning. */
+function wayBack(steps: readonly Int32Array[], aLength: number, bLength: number): [number, number][] {
+  const shared: [number, number][] = [];
+  let x = aLength;
+  let y = bLength;
+  for (let changes = steps.length - 1; changes >= 0; changes--) {
+    const reached = steps[changes]!;
+    const at = changes + 1 + x - y;
+    const diagonal = x - y;
+    const isAdded = diagonal === -changes || (diagonal !== changes && reached[at - 1]! < reached[at + 1]!);
+    const beforeX = changes === 0 ? 0 : isAdded ? reached[at + 1]! : reached[at - 1]!;
+    const beforeY = changes === 0 ? 0 : beforeX - (isAdded ? diagonal + 1 : diagonal - 1);
+    while (x > beforeX && y > beforeY) shared.push([--x, --y]);
+    x = beforeX;
+    y = beforeY;
+  }
+  return shared.reverse();
+}
+
+/** Lines around a change that show with it. */
+const AROUND = 3;
+
+/** The pairs with what is far from any change left out; a number stands for that many lines. */
+export function foldSame(pairs: readonly LinePair[]): readonly (LinePair | number)[] {
+  const shown = new Uint8Array(pairs.length);
+  pairs.forEach(({ isSame }, i) => {
+    if (!isSame) shown.fill(1, Math.max(0, i - AROUND), i + AROUND + 1);
+  });
+  const folded: (LinePair | number)[] = [];
+  for (let i = 0; i < pairs.length; ) {
+    const next = shown.indexOf(1, i);
+    const hidden = (next < 0 ? pairs.length : next) - i;
+    // To say that one line is left out takes a line too.
+    if (hidden > 1) folded.push(hidden);
+    else folded.push(pairs[i]!);
+    i += Math.max(hidden, 1);
+  }
+  return folded;
+}
+
+/** How many characters two lines share at their beginning and at their end. */
+export function sharedEnds(a: string, b: string): { readonly start: number; readonly end: number } {
+  const shorter = Math.min(a.length, b.length);
+  let start = 0;
+  while (start < shorter && a[start] === b[start]) start++;
+  let end = 0;
+  while (end < shorter - start && a[a.length - 1 - end] === b[b.length - 1 - end]) end++;
+  // A character outside the basic plane takes two places and stays whole.
+  if (/[\ud800-\udbff]/.test(a[start - 1] ?? "")) start--;
+  if (/[\udc00-\udfff]/.test(a[a.length - end] ?? "")) end--;
+  return { start, end };
+}
+
+interface ByteDifference {
+  readonly sentence: string;
+  /** Where the first difference is, rounded down to 16. */
+  readonly first: number;
+}
+
+/** Says in words how two values differ that are not text, and which part of them to look at. */
+export function differingBytes(left: Uint8Array, right: Uint8Array): ByteDifference {
+  const shorter = Math.min(left.length, right.length);
+  let start = 0;
+  while (start < shorter && left[start] === right[start]) start++;
+  if (start === left.length && start === right.length) return { sentence: "No byte differs.", first: 0 };
+  let count = Math.abs(left.length - right.length);
+  for (let i = start; i < shorter; i++) if (left[i] !== right[i]) count++;
+  const bytes = count === 1 ? "1 byte differs" : `${countText(count)} bytes differ`;
+  return { sentence: `${bytes}, from byte ${countText(start)} on.`, first: start - (start % 16) };
+}

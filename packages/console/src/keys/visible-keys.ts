@@ -1,0 +1,95 @@
+/** Keeps the part of the tree that is on the screen as the keys are: reads it anew, and says what has to be watched. */
+
+import { isRefusal } from "../member/api-client.ts";
+import { compareBytes, keyBehind, prefixEnd } from "../member/bytes.ts";
+import type { Followed } from "../page-hooks.ts";
+import type { KeyRange, ListEntry } from "./key-calls.ts";
+import type { KeyTree, Level, ListKeys, Row } from "./key-tree.ts";
+
+/** New keys between those on the screen, which a renewal finds too. */
+const ROOM_FOR_NEW = 20;
+/** A long screen full of groups; what is beyond it is not watched. */
+const RANGES_MAX = 100;
+
+interface Part {
+  readonly level: Level;
+  /** The entry before the first one on the screen; null if that is the level's first one. */
+  readonly before: ListEntry | null;
+  count: number;
+}
+
+export async function renewShown(
+  tree: KeyTree,
+  rows: readonly Row[],
+  list: ListKeys,
+  signal: AbortSignal,
+  nowMs: () => number,
+): Promise<Followed<null>> {
+  const ranges: KeyRange[] = [];
+  let revision = Number.POSITIVE_INFINITY;
+  for (const { level, before, count } of partsOf(rows)) {
+    // Nobody has to press "try again" when a member is back.
+    if (level.error !== null && !isRefusal(level.error)) await tree.loadMore(level);
+    if (level.error !== null || level.entries === null) continue;
+    const { prefix } = level;
+    const after = before?.name ?? null;
+    const page = await list({ prefix, separator: tree.separator, after, limit: count + ROOM_FOR_NEW }, signal);
+    if (signal.aborted) break;
+    tree.renew(level, after, page, nowMs());
+    revision = Math.min(revision, page.revision);
+    ranges.push(...rangesBetween(prefix, before, page.entries, page.next !== null));
+  }
+  return { value: null, revision, ranges: ranges.slice(0, RANGES_MAX) };
+}
+
+/** The rows on the screen, grouped by the level of the tree that they belong to. */
+function partsOf(rows: readonly Row[]): readonly Part[] {
+  const parts = new Map<Level, Part>();
+  for (const row of rows) {
+    const { level } = row;
+    // What a search has found stays as it was found.
+    if (level.search !== null) continue;
+    const known = parts.get(level);
+    const isEntry = row.kind === "key" || row.kind === "group";
+    if (known !== undefined) known.count += isEntry ? 1 : 0;
+    else {
+      const entries = level.entries ?? [];
+      const index = isEntry ? entries.indexOf(row.entry) : entries.length;
+      parts.set(level, { level, before: entries[index - 1] ?? null, count: isEntry ? 1 : 0 });
+    }
+  }
+  return [...parts.values()];
+}
+
+/**
+ * The ranges that hold the keys of a level and new ones between them, but nothing of what groups hold:
+ *
+ *     a   b/1 b/2 b/3   c   d/1 d/2
+ *     ───               ───
+ */
+export function rangesBetween(
+  prefix: Uint8Array,
+  before: ListEntry | null,
+  entries: readonly ListEntry[],
+  hasMore: boolean,
+): readonly KeyRange[] {
+  const ranges: KeyRange[] = [];
+  let from = prefix.length === 0 ? new Uint8Array(1) : prefix;
+  if (before !== null) from = behind(before);
+  for (const entry of entries) {
+    if (entry.revision !== null) continue;
+    if (compareBytes(from, entry.name) < 0) ranges.push({ key: from, end: entry.name });
+    from = behind(entry);
+  }
+  const last = entries.at(-1);
+  const end = hasMore && last !== undefined ? behind(last) : prefixEnd(prefix);
+  // The end of all keys is written as one zero byte.
+  const isToLastKey = end.length === 1 && end[0] === 0;
+  if (isToLastKey || compareBytes(from, end) < 0) ranges.push({ key: from, end });
+  return ranges;
+}
+
+/** The first key that the entry does not stand for. */
+function behind({ name, revision }: ListEntry): Uint8Array {
+  return revision === null ? prefixEnd(name) : keyBehind(name);
+}

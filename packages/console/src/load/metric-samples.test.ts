@@ -1,0 +1,64 @@
+/** What the page reads out of a member's metrics. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Samples } from "./metric-samples.ts";
+
+interface Counted {
+  readonly puts: number;
+  /** Syncs that took at most 1 ms, at most 2 ms, and any time. */
+  readonly syncs: readonly [number, number, number];
+  readonly processorSeconds: number;
+}
+
+function text({ puts, syncs, processorSeconds }: Counted): string {
+  const [one, two, all] = syncs;
+  return [
+    "# HELP grpc_server_handled_total Calls.",
+    `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV"} ${puts}`,
+    'grpc_server_handled_total{grpc_code="OK",grpc_method="Status",grpc_service="a \\"b\\" c"} 7',
+    `etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"} ${one}`,
+    `etcd_disk_wal_fsync_duration_seconds_bucket{le="0.002"} ${two}`,
+    `etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} ${all}`,
+    'quorate_connections{endpoint="client"} 3',
+    'quorate_connections{endpoint="peer"} 9',
+    `process_cpu_seconds_total ${processorSeconds}`,
+    "process_resident_memory_bytes 1.5e+08",
+    "",
+  ].join("\n");
+}
+
+test("a sample says what happened since the reading before it", () => {
+  const samples = new Samples();
+  samples.add(text({ puts: 100, syncs: [10, 10, 10], processorSeconds: 5 }), 1000);
+  assert.deepEqual(samples.list, []);
+  samples.add(text({ puts: 300, syncs: [10, 110, 110], processorSeconds: 6 }), 1002);
+  const [sample] = samples.list;
+  const { writesPerSecond, readsPerSecond, othersPerSecond, connections, memoryBytes, processors } = sample!;
+  assert.deepEqual([writesPerSecond, readsPerSecond, othersPerSecond], [100, 0, 0]);
+  assert.deepEqual([connections, memoryBytes, processors], [3, 150_000_000, 0.5]);
+  assert.equal(sample!.syncMedian, 0.0015);
+  assert.equal(sample!.readMedian, null);
+});
+
+test("times beyond the last bound count as that bound", () => {
+  const samples = new Samples();
+  samples.add(text({ puts: 0, syncs: [0, 0, 0], processorSeconds: 1 }), 1000);
+  samples.add(text({ puts: 0, syncs: [1, 1, 4], processorSeconds: 1 }), 1001);
+  assert.equal(samples.list[0]!.sync99th, 0.002);
+});
+
+test("a member that started anew, and a page that was hidden, leave a gap; five minutes are kept", () => {
+  const samples = new Samples();
+  const at = (seconds: number, processorSeconds = seconds): void =>
+    samples.add(text({ puts: 0, syncs: [0, 0, 0], processorSeconds }), seconds);
+  at(1000);
+  at(1002);
+  at(1100);
+  at(1102, 1);
+  assert.deepEqual(
+    samples.list.map((each) => each.at),
+    [1002],
+  );
+  for (let seconds = 1104; seconds <= 1604; seconds += 2) at(seconds);
+  assert.deepEqual([samples.list[0]!.at, samples.list.length], [1306, 150]);
+});

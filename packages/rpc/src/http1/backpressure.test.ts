@@ -1,0 +1,143 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { connect, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, type TestContext, test } from "node:test";
+import { ManualPlatform } from "@quorate/platform/simulated";
+import type { HttpExchange } from "../http/exchange.ts";
+import { RpcServer } from "../server/server.ts";
+import { FakeSocket } from "../testing/client-server-pair.ts";
+import { realTimers } from "../testing/services.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "http1-"));
+after(() => rmSync(directory, { recursive: true }));
+
+/** A server whose requests take 4 ms each by its clock. */
+async function serving(
+  test: TestContext,
+  name: string,
+  handle: (exchange: HttpExchange) => void,
+): Promise<{ path: string; perTurn: number[] }> {
+  const path = join(directory, name);
+  const perTurn = [0];
+  let nowMs = 1000;
+  const nextTurn = (run: () => void): void =>
+    realTimers.nextTurn(() => {
+      perTurn.push(0);
+      run();
+    });
+  const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
+  const rpc = new RpcServer({ methods: new Map(), clock, timers: { after: realTimers.after, nextTurn } });
+  const handler = (exchange: HttpExchange): void => {
+    nowMs += 4;
+    perTurn.push(perTurn.pop()! + 1);
+    handle(exchange);
+  };
+  const listener = createServer((socket) => {
+    rpc.acceptHttp1(socket, new Uint8Array(), { handler, isTls: false, headMs: 20_000 });
+  });
+  await new Promise<void>((resolve) => listener.listen(path, resolve));
+  test.after(() => {
+    listener.close();
+    rpc.close();
+  });
+  return { path, perTurn };
+}
+
+/** Everything that is answered until the server closes the connection. */
+function answersTo(socket: Socket): Promise<string> {
+  return new Promise((resolve, reject) => {
+    let received = "";
+    socket.setEncoding("latin1");
+    socket.on("data", (piece: string) => {
+      received += piece;
+    });
+    socket.on("error", reject);
+    socket.on("close", () => resolve(received));
+  });
+}
+
+const get = (target: string, more = ""): string => `GET ${target} HTTP/1.1\r\nHost: a\r\n${more}\r\n`;
+const bodies = (received: string): string[] =>
+  [...received.matchAll(/\r\n\r\n(\/\w+?)(?=HTTP|$)/g)].map(([, body]) => body!);
+
+test("clients that don't wait for answers get them in order, and share the time of a turn", async (t) => {
+  const { path, perTurn } = await serving(t, "many", (exchange) => exchange.respond(200, {}, exchange.request.target));
+  const targets = Array.from({ length: 50 }, (_, i) => `/t${i}`);
+  const clients = Array.from({ length: 4 }, () => {
+    const socket = connect(path);
+    const answers = answersTo(socket);
+    socket.write(targets.map((target) => get(target)).join("") + get("/last", "Connection: close\r\n"));
+    return answers;
+  });
+  for (const answers of await Promise.all(clients)) assert.deepEqual(bodies(answers), [...targets, "/last"]);
+  assert.equal(
+    perTurn.reduce((sum, count) => sum + count),
+    204,
+  );
+  assert.ok(Math.max(...perTurn) <= 4, `requests in each turn: ${perTurn}`);
+});
+
+test("a request waits for the answer to the one before it, and so does the client's end", async (t) => {
+  const asked: string[] = [];
+  let respondFirst: (() => void) | null = null;
+  const { path } = await serving(t, "late", (exchange) => {
+    const { target } = exchange.request;
+    asked.push(target);
+    if (target === "/first") respondFirst = () => exchange.respond(200, {}, target);
+    else exchange.respond(200, {}, target);
+  });
+  const socket = connect({ path, allowHalfOpen: true });
+  const answers = answersTo(socket);
+  socket.end(get("/first") + get("/second"));
+  while (respondFirst === null) await new Promise((resolve) => setImmediate(resolve));
+  for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
+  assert.deepEqual(asked, ["/first"]);
+  (respondFirst as () => void)();
+  assert.deepEqual(bodies(await answers), ["/first", "/second"]);
+});
+
+test("whoever asks for one thing comes before those who did not wait for their answers", () => {
+  const world = new ManualPlatform();
+  const server = new RpcServer({ methods: new Map(), clock: world, timers: world });
+  const asked: HttpExchange[] = [];
+  const handler = (exchange: HttpExchange): void => {
+    world.nowMs += 4;
+    asked.push(exchange);
+  };
+  const client = (text: string): void => {
+    const socket = new FakeSocket();
+    server.acceptHttp1(socket.asDuplex(), Buffer.from(text), { handler, isTls: false, headMs: 20_000 });
+  };
+  for (let i = 0; i < 30; i++) client(get("/many").repeat(3));
+  while (asked.length < 30) world.runTurn();
+  for (const exchange of asked.splice(0)) exchange.respond(200, {}, "");
+  world.runTurn();
+  // Writing those answers took the rest of the turn's time.
+  world.nowMs += 20;
+  client(get("/one"));
+  world.runTurn();
+  assert.ok(asked.some(({ request }) => request.target === "/one"));
+  server.close();
+});
+
+test("a request whose head and body come in pieces is one request", async (t) => {
+  const methods: string[] = [];
+  const { path } = await serving(t, "pieces", (exchange) => {
+    const { method } = exchange.request;
+    methods.push(method);
+    exchange.respond(200, {}, `/${method}`);
+  });
+  const socket = connect(path);
+  const answers = answersTo(socket);
+  const long = `X-Long: ${"x".repeat(10_000)}\r\n`;
+  const body = "a\r\n\r\nb".repeat(1000);
+  const bytes = `POST / HTTP/1.1\r\nHost: a\r\n${long}Content-Length: ${body.length}\r\n\r\n${body}${get("/", "Connection: close\r\n")}`;
+  for (let at = 0; at < bytes.length; at += 3000) {
+    socket.write(bytes.slice(at, at + 3000));
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  assert.deepEqual(bodies(await answers), ["/POST", "/GET"]);
+  assert.deepEqual(methods, ["POST", "GET"]);
+});

@@ -1,0 +1,70 @@
+import assert from "node:assert/strict";
+import { Duplex } from "node:stream";
+import test from "node:test";
+import { FakeSocket } from "../testing/client-server-pair.ts";
+import { Output, SendQueue, SpareSlabs } from "./output-buffer.ts";
+
+test("bytes leave a queue in the order and number they came, copied or shared, in any portions", () => {
+  let seed = 21;
+  const random = (below: number) => {
+    seed = (Math.imul(seed, 1103515245) + 12345) >>> 0;
+    return Math.floor((seed / 2 ** 32) * below);
+  };
+  for (let round = 0; round < 50; round++) {
+    const queue = new SendQueue();
+    const output = new Output();
+    const socket = new FakeSocket();
+    const expected: Buffer[] = [];
+    const received: Buffer[] = [];
+    let stamp = 0;
+    for (let step = 0; step < 200; step++) {
+      const bytes = Buffer.alloc(random(random(5) === 0 ? 20_000 : 60));
+      for (let i = 0; i < bytes.length; i++) bytes[i] = stamp++ & 0xff;
+      expected.push(Buffer.from(bytes));
+      if (random(3) === 0) queue.appendShared(bytes);
+      else {
+        queue.append(bytes, 0, bytes.length);
+        bytes.fill(0xee);
+      }
+      if (random(2) === 0) queue.moveTo(output, random(queue.bytes + 1));
+      if (random(4) === 0) {
+        output.flush(socket.asDuplex(), false);
+        received.push(socket.take());
+      }
+    }
+    queue.moveTo(output, queue.bytes);
+    assert.equal(queue.bytes, 0);
+    output.flush(socket.asDuplex(), false);
+    received.push(socket.take());
+    assert.ok(Buffer.concat(received).equals(Buffer.concat(expected)), `round ${round}`);
+  }
+});
+
+test("connections use each other's slabs again, but none that a socket has yet to send", () => {
+  const spares = new SpareSlabs();
+  const piece = (value: number): Buffer => Buffer.alloc(1000, value);
+  /** Returns what the socket has got, not copied. */
+  const send = (value: number, count: number, isSentAtOnce: boolean) => {
+    const chunks: Buffer[] = [];
+    const socket = new Duplex({
+      writev: (all, done) => {
+        chunks.push(...all.map(({ chunk }) => chunk));
+        if (isSentAtOnce) done();
+      },
+    });
+    const output = new Output(spares);
+    for (let i = 0; i < count; i++) output.append(piece(value), 0, 1000);
+    output.flush(socket, true);
+    return chunks;
+  };
+  for (const count of [40, 200]) {
+    const first = send(1, count, true).map(({ buffer }) => buffer);
+    const waiting = send(2, count, false);
+    assert.ok(waiting.every(({ buffer }) => first.includes(buffer)));
+    send(3, count, true);
+    assert.ok(Buffer.concat(waiting).equals(Buffer.alloc(1000 * count, 2)));
+  }
+  spares.sweep();
+  spares.sweep();
+  assert.equal(spares.take(), undefined, "slabs that nobody asks for are dropped");
+});

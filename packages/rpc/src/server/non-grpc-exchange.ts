@@ -1,0 +1,288 @@
+/**
+ * The stream of a request that is not gRPC: one for /health, say, or for a key by its URL.
+ *
+ *   head ─▶ waits for time, and for the client to read earlier answers ({@link PlainLine}) ─▶ handler
+ *   body ─▶ kept, up to a window ─ readBody ─▶ the reader, as fast as it takes the pieces
+ *
+ * The client gets window for the body only while somebody reads it. An answer is queued like that of a gRPC call, and leaves as
+ * fast as the client's window allows. If the answer is complete before the request, what is left of the request is dropped:
+ * many clients lose an answer that comes with a reset.
+ */
+import { assert } from "@quorate/platform";
+import { literalBlock } from "../hpack/encoder.ts";
+import {
+  type BodyReader,
+  type ExchangeOwner,
+  type HeaderFields,
+  type HttpExchange,
+  type HttpHandler,
+  isBodiless,
+} from "../http/exchange.ts";
+import { fieldValue } from "../http1/response-head.ts";
+import type { Reader } from "../http2/connection-set.ts";
+import { ErrorCode } from "../http2/frames.ts";
+import { SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
+import { Stream } from "../http2/streams.ts";
+import type { RequestConnection } from "./request-connection.ts";
+import type { PlainRequest } from "./request-head.ts";
+
+export class PlainExchange extends Stream implements HttpExchange, Reader {
+  readonly request: PlainRequest;
+  readonly connection: RequestConnection;
+  owner: ExchangeOwner | null = null;
+  commonHeaders: HeaderFields = {};
+  readonly #handler: HttpHandler;
+  /** Memory counted for the head, and for the part of the body that came before its reader. */
+  #keptBytes: number;
+  #reader: BodyReader | null = null;
+  /** What came before the reader, in [0, #earlyBytes). */
+  #early: Buffer | null = null;
+  #earlyBytes = 0;
+  #unwantedBytes = 0;
+  #hasBegun = false;
+  #isAnswered = false;
+  /** Size of an answer's body that was given as a whole; 0 until it is queued. */
+  #bodyBytes = 0;
+  /** `send` has returned false, and much is still queued. */
+  #isFull = false;
+
+  /** `keptBytes`: the memory that the request's head needs, if it is large. `endsStream`: there is no body. */
+  constructor(
+    connection: RequestConnection,
+    id: number,
+    sendWindow: number,
+    request: PlainRequest,
+    handler: HttpHandler,
+    keptBytes: number,
+    endsStream: boolean,
+  ) {
+    super(id, sendWindow, connection.limits.streamWindowBytes, connection.nowMs);
+    this.connection = connection;
+    this.request = request;
+    this.#handler = handler;
+    this.#keptBytes = keptBytes;
+    this.isRemoteClosed = endsStream;
+    this.isHeldBack = true;
+  }
+
+  /** Called once the connection knows the stream. */
+  start(): void {
+    this.connection.torn.change(this.#keptBytes);
+    // Answers can be long, and a client may ask for a thousand of them at once.
+    const { reading } = this.connection.owner;
+    if (reading.hasTime()) this.readOn();
+    else reading.wait(this);
+  }
+
+  readOn(): void {
+    const { plainLine } = this.connection;
+    if (this.isOpen) {
+      if (!plainLine.hasRoom) return plainLine.wait(this);
+      this.#handler(this);
+    }
+    plainLine.goOn();
+  }
+
+  get isOpen(): boolean {
+    return !this.isGone && !this.#isAnswered;
+  }
+
+  readBody(reader: BodyReader): void {
+    if (!this.isOpen) return;
+    assert(this.#reader === null, "a body has one reader");
+    this.#reader = reader;
+    const early = this.#early;
+    if (early !== null) {
+      this.#dropEarly();
+      reader.received(early.subarray(0, this.#earlyBytes));
+    }
+    if (this.isRemoteClosed) this.remoteEnded();
+    else this.resumeBody();
+  }
+
+  pauseBody(): void {
+    if (this.isOpen) this.isHeldBack = true;
+  }
+
+  resumeBody(): void {
+    if (this.isGone || !this.isHeldBack) return;
+    this.isHeldBack = false;
+    this.connection.peerMaySend(this);
+  }
+
+  receive(buffer: Buffer, start: number, end: number): void {
+    if (this.#isAnswered) this.#drop(end - start);
+    else if (this.#reader !== null) this.#reader.received(buffer.subarray(start, end));
+    else this.#keep(buffer, start, end);
+  }
+
+  remoteEnded(): void {
+    if (this.isOpen) this.#reader?.ended();
+  }
+
+  #keep(buffer: Buffer, start: number, end: number): void {
+    const length = this.#earlyBytes + end - start;
+    const room = this.#early?.length ?? 0;
+    if (length > room) {
+      const grown = Math.max(2 * room, length);
+      const { torn } = this.connection;
+      if (!torn.findsRoom(grown - room)) {
+        const { owner } = this;
+        this.#refuse();
+        owner?.cancelled();
+        return;
+      }
+      torn.change(grown - room);
+      this.#keptBytes += grown - room;
+      const bytes = Buffer.allocUnsafeSlow(grown);
+      this.#early?.copy(bytes, 0, 0, this.#earlyBytes);
+      this.#early = bytes;
+    }
+    buffer.copy(this.#early!, this.#earlyBytes, start, end);
+    this.#earlyBytes = length;
+  }
+
+  #dropEarly(): void {
+    const bytes = this.#early?.length ?? 0;
+    this.#early = null;
+    this.#keptBytes -= bytes;
+    this.connection.torn.change(-bytes);
+  }
+
+  /** The answer is complete: lets the client finish what it is sending, unless that is long. */
+  #drop(bytes: number): void {
+    this.#unwantedBytes += bytes;
+    if (this.isLocalClosed && this.#unwantedBytes > this.connection.limits.streamWindowBytes) {
+      this.connection.resetStream(this, ErrorCode.NoError);
+    }
+  }
+
+  override get letsPeerFinish(): boolean {
+    return this.#unwantedBytes <= this.connection.limits.streamWindowBytes;
+  }
+
+  override gone(): void {
+    const { plainLine, torn } = this.connection;
+    torn.change(-this.#keptBytes);
+    this.#early = null;
+    if (this.#isFull) plainLine.keepsUp();
+    plainLine.left(this.#bodyBytes);
+  }
+
+  aborted(): void {
+    if (this.#isAnswered) return;
+    this.#isAnswered = true;
+    this.owner?.cancelled();
+  }
+
+  get queuedBytes(): number {
+    return this.sending === null ? 0 : this.sending.bytes;
+  }
+
+  respond(status: number, headers: HeaderFields, body: string | Uint8Array): void {
+    if (!this.isOpen) return;
+    // The client has been told another status, and can only learn that the answer is not whole.
+    if (this.#hasBegun) return this.cutOff();
+    const { connection } = this;
+    const { scheduler } = connection;
+    const bytes = bytesOf(body);
+    const isEmpty = bytes.length === 0 || this.request.method === "HEAD" || isBodiless(status);
+    if (!isEmpty && !scheduler.findsRoom(bytes.length)) return this.#refuse();
+    const length = isBodiless(status) ? {} : { "content-length": String(bytes.length) };
+    this.#writeHead(status, { ...headers, ...length }, isEmpty);
+    this.#answered();
+    if (isEmpty) {
+      connection.localEnded(this);
+      return;
+    }
+    this.#bodyBytes = bytes.length;
+    connection.plainLine.queued(bytes.length);
+    const queue = scheduler.queueOf(this);
+    queue.appendShared(bytes);
+    queue.endsStream = true;
+    scheduler.queued(this, bytes.length);
+    connection.touched();
+  }
+
+  begin(status: number, headers: HeaderFields): void {
+    if (this.isOpen) this.#writeHead(status, headers, false);
+  }
+
+  send(piece: string | Uint8Array): boolean {
+    if (!this.isOpen) return false;
+    assert(this.#hasBegun, "an answer begins with its head");
+    const bytes = bytesOf(piece);
+    if (bytes.length === 0 || this.request.method === "HEAD") return !this.#isFull;
+    const { connection } = this;
+    const queue = connection.scheduler.queueOf(this);
+    if (typeof piece === "string" && bytes.length >= SHARED_PIECE_BYTES) queue.appendShared(bytes);
+    else queue.append(bytes, 0, bytes.length);
+    connection.scheduler.queued(this, bytes.length);
+    connection.touched();
+    if (connection.mayQueueMore(queue)) return true;
+    if (!this.#isFull) connection.plainLine.fallsBehind();
+    this.#isFull = true;
+    return false;
+  }
+
+  queueDrained(): void {
+    if (this.#isFull) this.connection.plainLine.keepsUp();
+    this.#isFull = false;
+    if (this.isOpen) this.owner?.drained?.();
+  }
+
+  end(): void {
+    if (!this.isOpen) return;
+    assert(this.#hasBegun, "an answer begins with its head");
+    this.#answered();
+    if (this.sending !== null) {
+      this.sending.endsStream = true;
+      return;
+    }
+    this.connection.writeEmptyEnd(this);
+    this.connection.localEnded(this);
+  }
+
+  cutOff(): void {
+    if (!this.isOpen) return;
+    this.#isAnswered = true;
+    this.connection.resetStream(this, ErrorCode.InternalError);
+  }
+
+  /** HTTP/2 has no such step. */
+  switchTo(): null {
+    return null;
+  }
+
+  #writeHead(status: number, headers: HeaderFields, endsStream: boolean): void {
+    assert(!this.#hasBegun, "an answer has one head");
+    this.#hasBegun = true;
+    const fields: [string, string][] = [[":status", String(status)]];
+    // Both may have a header of the same name, such as Vary.
+    for (const each of [this.commonHeaders, headers]) {
+      for (const name in each) fields.push([name, fieldValue(each[name]!)]);
+    }
+    fields.push(["date", this.connection.date.now()]);
+    this.connection.writeHeaders(this.id, literalBlock(fields), endsStream);
+  }
+
+  /** There is no memory for the request or its answer. */
+  #refuse(): void {
+    if (this.#hasBegun) return this.cutOff();
+    this.respond(503, {}, "");
+  }
+
+  #answered(): void {
+    this.#isAnswered = true;
+    // The stream may stay for as long as the client likes.
+    this.owner = null;
+    this.#reader = null;
+    this.#unwantedBytes = this.#earlyBytes;
+    this.#dropEarly();
+    this.resumeBody();
+  }
+}
+
+function bytesOf(piece: string | Uint8Array): Buffer {
+  return typeof piece === "string" ? Buffer.from(piece) : Buffer.from(piece.buffer, piece.byteOffset, piece.length);
+}

@@ -1,0 +1,244 @@
+/** Clients that a test plays byte by byte: over HTTP/2 in frames, and over HTTP/1.1 in text. */
+import { ManualPlatform } from "@quorate/platform/simulated";
+import { HpackDecoder } from "../hpack/decoder.ts";
+import { literalBlock } from "../hpack/encoder.ts";
+import type { BodyReader, ExchangeOwner, HttpExchange, HttpHandler } from "../http/exchange.ts";
+import { clientPreface, FRAME_BYTES_MAX, FrameFlag, FrameType, readUint32, writeFrameHeader } from "../http2/frames.ts";
+import type { RpcLimits } from "../limits.ts";
+import type { AcceptedSocket } from "../server/method.ts";
+import { RpcServer } from "../server/server.ts";
+import type { ServerConnection } from "../server/server-connection.ts";
+import { FakeSocket } from "./client-server-pair.ts";
+
+export interface WireFrame {
+  readonly type: number;
+  readonly flags: number;
+  readonly streamId: number;
+  readonly payload: Buffer;
+  /** The decoded fields of a HEADERS frame, those of one name joined by ", "; empty for others. */
+  readonly fields: ReadonlyMap<string, string>;
+}
+
+export function frame(type: number, flags: number, streamId: number, payload: Uint8Array = none): Buffer {
+  const bytes = Buffer.alloc(9 + payload.length);
+  writeFrameHeader(bytes, 0, payload.length, type, flags, streamId);
+  bytes.set(payload, 9);
+  return bytes;
+}
+
+export function uint32(...values: number[]): Buffer {
+  const bytes = Buffer.alloc(values.length * 4);
+  values.forEach((value, i) => {
+    bytes.writeUInt32BE(value >>> 0, i * 4);
+  });
+  return bytes;
+}
+
+export function settings(...entries: [id: number, value: number][]): Buffer {
+  const payload = Buffer.alloc(entries.length * 6);
+  entries.forEach(([id, value], i) => {
+    payload.writeUInt16BE(id, i * 6);
+    payload.writeUInt32BE(value >>> 0, i * 6 + 2);
+  });
+  return frame(FrameType.Settings, 0, 0, payload);
+}
+
+/** A gRPC message with its prefix. */
+export function message(bytes: Uint8Array | string, compressed = 0): Buffer {
+  const body = Buffer.from(bytes as Uint8Array);
+  const framed = Buffer.alloc(5 + body.length);
+  framed[0] = compressed;
+  framed.writeUInt32BE(body.length, 1);
+  body.copy(framed, 5);
+  return framed;
+}
+
+export function requestFields(path: string, more: readonly (readonly [string, string])[] = []): [string, string][] {
+  return [
+    [":method", "POST"],
+    [":scheme", "http"],
+    [":path", path],
+    [":authority", "test"],
+    ["content-type", "application/grpc"],
+    ["te", "trailers"],
+    ...more.map(([name, value]): [string, string] => [name, value]),
+  ];
+}
+
+/**
+ * A client that sends single frames, legal or not, and reads the frames that the server answers. It follows no rule of HTTP/2
+ * by itself: the tests of protocol rules and attacks decide what it sends.
+ */
+export class WirePeer {
+  readonly socket: FakeSocket = new FakeSocket();
+  readonly connection: ServerConnection;
+  readonly #world: ManualPlatform;
+  readonly #decoder: HpackDecoder = new HpackDecoder();
+  #rest: Buffer = none;
+
+  constructor(server: RpcServer, world: ManualPlatform, greet = true, accepted?: AcceptedSocket) {
+    this.#world = world;
+    this.connection = server.accept(this.socket.asDuplex(), undefined, accepted) as ServerConnection;
+    if (!greet) return;
+    this.send(clientPreface, settings());
+    this.frames();
+  }
+
+  /** Sends bytes as one chunk, and lets the server finish its turn. */
+  send(...parts: Uint8Array[]): void {
+    this.socket.emit("data", Buffer.concat(parts));
+    this.#world.turn();
+  }
+
+  headers(
+    streamId: number,
+    fields: readonly (readonly [string, string])[],
+    flags: number = FrameFlag.EndHeaders,
+  ): Buffer {
+    return frame(FrameType.Headers, flags, streamId, literalBlock(fields));
+  }
+
+  /** A whole unary request. */
+  request(streamId: number, path: string, body: Uint8Array | string, more: [string, string][] = []): Buffer {
+    const parts = [this.headers(streamId, requestFields(path, more))];
+    const bytes = message(body);
+    for (let at = 0; at < bytes.length; at += FRAME_BYTES_MAX) {
+      const piece = bytes.subarray(at, at + FRAME_BYTES_MAX);
+      const flags = at + piece.length === bytes.length ? FrameFlag.EndStream : 0;
+      parts.push(frame(FrameType.Data, flags, streamId, piece));
+    }
+    return Buffer.concat(parts);
+  }
+
+  /** The frames that came since the last call. */
+  frames(): WireFrame[] {
+    this.#world.turn();
+    this.#rest = Buffer.concat([this.#rest, this.socket.take()]);
+    const frames: WireFrame[] = [];
+    while (this.#rest.length >= 9) {
+      const length = this.#rest.readUIntBE(0, 3);
+      if (this.#rest.length < 9 + length) break;
+      const type = this.#rest[3]!;
+      const payload = this.#rest.subarray(9, 9 + length);
+      const fields = new Map<string, string>();
+      if (type === FrameType.Headers) {
+        this.#decoder.decode(payload, 0, payload.length, {
+          field({ name, value }) {
+            const before = fields.get(name);
+            fields.set(name, before === undefined ? value : `${before}, ${value}`);
+          },
+        });
+      }
+      frames.push({ type, flags: this.#rest[4]!, streamId: this.#rest.readUInt32BE(5), payload, fields });
+      this.#rest = this.#rest.subarray(9 + length);
+    }
+    return frames;
+  }
+
+  /** The server's answer in a few words, to be compared with a table of expected ones. */
+  verdict(): string {
+    const words: string[] = [];
+    for (const { type, flags, streamId, payload, fields } of this.frames()) {
+      if (type === FrameType.GoAway) words.push(`goaway ${payload.readUInt32BE(4)}`);
+      else if (type === FrameType.RstStream) words.push(`reset ${streamId} ${readUint32(payload, 0)}`);
+      else if (type === FrameType.Headers && fields.has("grpc-status")) {
+        words.push(`status ${streamId} ${fields.get("grpc-status")}`);
+      } else if (type === FrameType.Headers && fields.get(":status") !== "200") {
+        words.push(`http ${streamId} ${fields.get(":status")}`);
+      } else if (type === FrameType.Ping && (flags & FrameFlag.Ack) !== 0) words.push("pong");
+      else if (type === FrameType.Settings && (flags & FrameFlag.Ack) !== 0) words.push("settings ack");
+    }
+    return words.join(", ");
+  }
+}
+
+const none: Buffer = Buffer.alloc(0);
+
+/** Keeps a request with what has come of its body, for the test to answer. */
+export class Asked implements BodyReader, ExchangeOwner {
+  readonly exchange: HttpExchange;
+  body = "";
+  pieces = 0;
+  hasEnded = false;
+  isCancelled = false;
+  isSideClosed = false;
+  drains = 0;
+
+  constructor(exchange: HttpExchange) {
+    this.exchange = exchange;
+    exchange.owner = this;
+  }
+
+  received(bytes: Buffer): void {
+    this.body += bytes.toString("latin1");
+    this.pieces++;
+  }
+  ended(): void {
+    this.hasEnded = true;
+  }
+  cancelled(): void {
+    this.isCancelled = true;
+  }
+  sideClosed(): void {
+    this.isSideClosed = true;
+  }
+  drained(): void {
+    this.drains++;
+  }
+}
+
+export class TextScene {
+  readonly world: ManualPlatform = new ManualPlatform();
+  readonly socket: FakeSocket = new FakeSocket();
+  readonly asked: Asked[] = [];
+  /** What the connection's hooks heard. */
+  readonly uses: string[] = [];
+  readonly reasons: string[] = [];
+  readonly server: RpcServer;
+
+  /** `handle` gets each request; by default their bodies are read and they wait for the test. */
+  constructor(handle: HttpHandler | null = null, limits: Partial<RpcLimits> = {}) {
+    this.server = new RpcServer({
+      methods: new Map(),
+      clock: this.world,
+      timers: this.world,
+      limits,
+      hooks: { connectionClosed: (reason) => this.reasons.push(reason) },
+    });
+    const handler: HttpHandler = (exchange) => {
+      const asked = new Asked(exchange);
+      this.asked.push(asked);
+      if (handle === null) exchange.readBody(asked);
+      else handle(exchange);
+    };
+    this.server.acceptHttp1(this.socket.asDuplex(), new Uint8Array(), {
+      handler,
+      isTls: false,
+      headMs: 20_000,
+      hooks: {
+        asked: () => this.uses.push("asked"),
+        streams: () => this.uses.push("streams"),
+        mayHaveGone: () => this.uses.push("mayHaveGone"),
+        answered: () => this.uses.push("answered"),
+      },
+    });
+  }
+
+  /** Sends text of one byte per character, and lets the server work. */
+  send(text: string): void {
+    if (!this.socket.destroyed) this.socket.emit("data", Buffer.from(text, "latin1"));
+    this.world.turn();
+  }
+
+  /** Closes the client's side. */
+  end(): void {
+    this.socket.emit("end");
+    this.world.turn();
+  }
+
+  /** What the server has sent since the last call. */
+  heard(): string {
+    this.world.turn();
+    return this.socket.take().toString("latin1");
+  }
+}
