@@ -3,8 +3,8 @@
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
-import { countText } from "../components/figures.ts";
 import { Trouble } from "../components/notice.tsx";
+import { countText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { usePage } from "../page-hooks.ts";
 import { addUser, listUsers, logIn, manage, ROOT, readUser, turnAuthentication } from "./access-calls.ts";

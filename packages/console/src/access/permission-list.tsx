@@ -1,6 +1,6 @@
 /** What may be touched, and how. */
 import type { ComponentChildren } from "preact";
-import { countText } from "../components/figures.ts";
+import { countText } from "../components/number-format.ts";
 import { describe, type KeyRange, type Permission } from "./permissions.ts";
 
 interface PermissionListProps {

@@ -2,7 +2,7 @@
 
 import { type Alarm, type ClusterReport, leaderOf, nameOf, type ReportedMember } from "@quorate/health";
 import { Confirmation } from "../components/dialog.tsx";
-import { sizeText } from "../components/figures.ts";
+import { sizeText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import { decimalOf, OnlyAt } from "./member-specific-action.tsx";

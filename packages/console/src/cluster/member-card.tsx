@@ -12,7 +12,7 @@ import {
   type SelfReport,
 } from "@quorate/health";
 import { Button, Fact } from "../components/controls.tsx";
-import { countText, sizeText } from "../components/figures.ts";
+import { countText, sizeText } from "../components/number-format.ts";
 import type { Action } from "./action-dialog.tsx";
 import { usageText } from "./usage.ts";
 

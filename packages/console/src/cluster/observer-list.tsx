@@ -8,8 +8,8 @@ import {
   shortened,
   unlistedCount,
 } from "@quorate/health";
-import { countText } from "../components/figures.ts";
 import { Card } from "../components/lists.tsx";
+import { countText } from "../components/number-format.ts";
 
 /** Those in trouble come first, so the rest is only counted. */
 const ROWS_MAX = 20;

@@ -1,6 +1,6 @@
 /** Says what counts against a member's limits of space, for its card and for the question before an alarm is disarmed. */
 import type { SelfReport } from "@quorate/health";
-import { sizeText } from "../components/figures.ts";
+import { sizeText } from "../components/number-format.ts";
 
 export function usageText({ databaseBytesInUse, quotaBytes, space }: SelfReport): string {
   const text = (bytes: number, limitBytes: number): string =>

@@ -4,8 +4,8 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { hrefOf } from "../routing.ts";
 import { Button } from "./controls.tsx";
-import { countText } from "./figures.ts";
 import { Trouble } from "./notice.tsx";
+import { countText } from "./number-format.ts";
 import "./lists.css";
 
 interface CardProps {

@@ -3,9 +3,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
-import { countText, sizeText } from "../components/figures.ts";
 import { Some } from "../components/lists.tsx";
 import { Trouble } from "../components/notice.tsx";
+import { countText, sizeText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { keyBehind, keyOfText } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";

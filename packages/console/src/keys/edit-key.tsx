@@ -5,8 +5,8 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, focusIfLost, TextField } from "../components/controls.tsx";
-import { sizeText } from "../components/figures.ts";
 import { Notice, Trouble } from "../components/notice.tsx";
+import { sizeText } from "../components/number-format.ts";
 import { grantLease, revokeLease } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
 import { compareBytes, textOfKey } from "../member/bytes.ts";

@@ -2,8 +2,8 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
-import { sizeText } from "../components/figures.ts";
 import { Notice, Trouble } from "../components/notice.tsx";
+import { sizeText } from "../components/number-format.ts";
 import { CallError, type Member, readLines } from "../member/api-client.ts";
 import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";

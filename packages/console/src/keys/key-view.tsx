@@ -3,8 +3,8 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Fact, focusIfLost, Link } from "../components/controls.tsx";
-import { countText, durationText, sizeText } from "../components/figures.ts";
 import { Notice, Trouble } from "../components/notice.tsx";
+import { countText, durationText, sizeText } from "../components/number-format.ts";
 import { readLease } from "../leases/lease-calls.ts";
 import { keyBehind, keyOfText } from "../member/bytes.ts";
 import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";

@@ -5,7 +5,7 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
-import { countText } from "../components/figures.ts";
+import { countText } from "../components/number-format.ts";
 import { isRefusal } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
 import { goTo, hrefOf } from "../routing.ts";

@@ -3,9 +3,9 @@
 import { useEffect, useState } from "preact/hooks";
 import { Button, Fact, Link } from "../components/controls.tsx";
 import { Confirmation, useDeed } from "../components/dialog.tsx";
-import { countText, durationText } from "../components/figures.ts";
 import { Card, Detail, Find, Some, usePart } from "../components/lists.tsx";
 import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { countText, durationText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
 import { useLive, usePage } from "../page-hooks.ts";

@@ -3,9 +3,9 @@
 import { useState } from "preact/hooks";
 import { Button, Link } from "../components/controls.tsx";
 import { useDeed } from "../components/dialog.tsx";
-import { countText } from "../components/figures.ts";
 import { Card, Detail, Find, Pager, pageStart } from "../components/lists.tsx";
 import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { countText } from "../components/number-format.ts";
 import { isDenied, type Member } from "../member/api-client.ts";
 import { keyOfText, shownBytes, textOfKey } from "../member/bytes.ts";
 import { useLive } from "../page-hooks.ts";

@@ -1,7 +1,7 @@
 /** Shows what the member that serves this page has to do, and how long it takes. */
 import "./load.css";
-import { countText, sizeText } from "../components/figures.ts";
 import { Trouble } from "../components/notice.tsx";
+import { countText, sizeText } from "../components/number-format.ts";
 import { useLive, usePage } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
 import { Chart, type ChartProps, type Figure } from "./chart.tsx";

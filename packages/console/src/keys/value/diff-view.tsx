@@ -2,7 +2,7 @@
 
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../../components/controls.tsx";
-import { countText } from "../../components/figures.ts";
+import { countText } from "../../components/number-format.ts";
 import { compareLines, differingBytes, foldSame, type Line, type LinePair, sharedEnds } from "./diff.ts";
 import { hexLines, layOutJson, readValue } from "./value.ts";
 

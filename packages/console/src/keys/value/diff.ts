@@ -2,7 +2,7 @@
  * Compares two texts line by line: the fewest lines to take away and to add (Myers, "An O(ND) Difference Algorithm and Its
  * Variations", 1986). Texts that have hardly anything in common would take long, so beyond a limit all of the rest counts as replaced.
  */
-import { countText } from "../../components/figures.ts";
+import { countText } from "../../components/number-format.ts";
 
 export interface Line {
   /** From 1 on. */

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../../components/controls.tsx";
-import { sizeText } from "../../components/figures.ts";
+import { sizeText } from "../../components/number-format.ts";
 import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 
