@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { createServer, type Server } from "node:tls";
-import { chainPem, isGoodAs, rows, trustedPem } from "@quorate/certificates/testing/table";
+import { acceptedAs, chainPem, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { requestWithCertificate } from "../packages/server/src/testing/tls-test-client.ts";
 import { freePorts, PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
@@ -58,7 +58,7 @@ describe("certificates as etcd sees them", { skip: without("etcd 3.7"), timeout:
     const good: string[] = [];
     for (const [what, , shown] of rows)
       if ((await requestWithCertificate(ports.client, shown)) !== null) good.push(what);
-    assert.deepEqual(good, isGoodAs("client"));
+    assert.deepEqual(good, acceptedAs("client"));
   });
 
   it("speaks to the same members", async () => {
@@ -80,7 +80,7 @@ describe("certificates as etcd sees them", { skip: without("etcd 3.7"), timeout:
       others.push(port);
     }
     await startEtcd(others);
-    const expected = isGoodAs("server");
+    const expected = acceptedAs("server");
     const deadline = Date.now() + PATIENCE_MS;
     while (heardFrom.size < expected.length && Date.now() < deadline) await sleep(100);
     await sleep(DIALLING_MS);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { authoritiesIn, trustedByMember } from "./ca-pool.ts";
+import { caPoolFromPem, trustedByMember } from "./ca-pool.ts";
 import { readCertificate } from "./certificate.ts";
 import { element, objectId, Tag } from "./der.ts";
 import { Purpose } from "./extensions.ts";
@@ -18,9 +18,9 @@ test("a client trusts the whole certificates of its CA file, and complains only 
     other.pem.replace(/.{40}\n-----END/, "\n-----END"),
   ]) {
     for (const file of [`${good.pem}${damaged}`, `${damaged}\n${good.pem}`]) {
-      assert.ok(authoritiesIn(file).has(certificate), file);
+      assert.ok(caPoolFromPem(file).has(certificate), file);
     }
-    assert.throws(() => authoritiesIn(damaged), Error, damaged);
+    assert.throws(() => caPoolFromPem(damaged), Error, damaged);
   }
 });
 
@@ -46,8 +46,8 @@ test("what OpenSSL notes behind an authority counts: it may be distrusted, or go
     const file = `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}\n-----END TRUSTED CERTIFICATE-----\n`;
     const what = Buffer.concat(notes).toString("hex");
     const distrusted = /not trusted for TLS/;
-    if (client) assert.ok(authoritiesIn(file).has(certificate), what);
-    else assert.throws(() => authoritiesIn(file), distrusted, what);
+    if (client) assert.ok(caPoolFromPem(file).has(certificate), what);
+    else assert.throws(() => caPoolFromPem(file), distrusted, what);
     if (member) assert.equal(trustedByMember(file).length, 1, what);
     else assert.throws(() => trustedByMember(file), distrusted, what);
   }

@@ -1,10 +1,10 @@
 /** The certificates that we trust as authorities, found by their subject. */
 import { type Certificate, readCertificate, subjectIn } from "./certificate.ts";
 import { Purpose } from "./extensions.ts";
-import { mayVouchFor } from "./openssl-trust.ts";
+import { isTrustedFor } from "./openssl-trust.ts";
 import { bytesIn, certificateBlocks, certificateOf, certificatesIn } from "./pem.ts";
 
-export class Authorities {
+export class CaPool {
   readonly #bySubject = new Map<string, Certificate[]>();
   /** In PEM, those whose subject nobody has asked for yet. */
   readonly #unread = new Map<string, string[]>();
@@ -17,10 +17,10 @@ export class Authorities {
    * The authorities among these certificates, each in PEM, that Go's rules can read. A machine has 150, and reading them takes 40 ms, so
    * this is put off until one of them is looked for.
    */
-  static readable(certificates: Iterable<string>): Authorities {
-    const all = new Authorities([]);
+  static readable(certificates: Iterable<string>): CaPool {
+    const all = new CaPool([]);
     for (const pem of certificates) {
-      const subject = unlessDamaged(() => subjectIn(bytesIn(pem)));
+      const subject = nullOnError(() => subjectIn(bytesIn(pem)));
       if (subject === null) continue;
       const same = all.#unread.get(subject);
       if (same === undefined) all.#unread.set(subject, [pem]);
@@ -38,7 +38,7 @@ export class Authorities {
     const unread = this.#unread.get(subject) ?? [];
     this.#unread.delete(subject);
     for (const pem of unread) {
-      const certificate = unlessDamaged(() => readCertificate(certificateOf(pem)));
+      const certificate = nullOnError(() => readCertificate(certificateOf(pem)));
       if (certificate !== null) this.#add(certificate);
     }
     return this.#bySubject.get(subject) ?? [];
@@ -59,21 +59,21 @@ export class Authorities {
  * The authorities that a client is told to trust, from a `pemText`. Damaged certificates among them do not count. Throws
  * an Error that says what is wrong if there is no other.
  */
-export function authoritiesIn(pem: string): Authorities {
-  const blocks = certificateBlocks(pem).filter((each) => unlessDamaged(() => mayVouchFor([Purpose.Server], each)));
-  const isReadable = (each: string): boolean => unlessDamaged(() => readCertificate(certificateOf(each))) !== null;
+export function caPoolFromPem(pem: string): CaPool {
+  const blocks = certificateBlocks(pem).filter((each) => nullOnError(() => isTrustedFor([Purpose.Server], each)));
+  const isReadable = (each: string): boolean => nullOnError(() => readCertificate(certificateOf(each))) !== null;
   if (!blocks.some(isReadable)) {
     certificatesIn(pem).forEach(readCertificate);
     throw new Error(DISTRUSTED);
   }
-  return Authorities.readable(blocks);
+  return CaPool.readable(blocks);
 }
 
 /** The certificates that a member is told to trust, from a `pemText`. Throws an Error if there is none, or if one is damaged. */
 export function trustedByMember(pem: string): Certificate[] {
   const certificates = certificatesIn(pem).map(readCertificate);
   const blocks = certificateBlocks(pem);
-  const trusted = certificates.filter((_, i) => mayVouchFor([Purpose.Server, Purpose.Client], blocks[i]!));
+  const trusted = certificates.filter((_, i) => isTrustedFor([Purpose.Server, Purpose.Client], blocks[i]!));
   if (trusted.length === 0) throw new Error(DISTRUSTED);
   return trusted;
 }
@@ -81,7 +81,7 @@ export function trustedByMember(pem: string): Certificate[] {
 const DISTRUSTED = "its certificates are marked as not trusted for TLS";
 
 /** One bad certificate does not spoil the rest. */
-function unlessDamaged<T>(read: () => T): T | null {
+function nullOnError<T>(read: () => T): T | null {
   try {
     return read();
   } catch {

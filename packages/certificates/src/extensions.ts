@@ -26,11 +26,11 @@ export interface Extensions {
   /** {@link ANY_POLICY} does not stand for every policy in a chain with this certificate. */
   readonly forbidsAnyPolicy: boolean;
   /** A critical extension is not understood, so the certificate must be refused. */
-  readonly areBeyondUs: boolean;
+  readonly hasUnhandledCritical: boolean;
 }
 
 export interface BasicConstraints {
-  readonly isAuthority: boolean;
+  readonly isCa: boolean;
   /** How many authorities may stand between this one and a leaf; null: any number. */
   readonly pathLength: number | null;
 }
@@ -80,7 +80,7 @@ const NONE: Extensions = {
   policies: [],
   policyDemandedFrom: null,
   forbidsAnyPolicy: false,
-  areBeyondUs: false,
+  hasUnhandledCritical: false,
 };
 
 /** Reads all extensions. `malformed` is called for what Go refuses, and throws. Throws {@link MalformedDer} for bad DER. */
@@ -102,11 +102,15 @@ export function extensionsOf(
     const reader = READERS.get(name);
     if (reader === undefined) {
       // The value of an unknown extension need not be DER, so it is not looked at.
-      all = { ...all, areBeyondUs: all.areBeyondUs || isCritical };
+      all = { ...all, hasUnhandledCritical: all.hasUnhandledCritical || isCritical };
       continue;
     }
     const read = reader({ bytes, element: elementAt(bytes, outer.start, outer.end), isCritical, malformed });
-    all = { ...all, ...read, areBeyondUs: all.areBeyondUs || (isCritical && read.areBeyondUs === true) };
+    all = {
+      ...all,
+      ...read,
+      hasUnhandledCritical: all.hasUnhandledCritical || (isCritical && read.hasUnhandledCritical === true),
+    };
   }
   return all;
 }
@@ -158,7 +162,7 @@ function keyUsage({ bytes, element }: Value): Partial<Extensions> {
 
 function alternativeNames({ bytes, element, malformed }: Value): Partial<Extensions> {
   const names = alternativeNamesOf(bytes, tagged(element, Tag.Sequence), malformed);
-  return { names, areBeyondUs: !names.isUnderstood };
+  return { names, hasUnhandledCritical: !names.isUnderstood };
 }
 
 function basicConstraints({ bytes, element }: Value): Partial<Extensions> {
@@ -167,7 +171,7 @@ function basicConstraints({ bytes, element }: Value): Partial<Extensions> {
   const length = isMarked ? second : first;
   return {
     basicConstraints: {
-      isAuthority: isMarked && isTrue(bytes, first),
+      isCa: isMarked && isTrue(bytes, first),
       pathLength: length?.tag === Tag.Integer ? integerOf(bytes, length) : null,
     },
   };
@@ -175,7 +179,7 @@ function basicConstraints({ bytes, element }: Value): Partial<Extensions> {
 
 function nameConstraints({ bytes, element, malformed }: Value): Partial<Extensions> {
   const constraints = nameConstraintsOf(bytes, tagged(element, Tag.Sequence), malformed);
-  return { constraints, areBeyondUs: !constraints.isUnderstood };
+  return { constraints, hasUnhandledCritical: !constraints.isUnderstood };
 }
 
 /** A SEQUENCE of distribution points. Each may begin with [0], which then holds another [0] with names. */

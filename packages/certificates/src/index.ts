@@ -7,8 +7,8 @@
  * `@quorate/certificates/machine` finds the authorities that this machine trusts, and judges the other end of a connection.
  */
 export { type AlternativeNames, addressBytes, addressText, isNamed } from "./alternative-names.ts";
-export { Authorities, authoritiesIn, trustedByMember } from "./ca-pool.ts";
+export { CaPool, caPoolFromPem, trustedByMember } from "./ca-pool.ts";
 export { type Certificate, readCertificate } from "./certificate.ts";
 export { certificatesIn, pemText } from "./pem.ts";
 export type { Refusal, Verdict, VerifyOptions } from "./verify.ts";
-export { judge } from "./verify-peer.ts";
+export { verifyPeer } from "./verify-peer.ts";

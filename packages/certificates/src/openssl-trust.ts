@@ -8,13 +8,13 @@ import { elementAt, elementsOf, objectIdIn, Tag } from "./der.ts";
 import { Purpose } from "./extensions.ts";
 import { bytesIn } from "./pem.ts";
 
-export function isOfOpenssl(block: string): boolean {
+export function isOpensslTrustedCertificate(block: string): boolean {
   return block.startsWith("-----BEGIN TRUSTED ");
 }
 
 /** Whether the notes let this certificate vouch for one of the purposes. Others have no notes. Throws MalformedDer. */
-export function mayVouchFor(purposes: readonly string[], block: string): boolean {
-  if (!isOfOpenssl(block)) return true;
+export function isTrustedFor(purposes: readonly string[], block: string): boolean {
+  if (!isOpensslTrustedCertificate(block)) return true;
   const bytes = bytesIn(block);
   const { end } = elementAt(bytes, 0);
   const notes = end === bytes.length ? [] : elementsOf(bytes, elementAt(bytes, end));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { property } from "../../platform/src/testing/index.ts";
-import { Authorities, authoritiesIn } from "./ca-pool.ts";
+import { CaPool, caPoolFromPem } from "./ca-pool.ts";
 import { readCertificate } from "./certificate.ts";
 import { element, elementAt, elementsOf, MalformedDer, objectId, objectIdIn, Tag } from "./der.ts";
 import { pemText } from "./pem.ts";
@@ -15,7 +15,7 @@ import {
   nameConstraints,
   subjectKeyId,
 } from "./testing/certificate-builder.ts";
-import { judge } from "./verify-peer.ts";
+import { verifyPeer } from "./verify-peer.ts";
 
 /** Ed25519 signs without chance, so that a seed gives the same bytes each time. */
 function keyOf(byte: number): KeyObject {
@@ -25,7 +25,7 @@ function keyOf(byte: number): KeyObject {
 
 const serial = Buffer.of(1);
 const root = buildCertificate({ name: "root", key: keyOf(1), serial, extensions: [basicConstraints(true)] });
-const authorities = new Authorities([readCertificate(new X509Certificate(root.pem))]);
+const authorities = new CaPool([readCertificate(new X509Certificate(root.pem))]);
 const [MIDDLE_KEY, LEAF_KEY] = [keyOf(2), keyOf(3)];
 const MIDDLE_EXTENSIONS = [
   basicConstraints(true, 1),
@@ -49,14 +49,16 @@ const leafWith = (extensions: readonly Buffer[]): BuiltCertificate =>
 const leaf = leafWith(LEAF_EXTENSIONS);
 
 /** False also if OpenSSL does not read one of them: such a certificate does not get through a handshake. */
-function isTrusted(chain: readonly (Buffer | string)[], by: Authorities = authorities): boolean {
-  let shown: X509Certificate[];
+function isTrusted(chain: readonly (Buffer | string)[], by: CaPool = authorities): boolean {
+  let presented: X509Certificate[];
   try {
-    shown = chain.map((each) => new X509Certificate(each));
+    presented = chain.map((each) => new X509Certificate(each));
   } catch {
     return false;
   }
-  return "chain" in judge(shown, { authorities: by, purpose: "server", wallMs: Date.UTC(2030, 0) }, "x.b.a.test");
+  return (
+    "chain" in verifyPeer(presented, { authorities: by, purpose: "server", wallMs: Date.UTC(2030, 0) }, "x.b.a.test")
+  );
 }
 
 property("a changed certificate gets a verdict, and is trusted only if what was signed is the same", (round) => {
@@ -90,7 +92,7 @@ property("whatever extensions an authority has signed, the chain gets a verdict"
 property("a damaged PEM file is refused, or its authorities judge", (round) => {
   for (const chance of round.cases(100)) {
     const file = Buffer.from(chance.mutatedText(root.pem, ["-----", "TRUSTED ", "-----BEGIN CERTIFICATE-----\n"]));
-    const read = round.attempt(() => authoritiesIn(pemText(file)), /^Error: /);
+    const read = round.attempt(() => caPoolFromPem(pemText(file)), /^Error: /);
     if (read !== undefined) round.attempt(() => isTrusted([leaf.pem, middle.pem], read));
   }
 });

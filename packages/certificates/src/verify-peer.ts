@@ -5,14 +5,18 @@ import { readCertificate, UnreadableCertificate } from "./certificate.ts";
 import { type RefusalCode, type Verdict, type VerifyOptions, verify } from "./verify.ts";
 
 /**
- * Whether a certificate is trusted, and valid for `host` (null: any host). `shown`: the certificate, followed by the others that came
+ * Whether a certificate is trusted, and valid for `host` (null: any host). `presented`: the certificate, followed by the others that came
  * with it.
  */
-export function judge(shown: readonly X509Certificate[], options: VerifyOptions, host: string | null): Verdict {
+export function verifyPeer(
+  presented: readonly X509Certificate[],
+  options: VerifyOptions,
+  host: string | null,
+): Verdict {
   try {
-    const [leaf, ...between] = shown.map(readCertificate);
+    const [leaf, ...intermediates] = presented.map(readCertificate);
     if (leaf === undefined) return refused("tls: no certificate was shown");
-    const verdict = verify(leaf, between, options);
+    const verdict = verify(leaf, intermediates, options);
     if ("refusal" in verdict) return unverified(verdict.refusal.text, verdict.refusal.code);
     if (host === null || isNamed(leaf.names, host)) return verdict;
     return unverified(mismatchText(leaf.names, host), "ERR_TLS_CERT_ALTNAME_INVALID");

@@ -13,13 +13,13 @@
  * sign, and purposes, name constraints and policies are met by the chain as a whole. One good chain is enough.
  */
 import type { KeyObject } from "node:crypto";
-import type { Authorities } from "./ca-pool.ts";
+import type { CaPool } from "./ca-pool.ts";
 import type { Certificate } from "./certificate.ts";
 import { ANY_POLICY, Purpose } from "./extensions.ts";
 import { forbiddenName } from "./name-constraints.ts";
 
 export interface VerifyOptions {
-  readonly authorities: Authorities;
+  readonly authorities: CaPool;
   readonly purpose: "client" | "server";
   readonly wallMs: number;
 }
@@ -53,14 +53,14 @@ const RSA_BITS_MAX = 8192;
 const RSA_EXPONENT_MAX = 2n ** 31n - 1n;
 const CURVES: ReadonlySet<string | undefined> = new Set(["secp224r1", "prime256v1", "secp384r1", "secp521r1"]);
 
-/** `between`: the other certificates that were shown, in any order. */
-export function verify(leaf: Certificate, between: readonly Certificate[], options: VerifyOptions): Verdict {
+/** `intermediates`: the other certificates that were shown, in any order. */
+export function verify(leaf: Certificate, intermediates: readonly Certificate[], options: VerifyOptions): Verdict {
   const refusal = problemOf(leaf, options.wallMs, 0) ?? rejected(keyProblem(leaf.publicKey));
-  return refusal === null ? new Search(between, options).from(leaf) : { refusal };
+  return refusal === null ? new Search(intermediates, options).from(leaf) : { refusal };
 }
 
 class Search {
-  readonly #between: readonly Certificate[];
+  readonly #intermediates: readonly Certificate[];
   readonly #options: VerifyOptions;
   #signatureChecks = 0;
   /** The last reason to refuse a chain whose signatures were good. */
@@ -68,8 +68,8 @@ class Search {
   /** Why the first candidate with the right name had not signed the certificate below it. */
   #hint: string | null = null;
 
-  constructor(between: readonly Certificate[], options: VerifyOptions) {
-    this.#between = between;
+  constructor(intermediates: readonly Certificate[], options: VerifyOptions) {
+    this.#intermediates = intermediates;
     this.#options = options;
   }
 
@@ -97,13 +97,13 @@ class Search {
       if (refusal === null) return whole;
       this.#refusal = refusal;
     }
-    for (const shown of this.#between) {
-      if (shown.subject !== child.issuer || !this.#isSigner(shown, child, chain)) continue;
-      if (shown.basicConstraints?.isAuthority !== true) {
+    for (const presented of this.#intermediates) {
+      if (presented.subject !== child.issuer || !this.#isSigner(presented, child, chain)) continue;
+      if (presented.basicConstraints?.isCa !== true) {
         this.#refusal = rejected("x509: certificate is not authorized to sign other certificates");
         continue;
       }
-      const whole = this.#upFrom([...chain, shown]);
+      const whole = this.#upFrom([...chain, presented]);
       if (whole !== null) return whole;
     }
     return null;
@@ -129,8 +129,8 @@ class Search {
 
 /** What is wrong with a certificate by itself. `below`: how many authorities stand between it and the leaf. */
 function problemOf(certificate: Certificate, wallMs: number, below: number): Refusal | null {
-  const { areBeyondUs, notBeforeMs, notAfterMs, basicConstraints } = certificate;
-  if (areBeyondUs) return rejected("x509: unhandled critical extension");
+  const { hasUnhandledCritical, notBeforeMs, notAfterMs, basicConstraints } = certificate;
+  if (hasUnhandledCritical) return rejected("x509: unhandled critical extension");
   // An unreadable date is NaN, for which these comparisons fail, so that the certificate is refused.
   if (!(wallMs >= notBeforeMs)) {
     return { text: expiryText(wallMs, "before", notBeforeMs), code: "CERT_NOT_YET_VALID" };
@@ -158,8 +158,8 @@ function expiryText(wallMs: number, relation: "before" | "after", limitMs: numbe
 /** Why `parent` has not signed `child`, or why its signature does not count; null if it does. */
 function signatureProblem(child: Certificate, parent: Certificate): string | null {
   // Before version 3 certificates could not say whether they are authorities.
-  const isAuthority = parent.basicConstraints === null ? parent.version !== 3 : parent.basicConstraints.isAuthority;
-  if (!isAuthority || !parent.maySign) {
+  const isCa = parent.basicConstraints === null ? parent.version !== 3 : parent.basicConstraints.isCa;
+  if (!isCa || !parent.maySign) {
     return "x509: invalid signature: parent certificate cannot sign this kind of certificate";
   }
   return (

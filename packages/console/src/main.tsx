@@ -10,11 +10,11 @@ import { KeysPage } from "./keys/keys-page.tsx";
 import { LeasesPage } from "./leases/leases-page.tsx";
 import { LoadPage } from "./load/load-page.tsx";
 import { Page, PageContext, usePage, useSession } from "./page-hooks.ts";
-import { hrefOf, type PageProps, usePlace } from "./routing.ts";
+import { hrefOf, type PageProps, useRoute } from "./routing.ts";
 
 /** The frame around every page: the menu, who is logged in, and the window to log in. */
 function Shell() {
-  const { page: name, place, moment } = usePlace();
+  const { page: name, place, moment } = useRoute();
   const { lastUser, isAsked } = useSession();
   const { member, firstLoads } = usePage();
   const isWaiting = member.longWaits.use() > 0;

@@ -8,7 +8,7 @@ import { useCallback, useContext, useEffect, useRef, useState } from "preact/hoo
 import { Drafts } from "./keys/drafts.ts";
 import type { KeyRange } from "./keys/key-calls.ts";
 import { Samples } from "./load/metric-samples.ts";
-import { CallError, isRefusal, type LogInState, Member } from "./member/api-client.ts";
+import { CallError, isRefusal, type LoginState, Member } from "./member/api-client.ts";
 import { base64Of } from "./member/bytes.ts";
 import { PageState } from "./member/page-state.ts";
 
@@ -38,7 +38,7 @@ export function usePage(): Page {
 }
 
 /** The log-in of this page. The component is drawn again when it changes. */
-export function useSession(): LogInState {
+export function useSession(): LoginState {
   return usePage().member.logIns.use();
 }
 
@@ -108,7 +108,7 @@ export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly
       const { value, revision, ranges } = await load(member, signal);
       const next = async (signal: AbortSignal): Promise<void> => {
         // As long as no leader answers, only asking again tells whether there is one.
-        const changed = member.areReadsOld.value ? null : untilChanged(member, ranges, revision, signal);
+        const changed = member.areReadsStale.value ? null : untilChanged(member, ranges, revision, signal);
         await Promise.all([pause(PAUSE_MS, signal), changed]);
       };
       return { value, next };

@@ -5,7 +5,7 @@
  */
 import { useEffect, useState } from "preact/hooks";
 
-interface Place extends PageProps {
+interface Route extends PageProps {
   readonly page: string;
 }
 
@@ -27,17 +27,17 @@ export function goTo(page: string, place = "", moment = ""): void {
 }
 
 /** The current place; the component is drawn again when it changes. */
-export function usePlace(): Place {
-  const [place, setPlace] = useState(readPlace);
+export function useRoute(): Route {
+  const [place, setPlace] = useState(readRoute);
   useEffect(() => {
-    const changed = (): void => setPlace(readPlace());
+    const changed = (): void => setPlace(readRoute());
     addEventListener("hashchange", changed);
     return () => removeEventListener("hashchange", changed);
   }, []);
   return place;
 }
 
-function readPlace(): Place {
+function readRoute(): Route {
   const [, page = "", moment = "", rest = ""] = /^#\/([^/@]*)@?([^/]*)\/?(.*)$/s.exec(location.hash) ?? [];
   return { page, place: decoded(rest), moment: decoded(moment) };
 }

@@ -1,7 +1,7 @@
 /** The dependencies that the member provides to this package's HTTP handlers. */
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Clock, Random, Timers } from "@quorate/platform";
-import { type Method, ReadingTurns, type RpcHooks, type ServerCall } from "@quorate/rpc";
+import { type Method, ReadScheduler, type RpcHooks, type ServerCall } from "@quorate/rpc";
 
 export interface GatewayContext {
   /** All methods by gRPC path, wrapped in the same interceptors as for gRPC calls. */
@@ -103,8 +103,8 @@ export function httpStatusOf(code: number): number {
  * produced in batches of about half a millisecond, and a batch that exceeds the budget waits for a later turn. So 100
  * clients that list all keys slow each other down, but do not delay other requests.
  */
-export function turnsOf({ clock, timers }: Pick<GatewayContext, "clock" | "timers">): ReadingTurns {
-  return new ReadingTurns(clock, timers, MS_PER_TURN);
+export function turnsOf({ clock, timers }: Pick<GatewayContext, "clock" | "timers">): ReadScheduler {
+  return new ReadScheduler(clock, timers, MS_PER_TURN);
 }
 
 const MS_PER_TURN = 2;

@@ -37,10 +37,10 @@ function atRest(pair: Joined): void {
 
 for (const isSynchronous of [false, true]) {
   test(`large messages on many streams at once all arrive (${isSynchronous ? "nested" : "turn by turn"})`, () => {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const hooks = new CountingObserver();
     // Each side has room for one large message at a time; all of them must arrive nevertheless.
-    const pair = joined(world, testMethods(), {
+    const pair = joined(platform, testMethods(), {
       server: { maxMessageBytes: 2 * MIB, assemblyBudgetBytes: 2 * MIB + 5 },
       client: { maxMessageBytes: 2 * MIB, assemblyBudgetBytes: 2 * MIB + 5, streamWindowBytes: 65_535 },
       hooks,
@@ -50,7 +50,7 @@ for (const isSynchronous of [false, true]) {
       const body = Buffer.alloc(i % 3 === 0 ? 2 * MIB : i * 5_000, i);
       return { body, outcome: ask(pair, "/t.Test/Echo", body) };
     });
-    world.pass(5_000);
+    platform.pass(5_000);
     asked.forEach(({ body, outcome }, i) => {
       assert.equal(outcome.error, null);
       assert.ok(body.equals(outcome.response!), `call ${i}`);
@@ -67,9 +67,9 @@ test("whatever the chunks, the answers are the same", () => {
     return Math.floor((seed / 2 ** 32) * below);
   };
   for (let round = 0; round < 30; round++) {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const largest = 1 + random(round % 3 === 0 ? 20 : 5000);
-    const pair = joined(world, testMethods(), {
+    const pair = joined(platform, testMethods(), {
       cut(bytes) {
         const pieces: Buffer[] = [];
         for (let at = 0; at < bytes.length; ) {
@@ -84,10 +84,10 @@ test("whatever the chunks, the answers are the same", () => {
       const body = Buffer.alloc(random(random(4) === 0 ? 60_000 : 300), random(256));
       return {
         body,
-        outcome: ask(pair, "/t.Test/Echo", body, random(2) === 0 ? world.monotonicMs() + 9_000 : undefined),
+        outcome: ask(pair, "/t.Test/Echo", body, random(2) === 0 ? platform.monotonicMs() + 9_000 : undefined),
       };
     });
-    world.pass(100);
+    platform.pass(100);
     for (const { body, outcome } of asked) assert.ok(body.equals(outcome.response!));
     atRest(pair);
   }
@@ -119,7 +119,7 @@ class Producer implements BodySource {
 const shared = Buffer.alloc(20_000);
 
 test("a body is produced at the pace of the client's window, and released", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const producers: Producer[] = [];
   const method: Method = {
     kind: "unary",
@@ -129,8 +129,8 @@ test("a body is produced at the pace of the client's window, and released", () =
       call.respondFrom(300_000, producer);
     },
   };
-  const server = new RpcServer({ methods: new Map([["/t.Test/Big", method]]), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const server = new RpcServer({ methods: new Map([["/t.Test/Big", method]]), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   peer.send(peer.request(1, "/t.Test/Big", "x"));
   const [producer] = producers as [Producer];
   assert.equal(producer.produced, 65_535 - 5, "the whole window and not a byte more");
@@ -159,7 +159,7 @@ test("a body is produced at the pace of the client's window, and released", () =
 });
 
 test("a body that cannot be finished is cut off: to its client the server is unavailable, and other calls go on", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   let held: ServerCall | null = null;
   let isCut = false;
   const producer = new Producer(200_000);
@@ -177,13 +177,13 @@ test("a body that cannot be finished is cut off: to its client the server is una
       call.respondFrom(200_000, producer);
     },
   };
-  const pair = joined(world, new Map([...testMethods(), ["/t.Test/Big", method]]));
+  const pair = joined(platform, new Map([...testMethods(), ["/t.Test/Big", method]]));
   const outcome = ask(pair, "/t.Test/Big", Buffer.alloc(1));
-  world.pass(100);
+  platform.pass(100);
   isCut = true;
   held!.resume();
   const other = ask(pair, "/t.Test/Echo", Buffer.from("a"));
-  world.pass(100);
+  platform.pass(100);
   assert.equal(outcome.error?.code, StatusCode.Unavailable);
   assert.equal(producer.releases, 2, "the client has asked once more by itself");
   assert.equal(String(other.response), "a");
@@ -192,7 +192,7 @@ test("a body that cannot be finished is cut off: to its client the server is una
 });
 
 test("a call that has changed something is cut off without an invitation to repeat it", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   let callCount = 0;
   const method: Method = {
     kind: "unary",
@@ -202,15 +202,15 @@ test("a call that has changed something is cut off without an invitation to repe
       call.cutOff();
     },
   };
-  const pair = joined(world, new Map([["/t.Test/Write", method]]));
+  const pair = joined(platform, new Map([["/t.Test/Write", method]]));
   const outcome = ask(pair, "/t.Test/Write", Buffer.alloc(1));
-  world.pass(100);
+  platform.pass(100);
   assert.equal(outcome.error?.isUnseen, false);
   assert.equal(callCount, 1);
 });
 
 test("a body that pauses goes on where it was, and arrives whole", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const producer = new Producer(200_000);
   producer.pauseAt = 70_000;
   let held: ServerCall | null = null;
@@ -221,15 +221,15 @@ test("a body that pauses goes on where it was, and arrives whole", () => {
       call.respondFrom(200_000, producer);
     },
   };
-  const pair = joined(world, new Map([["/t.Test/Big", method]]));
+  const pair = joined(platform, new Map([["/t.Test/Big", method]]));
   const outcome = ask(pair, "/t.Test/Big", Buffer.alloc(1));
-  world.pass(40_000);
+  platform.pass(40_000);
   assert.equal(producer.produced, 70_000);
   assert.equal(outcome.error, null, "a pause of ours is not the client's stall");
   producer.pauseAt = -1;
   held!.resume();
   held!.resume();
-  world.pass(10);
+  platform.pass(10);
   assert.equal(outcome.response!.length, 200_000);
   assert.ok(outcome.response!.every((byte, i) => byte === i % 251));
   atRest(pair);
@@ -237,15 +237,15 @@ test("a body that pauses goes on where it was, and arrives whole", () => {
 
 test("a small message waits behind one frame of each large answer, not behind the answers", () => {
   // covers: WT-15 (etcd#15402)
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
   const server = new RpcServer({
     methods: testMethods(holding),
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     limits: { turnBytes: 10 * MIB, assemblyBudgetBytes: 4 * MIB },
   });
-  const peer = new WirePeer(server, world);
+  const peer = new WirePeer(server, platform);
   peer.send(settings([4, 0x7fff_ffff]));
   // The connection's window is used up, so that everything queues.
   const use = peer.request(1, "/t.Test/Echo", "x".repeat(65_530));
@@ -273,11 +273,16 @@ test("a small message waits behind one frame of each large answer, not behind th
 });
 
 test("a turn moves only so much of a large answer, then it is the others' turn", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, limits: { turnBytes: 100_000 } });
+  const platform = new ManualPlatform();
+  const server = new RpcServer({
+    methods: testMethods(),
+    clock: platform,
+    timers: platform,
+    limits: { turnBytes: 100_000 },
+  });
   const written: string[] = [];
   const peers = ["a", "b"].map((name) => {
-    const peer = new WirePeer(server, world);
+    const peer = new WirePeer(server, platform);
     const write = peer.socket.write.bind(peer.socket);
     peer.send(settings([4, 0x7fff_ffff]), peer.request(1, "/t.Test/Echo", Buffer.alloc(65_530)));
     for (let id = 3; id <= 21; id += 2) peer.send(peer.request(id, "/t.Test/Echo", Buffer.alloc(60_000)));
@@ -292,20 +297,20 @@ test("a turn moves only so much of a large answer, then it is the others' turn",
   for (const peer of peers) {
     peer.socket.emit("data", frame(FrameType.WindowUpdate, 0, 0, uint32(10 * MIB)));
   }
-  world.turn();
+  platform.turn();
   assert.equal(written.length, 2 * 6, "they alternate, 100 KB each");
   for (const peer of peers) assert.equal(peer.frames().filter(({ type }) => type === FrameType.Headers).length, 10);
 });
 
 test("a stream that waits because the connection's window was tiny goes on when it grows", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const server = new RpcServer({
     methods: testMethods(),
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     limits: { windowUpdateBase: 1000 },
   });
-  const peer = new WirePeer(server, world);
+  const peer = new WirePeer(server, platform);
   peer.send(settings([4, 0x7fff_ffff]), peer.request(1, "/t.Test/Echo", Buffer.alloc(65_530)));
   peer.send(peer.request(3, "/t.Test/Echo", Buffer.alloc(5_000)));
   peer.frames();
@@ -317,9 +322,9 @@ test("a stream that waits because the connection's window was tiny goes on when 
 });
 
 test("windows may become negative and recover", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   peer.send(settings([4, 20_000]));
   peer.send(peer.request(1, "/t.Test/Echo", Buffer.alloc(50_000)));
   const got = () =>
@@ -336,7 +341,7 @@ test("windows may become negative and recover", () => {
 });
 
 test("a shared tail is not copied, and arrives after each private head", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const calls: ServerCall[] = [];
   const watch: Method = {
     kind: "stream",
@@ -345,7 +350,7 @@ test("a shared tail is not copied, and arrives after each private head", () => {
       return { message() {}, halfClosed() {} };
     },
   };
-  const pair = joined(world, new Map([["/t.Test/Watch", watch]]));
+  const pair = joined(platform, new Map([["/t.Test/Watch", watch]]));
   const heard: Buffer[][] = [];
   for (let i = 0; i < 3; i++) {
     const mine: Buffer[] = [];
@@ -359,14 +364,14 @@ test("a shared tail is not copied, and arrives after each private head", () => {
       },
     );
   }
-  world.pass(10);
+  platform.pass(10);
   for (const size of [0, 10, 5_000, 15_000, 30_000, 300_000]) {
     const tail = Buffer.alloc(size, size & 0xff);
     calls.forEach((call, i) => {
       call.sendShared(Buffer.from([9, i, 9]), 1, 2, tail);
       call.sendPieces(Buffer.from([9, i, 9]), 1, 2, [tail.subarray(0, size / 3), tail.subarray(size / 3)], size);
     });
-    world.pass(10);
+    platform.pass(10);
     heard.forEach((mine, i) => {
       for (const last of mine.slice(-2)) {
         assert.ok(last.equals(Buffer.concat([Buffer.from([i]), tail])), `${size} bytes`);
@@ -374,61 +379,61 @@ test("a shared tail is not copied, and arrives after each private head", () => {
     });
   }
   for (const call of calls) call.end();
-  world.pass(10);
+  platform.pass(10);
   atRest(pair);
 });
 
 test("deadlines pass on both sides, and the server answers what the client no longer waits for", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
   const hooks = new CountingObserver();
-  const pair = joined(world, testMethods(holding), { hooks });
-  const outcome = ask(pair, "/t.Test/Hold", Buffer.alloc(1), world.monotonicMs() + 500);
-  world.pass(100);
+  const pair = joined(platform, testMethods(holding), { hooks });
+  const outcome = ask(pair, "/t.Test/Hold", Buffer.alloc(1), platform.monotonicMs() + 500);
+  platform.pass(100);
   assert.ok(holding.calls[0]!.deadlineMs > 1400 && holding.calls[0]!.deadlineMs <= 1600);
-  world.pass(500);
+  platform.pass(500);
   assert.equal(outcome.error!.code, 4);
   assert.equal(outcome.error!.message, "context deadline exceeded");
   assert.equal(holding.reasons.length, 1);
   holding.calls[0]!.respond(Buffer.alloc(1), 0, 1);
-  world.pass(10);
+  platform.pass(10);
   atRest(pair);
   // The server's own clock, for a client that does not care.
-  const server = new RpcServer({ methods: testMethods(holding), clock: world, timers: world, hooks });
-  const peer = new WirePeer(server, world);
+  const server = new RpcServer({ methods: testMethods(holding), clock: platform, timers: platform, hooks });
+  const peer = new WirePeer(server, platform);
   peer.send(peer.request(1, "/t.Test/Hold", "x", [["grpc-timeout", "250m"]]));
-  world.pass(240);
+  platform.pass(240);
   assert.equal(peer.verdict(), "");
-  world.pass(30);
+  platform.pass(30);
   assert.equal(peer.verdict(), "status 1 4");
   assert.equal(holding.reasons[1], "deadline");
   assert.equal(hooks.ended.at(-1), "/t.Test/Hold 4");
   // The client reads nothing, so the status would wait behind the messages: the stream is reset instead.
   peer.send(settings([4, 0]), peer.request(3, "/t.Test/Hold", "x", [["grpc-timeout", "250m"]]));
   holding.calls.at(-1)!.send(Buffer.alloc(100), 0, 100);
-  world.pass(300);
+  platform.pass(300);
   assert.match(peer.verdict(), /reset 3 8$/);
   assert.equal(holding.reasons.at(-1), "deadline");
   assert.equal(peer.connection.heldBytes, 0);
   // No time left before it even starts.
-  const late = ask(pair, "/t.Test/Hold", Buffer.alloc(1), world.monotonicMs() - 1);
-  world.pass(20);
+  const late = ask(pair, "/t.Test/Hold", Buffer.alloc(1), platform.monotonicMs() - 1);
+  platform.pass(20);
   assert.equal(late.error!.code, 4);
 });
 
 test("calls above the server's limit of streams wait for their turn", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
-  const pair = joined(world, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
+  const pair = joined(platform, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
   // The client does not know the cap before the server's SETTINGS, so it greets first.
   ask(pair, "/t.Test/Echo", Buffer.alloc(1));
-  world.pass(1);
+  platform.pass(1);
   const asked = Array.from({ length: 10 }, () => ask(pair, "/t.Test/Hold", Buffer.alloc(1)));
-  world.pass(1);
+  platform.pass(1);
   assert.equal(holding.calls.length, 3);
   for (let i = 0; i < 10; i++) {
     holding.calls[i]!.respond(Buffer.from([i]), 0, 1);
-    world.pass(1);
+    platform.pass(1);
   }
   assert.deepEqual(
     asked.map(({ response }) => response?.[0]),
@@ -438,13 +443,13 @@ test("calls above the server's limit of streams wait for their turn", () => {
 });
 
 test("a call that ends before there was a stream for it was certainly not seen, and one that had a stream may have been", () => {
-  const world = new ManualPlatform();
-  const pair = joined(world, testMethods(new Holding()), { server: { maxConcurrentStreams: 1 } });
+  const platform = new ManualPlatform();
+  const pair = joined(platform, testMethods(new Holding()), { server: { maxConcurrentStreams: 1 } });
   ask(pair, "/t.Test/Echo", Buffer.alloc(1));
-  world.pass(1);
-  const asked = Array.from({ length: 2 }, () => ask(pair, "/t.Test/Hold", Buffer.alloc(1), world.nowMs + 50));
-  const late = ask(pair, "/t.Test/Hold", Buffer.alloc(1), world.nowMs);
-  world.pass(100);
+  platform.pass(1);
+  const asked = Array.from({ length: 2 }, () => ask(pair, "/t.Test/Hold", Buffer.alloc(1), platform.nowMs + 50));
+  const late = ask(pair, "/t.Test/Hold", Buffer.alloc(1), platform.nowMs);
+  platform.pass(100);
   assert.deepEqual(
     [...asked, late].map(({ error }) => [error?.code, error?.isUnseen]),
     [
@@ -456,62 +461,62 @@ test("a call that ends before there was a stream for it was certainly not seen, 
 });
 
 test("calls that are refused because the client did not know the limit are repeated once", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
-  const pair = joined(world, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
+  const pair = joined(platform, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
   const asked = Array.from({ length: 8 }, () => ask(pair, "/t.Test/Echo", Buffer.from("abc")));
-  world.pass(50);
+  platform.pass(50);
   for (const { response } of asked) assert.equal(Buffer.from(response!).toString(), "abc");
   atRest(pair);
 });
 
 test("a drained server finishes what runs, and the client goes to the next one", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
-  const pair = joined(world, testMethods(holding));
+  const pair = joined(platform, testMethods(holding));
   const running = ask(pair, "/t.Test/Hold", Buffer.alloc(1));
-  world.pass(1);
+  platform.pass(1);
   let drained = 0;
   pair.server.drain(5_000, () => drained++);
-  world.pass(1);
+  platform.pass(1);
   holding.calls[0]!.respond(Buffer.from("ok"), 0, 2);
-  world.pass(2_000);
+  platform.pass(2_000);
   assert.equal(Buffer.from(running.response!).toString(), "ok");
   assert.equal(drained, 1);
   const next = ask(pair, "/t.Test/Echo", Buffer.alloc(1));
-  world.pass(3_000);
+  platform.pass(3_000);
   // There is no other server: the same one refuses the call, which is then tried once more.
   assert.equal(pair.wires.length, 3);
   assert.equal(next.error!.code, 14);
 });
 
 test("cancelling reaches the server, and ends the call at once", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
-  const pair = joined(world, testMethods(holding));
+  const pair = joined(platform, testMethods(holding));
   const asked = ask(pair, "/t.Test/Hold", Buffer.alloc(1));
-  world.pass(1);
+  platform.pass(1);
   asked.call.cancel();
   asked.call.cancel();
   assert.equal(asked.error!.code, 1);
-  world.pass(1);
+  platform.pass(1);
   assert.deepEqual(holding.reasons, ["cancelled"]);
   atRest(pair);
   // Before the connection is even there.
   const early = ask(pair, "/t.Test/Echo", Buffer.alloc(1));
   early.call.cancel();
-  world.pass(1);
+  platform.pass(1);
   assert.equal(early.error!.code, 1);
   pair.client.close();
   const closed = ask(pair, "/t.Test/Echo", Buffer.alloc(1));
   assert.equal(closed.error, null, "never at once");
-  world.pass(1);
+  platform.pass(1);
   assert.equal(closed.error!.code, 14);
 });
 
 test("a sender that is told to wait is told when to go on", () => {
-  const world = new ManualPlatform();
-  const pair = joined(world, testMethods(), { client: { streamHighWaterBytes: 30_000 } });
+  const platform = new ManualPlatform();
+  const pair = joined(platform, testMethods(), { client: { streamHighWaterBytes: 30_000 } });
   let heard = 0;
   let drains = 0;
   const call = pair.client.stream(
@@ -525,24 +530,24 @@ test("a sender that is told to wait is told when to go on", () => {
       drained: () => drains++,
     },
   );
-  world.pass(1);
+  platform.pass(1);
   const piece = Buffer.alloc(40_000);
   assert.equal(call.send(piece, 0, piece.length), false);
   assert.ok(call.queuedBytes > 30_000);
-  world.pass(1);
+  platform.pass(1);
   assert.equal(drains, 1);
   assert.equal(call.queuedBytes, 0);
   call.halfClose();
   assert.equal(call.send(piece, 0, 1), false);
-  world.pass(1);
+  platform.pass(1);
   assert.equal(heard, 40_000);
   atRest(pair);
 });
 
 test("a paused call gets what fits its window and no more, until it is resumed; others go on", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const windowBytes = 100_000;
-  const pair = joined(world, testMethods(), { client: { streamWindowBytes: windowBytes } });
+  const pair = joined(platform, testMethods(), { client: { streamWindowBytes: windowBytes } });
   let heardBytes = 0;
   const handler: ClientStreamHandler = {
     message: (_call, _buffer, start, end) => {
@@ -556,52 +561,52 @@ test("a paused call gets what fits its window and no more, until it is resumed; 
   const message = Buffer.alloc(995);
   for (let i = 0; i < 300; i++) call.send(message, 0, message.length);
   call.halfClose();
-  world.pass(1);
+  platform.pass(1);
   assert.equal(heardBytes, 995 * 100, "the window and not a byte more");
   const other = ask(pair, "/t.Test/Echo", Buffer.from("a"));
-  world.pass(1);
+  platform.pass(1);
   assert.equal(String(other.response), "a");
   call.resume();
   call.resume();
   call.pause();
-  world.pass(1);
+  platform.pass(1);
   assert.equal(heardBytes, 995 * 200, "each resume gives one window");
   call.resume();
-  world.pass(1);
+  platform.pass(1);
   assert.equal(heardBytes, 995 * 300);
   atRest(pair);
 });
 
 test("a client pings only while it has calls, never twice in 5 s, and notices within 10 s that its server is frozen", () => {
-  const world = new ManualPlatform();
-  const pair = joined(world, testMethods(), { client: { keepaliveIntervalMs: 5_500, keepaliveTimeoutMs: 2_500 } });
+  const platform = new ManualPlatform();
+  const pair = joined(platform, testMethods(), { client: { keepaliveIntervalMs: 5_500, keepaliveTimeoutMs: 2_500 } });
   ask(pair, "/t.Test/Echo", Buffer.from("a"));
-  world.pass(1);
+  platform.pass(1);
   const [near] = pair.wires[0]!;
   const pingsMs: number[] = [];
   const deliver = near.peer!;
   let isFrozen = false;
   near.peer = (bytes) => {
-    if (bytes.includes("keep\0\0\0\0")) pingsMs.push(world.nowMs);
+    if (bytes.includes("keep\0\0\0\0")) pingsMs.push(platform.nowMs);
     if (!isFrozen) deliver(bytes);
   };
-  world.pass(60_000);
+  platform.pass(60_000);
   assert.equal(pingsMs.length, 0);
   const held = ask(pair, "/t.Test/Hold", Buffer.from("a"));
-  world.pass(60_000);
+  platform.pass(60_000);
   assert.ok(pingsMs.length >= 8, `${pingsMs.length} pings`);
   for (let i = 1; i < pingsMs.length; i++) assert.ok(pingsMs[i]! - pingsMs[i - 1]! > 5_000);
   assert.equal(held.error, null);
   isFrozen = true;
-  world.pass(10_000);
+  platform.pass(10_000);
   assert.equal(held.error!.code, StatusCode.Unavailable);
 });
 
 test("everything written in a turn leaves in one write", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const holding = new Holding();
-  const server = new RpcServer({ methods: testMethods(holding), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const server = new RpcServer({ methods: testMethods(holding), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   const requests = Array.from({ length: 100 }, (_, i) => peer.request(1 + 2 * i, "/t.Test/Echo", "x".repeat(200)));
   let writes = peer.socket.writes;
   peer.send(Buffer.concat(requests));
@@ -621,9 +626,9 @@ test("everything written in a turn leaves in one write", () => {
 
 test("bytes handed to the socket are never written again", () => {
   // A socket may keep a buffer; the slab must not be reused under it.
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   peer.send(settings([4, 0x7fff_ffff]), frame(FrameType.WindowUpdate, 0, 0, uint32(100 * MIB)));
   peer.frames();
   const kept: { bytes: Buffer; copy: Buffer }[] = [];

@@ -54,17 +54,17 @@ function someFrame(chance: FuzzRandom, nextId: number): Buffer {
 property("random frames", (round) => {
   // covers: H2-06, H2-20
   for (const chance of round.cases(3000)) {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const hooks = new CountingObserver();
     const holding = new Holding();
     const server = new RpcServer({
       methods: testMethods(holding),
-      clock: world,
-      timers: world,
+      clock: platform,
+      timers: platform,
       hooks,
       limits: { maxMessageBytes: chance.pick([10, 2000, 2_000_000]), maxConcurrentStreams: chance.pick([2, 1000]) },
     });
-    const peer = new WirePeer(server, world);
+    const peer = new WirePeer(server, platform);
     let nextId = 1;
     for (let step = 0; step < 40; step++) {
       if (chance.below(3) > 0) nextId += 2;
@@ -76,23 +76,23 @@ property("random frames", (round) => {
       const at = chance.below(bytes.length);
       peer.send(bytes.subarray(0, at));
       peer.send(bytes.subarray(at));
-      if (chance.below(5) === 0) world.pass(chance.below(3000));
+      if (chance.below(5) === 0) platform.pass(chance.below(3000));
       const call = holding.calls[chance.below(holding.calls.length + 1)];
       if (call !== undefined && chance.below(3) === 0) {
         if (chance.below(2) === 0) call.respond(Buffer.alloc(chance.below(50_000)), 0, 0);
         else call.fail(chance.below(17), "because");
       }
     }
-    world.pass(chance.below(40_000));
+    platform.pass(chance.below(40_000));
     peer.socket.destroy();
-    world.pass(10_000);
+    platform.pass(10_000);
     assert.equal(server.connectionCount, 0);
     assert.equal(server.streamCount, 0);
     assert.equal(peer.connection.heldBytes, 0);
     assert.equal(peer.connection.admittedBytes, 0);
     assert.equal(hooks.started, hooks.ended.length);
     assert.equal(hooks.closed.length, 1);
-    assert.equal(world.timerCount, 0);
+    assert.equal(platform.timerCount, 0);
   }
 });
 
@@ -115,28 +115,28 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
       const at = chance.below(bytes.length);
       bytes = Buffer.concat([bytes.subarray(0, at), bytes.subarray(Math.max(0, at - chance.below(30)))]);
     }
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const hooks = new CountingObserver();
-    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
-    const peer = new WirePeer(server, world, false);
+    const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform, hooks });
+    const peer = new WirePeer(server, platform, false);
     for (let at = 0; at < bytes.length; ) {
       const end = Math.min(bytes.length, at + 1 + chance.below(chance.seed % 2 === 0 ? 20 : 400));
       peer.send(bytes.subarray(at, end));
       at = end;
     }
-    world.pass(15_000);
+    platform.pass(15_000);
     peer.socket.destroy();
-    world.pass(10_000);
+    platform.pass(10_000);
     assert.equal(server.connectionCount + server.streamCount + peer.connection.heldBytes, 0);
     assert.equal(hooks.started, hooks.ended.length);
-    assert.equal(world.timerCount, 0);
+    assert.equal(platform.timerCount, 0);
   }
 });
 
 property("a client whose server's bytes are changed ends every call exactly once", (round) => {
   for (const chance of round.cases(1500)) {
-    const world = new ManualPlatform();
-    const pair = joined(world, testMethods(), {
+    const platform = new ManualPlatform();
+    const pair = joined(platform, testMethods(), {
       cut(bytes) {
         if (chance.below(12) === 0) bytes[chance.below(bytes.length)] = chance.below(256);
         const at = chance.below(bytes.length);
@@ -145,15 +145,15 @@ property("a client whose server's bytes are changed ends every call exactly once
     });
     let done = 0;
     for (let i = 0; i < 10; i++) {
-      const deadlineMs = world.monotonicMs() + 5_000;
+      const deadlineMs = platform.monotonicMs() + 5_000;
       if (i % 3 === 0) {
         const call = pair.client.stream("/t.Test/Chat", { deadlineMs }, { message() {}, ended: () => done++ });
         call.send(Buffer.from("abc"), 0, 3);
         call.halfClose();
       } else pair.client.unary("/t.Test/Echo", Buffer.alloc(chance.below(3000)), { deadlineMs }, () => done++);
-      if (i === 5) world.pass(1);
+      if (i === 5) platform.pass(1);
     }
-    world.pass(20_000);
+    platform.pass(20_000);
     assert.equal(done, 10);
     assert.equal(pair.client.callCount, 0);
     pair.client.close();
@@ -161,8 +161,8 @@ property("a client whose server's bytes are changed ends every call exactly once
       near.destroy();
       far.destroy();
     }
-    world.pass(10_000);
+    platform.pass(10_000);
     assert.equal(pair.server.streamCount + pair.server.connectionCount, 0);
-    assert.equal(world.timerCount, 0);
+    assert.equal(platform.timerCount, 0);
   }
 });

@@ -3,7 +3,7 @@ import { get } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { describe, test } from "node:test";
 import { createServer, type TLSSocket } from "node:tls";
-import { Authorities } from "../ca-pool.ts";
+import { CaPool } from "../ca-pool.ts";
 import { readCertificate } from "../certificate.ts";
 import { certificatesIn } from "../pem.ts";
 import { alternativeNames, type BuiltCertificate, buildCertificate } from "../testing/certificate-builder.ts";
@@ -14,7 +14,7 @@ const good = buildCertificate({ name: "good", extensions: LOCAL });
 const impostor = buildCertificate({ name: "good", extensions: LOCAL });
 const context = clientContext({});
 const trust = {
-  authorities: () => new Authorities(certificatesIn(good.pem).map(readCertificate)),
+  authorities: () => new CaPool(certificatesIn(good.pem).map(readCertificate)),
   checksServer: true,
   wallMs: Date.now,
 };
@@ -33,11 +33,11 @@ const SPEAKERS: Readonly<Record<string, (secure: TLSSocket) => void>> = {
 
 /** What a server with this certificate hears on each of its connections, and whether they resumed a session. */
 async function heard(
-  shown: BuiltCertificate,
+  presented: BuiltCertificate,
   version: "TLSv1.2" | "TLSv1.3",
   speak: (secure: TLSSocket) => void,
 ): Promise<string[]> {
-  const own = { cert: shown.pem, key: shown.keyPem, ALPNProtocols: ["h2", "http/1.1"] };
+  const own = { cert: presented.pem, key: presented.keyPem, ALPNProtocols: ["h2", "http/1.1"] };
   const server = createServer({ ...own, minVersion: version, maxVersion: version });
   const all: string[] = [];
   server.on("tlsClientError", () => {});

@@ -11,9 +11,9 @@ import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { isIP } from "node:net";
 import type { DetailedPeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from "node:tls";
-import type { Authorities } from "../ca-pool.ts";
+import type { CaPool } from "../ca-pool.ts";
 import type { Refusal } from "../verify.ts";
-import { judge } from "../verify-peer.ts";
+import { verifyPeer } from "../verify-peer.ts";
 
 /**
  * OpenSSL's security level, which decides what keys it accepts: RSA from 1024 bits on, as Go does. Node's default is 2048, and a
@@ -24,9 +24,9 @@ export const SECURITY_LEVEL = "@SECLEVEL=1";
 /** {@link SECURITY_LEVEL} would also let in smaller groups for Diffie-Hellman, whose keys can be broken. Go speaks none of them. */
 const MIN_DH_BITS = 2048;
 /** The older objects of a root are linked to themselves. No judgement looks at more certificates than this. */
-const SHOWN_MAX = 100;
+const CHAIN_LENGTH_MAX = 100;
 
-export interface Dialled {
+export interface DialTarget {
   /** It may still be connecting, and belongs to the connection from now on. */
   readonly socket: Socket;
   readonly context: SecureContext;
@@ -39,7 +39,7 @@ export interface Dialled {
 /** What a client judges servers by. */
 export interface ClientTrust {
   /** Asked only if a certificate has to be judged. */
-  authorities(): Authorities;
+  authorities(): CaPool;
   /** False: any server is accepted. */
   readonly checksServer: boolean;
   /** The time now, in milliseconds since 1970. */
@@ -74,18 +74,18 @@ export function clientContext(
 }
 
 /** A connection to a server that is judged by its certificate alone. If it is refused, the socket's error is a {@link RefusedCertificate}. */
-export function connectAsClient(to: Dialled, { authorities, checksServer, wallMs }: ClientTrust): TLSSocket {
-  return connectVerified(to, (shown) => {
+export function connectAsClient(to: DialTarget, { authorities, checksServer, wallMs }: ClientTrust): TLSSocket {
+  return connectVerified(to, (presented) => {
     if (!checksServer) return null;
-    const verdict = judge(shown, { authorities: authorities(), purpose: "server", wallMs: wallMs() }, to.host);
+    const verdict = verifyPeer(presented, { authorities: authorities(), purpose: "server", wallMs: wallMs() }, to.host);
     return "refusal" in verdict ? verdict.refusal : null;
   });
 }
 
 /** A connection to a server about whose certificates `refusalOf` decides: null lets it hear us. */
 export function connectVerified(
-  { socket, context, host, protocols = [] }: Dialled,
-  refusalOf: (shown: readonly X509Certificate[]) => Refusal | null,
+  { socket, context, host, protocols = [] }: DialTarget,
+  refusalOf: (presented: readonly X509Certificate[]) => Refusal | null,
 ): TLSSocket {
   const secure = process.getBuiltinModule("node:tls").connect({
     socket,
@@ -102,7 +102,7 @@ export function connectVerified(
   secure.cork();
   // This listener is the first, and runs within the call that ends the handshake, so that even what `end` has flushed does not leave.
   secure.once("secureConnect", () => {
-    const refusal = refusalOf(shownByServer(secure));
+    const refusal = refusalOf(serverCertificates(secure));
     if (refusal === null) secure.uncork();
     else secure.destroy(new RefusedCertificate(refusal));
   });
@@ -113,23 +113,23 @@ export function connectVerified(
  * The certificates that the other side has sent, its own first. Call this only once per connection, before anything
  * else reads them: Node removes them from OpenSSL as it returns them (nodejs/node#65579).
  */
-export function shownBy(secure: TLSSocket): X509Certificate[] {
-  const shown: X509Certificate[] = [];
+export function peerCertificates(secure: TLSSocket): X509Certificate[] {
+  const presented: X509Certificate[] = [];
   for (let each = secure.getPeerX509Certificate(); each !== undefined; each = each.issuerCertificate) {
-    if (shown.some((before) => before.raw.equals(each!.raw))) continue;
-    shown.push(each);
+    if (presented.some((before) => before.raw.equals(each!.raw))) continue;
+    presented.push(each);
   }
-  return shown;
+  return presented;
 }
 
-/** As {@link shownBy}, also on Deno, whose certificates know only the next one. Its older objects know all; Node has none left by now. */
-function shownByServer(secure: TLSSocket): readonly X509Certificate[] {
-  const shown = shownBy(secure);
+/** As {@link peerCertificates}, also on Deno, whose certificates know only the next one. Its older objects know all; Node has none left by now. */
+function serverCertificates(secure: TLSSocket): readonly X509Certificate[] {
+  const presented = peerCertificates(secure);
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   let each: DetailedPeerCertificate | undefined = secure.getPeerCertificate(true);
-  for (let count = 0; each?.raw !== undefined && count < SHOWN_MAX; count++, each = each.issuerCertificate) {
+  for (let count = 0; each?.raw !== undefined && count < CHAIN_LENGTH_MAX; count++, each = each.issuerCertificate) {
     const { raw } = each;
-    if (!shown.some((before) => before.raw.equals(raw))) shown.push(new X509Certificate(raw));
+    if (!presented.some((before) => before.raw.equals(raw))) presented.push(new X509Certificate(raw));
   }
-  return shown;
+  return presented;
 }

@@ -4,10 +4,10 @@ export {
   clientContext,
   connectAsClient,
   connectVerified,
-  type Dialled,
+  type DialTarget,
+  peerCertificates,
   RefusedCertificate,
   SECURITY_LEVEL,
-  shownBy,
 } from "./dial.ts";
-export { glanceAt } from "./inspect-certificates.ts";
+export { inspectCertificates } from "./inspect-certificates.ts";
 export { SystemTrust } from "./system-trust.ts";

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer as createPlainServer, type Serv
 import { type TestContext, test } from "node:test";
 import { createServer } from "node:tls";
 import { basicConstraints, buildCertificate } from "../testing/certificate-builder.ts";
-import { glanceAt } from "./inspect-certificates.ts";
+import { inspectCertificates } from "./inspect-certificates.ts";
 
 const authority = buildCertificate({ name: "authority", extensions: [basicConstraints(true)] });
 const ended = buildCertificate({ name: "ended", by: authority, notAfter: new Date("2021-01-01") });
@@ -13,7 +13,7 @@ async function subjectsAt(server: Server, t: TestContext): Promise<string[]> {
   t.after(() => server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
-  return (await glanceAt(socket, "127.0.0.1")).map(({ subject }) => subject);
+  return (await inspectCertificates(socket, "127.0.0.1")).map(({ subject }) => subject);
 }
 
 for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {

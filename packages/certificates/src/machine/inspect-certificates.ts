@@ -5,23 +5,23 @@ import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "./dial.ts";
 
 /** The older objects of a root are linked to themselves. */
-const SHOWN_MAX = 100;
+const CHAIN_LENGTH_MAX = 100;
 
 /**
  * The server's own certificate, followed by those that it sends along. Nothing is judged, so they prove nothing. Closes `socket`, which
  * may still be connecting; its owner ends the wait by destroying it with an error. Rejects if no certificate was shown.
  */
-export function glanceAt(socket: Socket, host: string): Promise<readonly X509Certificate[]> {
+export function inspectCertificates(socket: Socket, host: string): Promise<readonly X509Certificate[]> {
   return new Promise((resolve, reject) => {
     let early: readonly X509Certificate[] = [];
-    const secure = connectVerified({ socket, context: clientContext({}), host }, (shown) => {
-      resolve(shown);
+    const secure = connectVerified({ socket, context: clientContext({}), host }, (presented) => {
+      resolve(presented);
       return { text: "only looked at", code: "CERT_REJECTED" };
     });
     // In TLS 1.2 a server that wants a client's certificate ends the handshake with an error, and then Node has forgotten what it has
     // shown. The keys are made between the two.
     secure.once("keylog", () => {
-      early = shownSoFar(secure);
+      early = certificatesSoFar(secure);
     });
     const end = (error: Error): void => (early.length > 0 ? resolve(early) : reject(error));
     socket.on("error", end);
@@ -30,14 +30,14 @@ export function glanceAt(socket: Socket, host: string): Promise<readonly X509Cer
   });
 }
 
-function shownSoFar(secure: TLSSocket): X509Certificate[] {
+function certificatesSoFar(secure: TLSSocket): X509Certificate[] {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
-  const shown: X509Certificate[] = [];
+  const presented: X509Certificate[] = [];
   let each: DetailedPeerCertificate | undefined = secure.getPeerCertificate(true);
-  for (; each?.raw !== undefined && shown.length < SHOWN_MAX; each = each.issuerCertificate) {
+  for (; each?.raw !== undefined && presented.length < CHAIN_LENGTH_MAX; each = each.issuerCertificate) {
     const { raw } = each;
-    if (shown.some((before) => before.raw.equals(raw))) break;
-    shown.push(new X509Certificate(raw));
+    if (presented.some((before) => before.raw.equals(raw))) break;
+    presented.push(new X509Certificate(raw));
   }
-  return shown;
+  return presented;
 }

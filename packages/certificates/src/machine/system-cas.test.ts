@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { Authorities } from "../ca-pool.ts";
+import { CaPool } from "../ca-pool.ts";
 import { readCertificate } from "../certificate.ts";
 import { certificatesIn } from "../pem.ts";
 import { buildCertificate } from "../testing/certificate-builder.ts";
-import { bundledAuthorities, systemAuthorities } from "./system-cas.ts";
+import { bundledCas, systemCas } from "./system-cas.ts";
 import { SystemTrust } from "./system-trust.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "system-authorities-"));
@@ -25,7 +25,7 @@ test("the machine's authorities are where the environment says, each once, witho
   writeFileSync(path("b/distrusted.trust.crt"), four!.replaceAll("CERTIFICATE", "TRUSTED CERTIFICATE"));
   writeFileSync(path("extra.pem"), four!);
   const names = (environment: Record<string, string>): string[] => {
-    const authorities = Authorities.readable(systemAuthorities(environment));
+    const authorities = CaPool.readable(systemCas(environment));
     const found = certificatesIn(all.join("")).flatMap((each) => authorities.named(readCertificate(each).subject));
     return found.map(({ x509 }) => x509.subject.slice("CN=".length));
   };
@@ -44,7 +44,7 @@ test("on a machine without authorities those of Node count for servers, and NODE
   const file = join(directory, "company.pem");
   writeFileSync(file, own);
   const nowhere = { files: [], directories: [] };
-  const [company, bundled] = [own, bundledAuthorities()[0]!].map((each) => readCertificate(certificatesIn(each)[0]!));
+  const [company, bundled] = [own, bundledCas()[0]!].map((each) => readCertificate(certificatesIn(each)[0]!));
   const trusted = (environment: Record<string, string>): boolean[] => {
     const { dialling, accepting } = new SystemTrust(environment, nowhere);
     return [company!, bundled!].flatMap((each) => [dialling.has(each), accepting.has(each)]);

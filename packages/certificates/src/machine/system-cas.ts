@@ -5,18 +5,18 @@
  */
 import { type Dirent, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { isOfOpenssl } from "../openssl-trust.ts";
+import { isOpensslTrustedCertificate } from "../openssl-trust.ts";
 import { certificateBlocks, pemText } from "../pem.ts";
 
 /** Where machines keep their authorities. */
-export interface Places {
+export interface CaLocations {
   /** Only the first that exists is read. */
   readonly files: readonly string[];
   /** All that exist are read. */
   readonly directories: readonly string[];
 }
 
-export const USUAL_PLACES: Places = {
+export const DEFAULT_CA_LOCATIONS: CaLocations = {
   /** The bundles of Debian and Alpine, Fedora, openSUSE, OpenELEC, RHEL, and old Alpine. */
   files: [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -32,20 +32,23 @@ export const USUAL_PLACES: Places = {
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Each in PEM, and perhaps damaged. There are none if the machine trusts no authority. */
-export function systemAuthorities(environment: Environment, places: Places = USUAL_PLACES): ReadonlySet<string> {
+export function systemCas(
+  environment: Environment,
+  locations: CaLocations = DEFAULT_CA_LOCATIONS,
+): ReadonlySet<string> {
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: directories, NODE_EXTRA_CA_CERTS: extra } = environment;
   const found = new Set(platformCertificates());
   const add = (pem: string | null): void => {
     for (const block of pem === null ? [] : certificateBlocks(pem)) {
-      if (!isOfOpenssl(block)) found.add(block.slice(0, endOf(block)));
+      if (!isOpensslTrustedCertificate(block)) found.add(block.slice(0, endOf(block)));
     }
   };
-  for (const each of file ? [file] : places.files) {
+  for (const each of file ? [file] : locations.files) {
     const pem = textOf(each);
     add(pem);
     if (pem !== null) break;
   }
-  for (const directory of directories ? directories.split(":") : places.directories) {
+  for (const directory of directories ? directories.split(":") : locations.directories) {
     for (const name of namesIn(directory)) add(textOf(join(directory, name)));
   }
   if (extra) add(textOf(extra));
@@ -58,7 +61,7 @@ export function isChosen({ SSL_CERT_FILE: file, SSL_CERT_DIR: directories }: Env
 }
 
 /** The authorities that come with Node. On a machine without any, they let us check the servers that we dial. */
-export function bundledAuthorities(): readonly string[] {
+export function bundledCas(): readonly string[] {
   return process.getBuiltinModule("node:tls").rootCertificates;
 }
 

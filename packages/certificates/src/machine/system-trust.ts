@@ -1,28 +1,28 @@
 /** This machine's authorities, read when they are first needed and then kept: for whom nobody has said whom to trust. */
-import { Authorities } from "../ca-pool.ts";
+import { CaPool } from "../ca-pool.ts";
 import {
-  bundledAuthorities,
+  bundledCas,
+  type CaLocations,
+  DEFAULT_CA_LOCATIONS,
   type Environment,
   isChosen,
-  type Places,
-  systemAuthorities,
-  USUAL_PLACES,
+  systemCas,
 } from "./system-cas.ts";
 
 export class SystemTrust {
   readonly #environment: Environment;
-  readonly #places: Places;
-  #accepting: Authorities | null = null;
-  #dialling: Authorities | null = null;
+  readonly #locations: CaLocations;
+  #accepting: CaPool | null = null;
+  #dialling: CaPool | null = null;
 
-  constructor(environment: Environment = process.env, places: Places = USUAL_PLACES) {
+  constructor(environment: Environment = process.env, locations: CaLocations = DEFAULT_CA_LOCATIONS) {
     this.#environment = environment;
-    this.#places = places;
+    this.#locations = locations;
   }
 
   /** Trusted for clients and members that connect to us. Empty if the machine trusts no authority. */
-  get accepting(): Authorities {
-    this.#accepting ??= Authorities.readable(systemAuthorities(this.#environment, this.#places));
+  get accepting(): CaPool {
+    this.#accepting ??= CaPool.readable(systemCas(this.#environment, this.#locations));
     return this.#accepting;
   }
 
@@ -30,9 +30,9 @@ export class SystemTrust {
    * Trusted for servers that we dial. If the machine has none, as in small container images, those that come with Node, and
    * NODE_EXTRA_CA_CERTS adds to them.
    */
-  get dialling(): Authorities {
+  get dialling(): CaPool {
     this.#dialling ??= this.#isBare()
-      ? Authorities.readable([...bundledAuthorities(), ...systemAuthorities(this.#environment, this.#places)])
+      ? CaPool.readable([...bundledCas(), ...systemCas(this.#environment, this.#locations)])
       : this.accepting;
     return this.#dialling;
   }
@@ -42,6 +42,6 @@ export class SystemTrust {
     if (isChosen(this.#environment)) return false;
     if (!extra) return this.accepting.isEmpty;
     const own = { ...this.#environment, NODE_EXTRA_CA_CERTS: undefined };
-    return Authorities.readable(systemAuthorities(own, this.#places)).isEmpty;
+    return CaPool.readable(systemCas(own, this.#locations)).isEmpty;
   }
 }

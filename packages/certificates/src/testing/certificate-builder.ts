@@ -70,8 +70,8 @@ export function extension(id: string, value: Buffer, isCritical = false): Buffer
   return element(Tag.Sequence, objectId(id), ...critical, element(Tag.OctetString, value));
 }
 
-export function basicConstraints(isAuthority: boolean, pathLength?: number): Buffer {
-  const authority = isAuthority ? [element(Tag.Boolean, Buffer.from([0xff]))] : [];
+export function basicConstraints(isCa: boolean, pathLength?: number): Buffer {
+  const authority = isCa ? [element(Tag.Boolean, Buffer.from([0xff]))] : [];
   const length = pathLength === undefined ? [] : [element(Tag.Integer, Buffer.from([pathLength]))];
   return extension("2.5.29.19", element(Tag.Sequence, ...authority, ...length), true);
 }

@@ -146,9 +146,9 @@ const strict = middle({
 /** The first is the leaf. */
 type Chain = readonly BuiltCertificate[];
 const twiceFirst = (chain: Chain): Chain => [chain[0]!, ...chain];
-const below = (between: BuiltCertificate, parts: Partial<CertificateParts> = {}): Chain => [
-  leaf(between, parts),
-  between,
+const below = (intermediates: BuiltCertificate, parts: Partial<CertificateParts> = {}): Chain => [
+  leaf(intermediates, parts),
+  intermediates,
 ];
 const deep = (top: BuiltCertificate): Chain => {
   const lower = authority("lower", { by: top });
@@ -387,7 +387,7 @@ export const rows: readonly (readonly [
   ["RSA 2048 by ECDSA root", "both", [leaf(root, { key: rsa2048 })]],
 ];
 
-export function isGoodAs(role: "client" | "server"): string[] {
+export function acceptedAs(role: "client" | "server"): string[] {
   return rows.filter(([, good]) => good === "both" || good === role).map(([what]) => what);
 }
 

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { connect, type NetConnectOpts } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
-import { type Authorities, authoritiesIn, pemText } from "@quorate/certificates";
+import { type CaPool, caPoolFromPem, pemText } from "@quorate/certificates";
 import { clientContext, connectAsClient, SystemTrust } from "@quorate/certificates/machine";
 import { realWallMs } from "./real-timers.ts";
 
@@ -46,7 +46,7 @@ export class TlsDialer {
   #options: TlsOptions = {};
   readonly #system = new SystemTrust();
   /** The authorities of `ca`, and the text that they were read from. */
-  #trusted: { readonly pem: string; readonly authorities: Authorities } | null = null;
+  #trusted: { readonly pem: string; readonly authorities: CaPool } | null = null;
 
   constructor(source: TlsSource) {
     this.#source = source;
@@ -99,7 +99,7 @@ export class TlsDialer {
     const text = all.map((each) => pem(each, "ca", "CERTIFICATE")).join("\n");
     if (this.#trusted?.pem !== text) {
       try {
-        this.#trusted = { pem: text, authorities: authoritiesIn(text) };
+        this.#trusted = { pem: text, authorities: caPoolFromPem(text) };
       } catch (error) {
         throw unusable("tls.ca cannot be used", error);
       }

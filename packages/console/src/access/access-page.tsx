@@ -3,8 +3,8 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { Button, Link } from "../components/controls.tsx";
-import { Card, usePart } from "../components/lists.tsx";
-import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { Card, usePagination } from "../components/lists.tsx";
+import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import { isDenied, type Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { useLive, useSession } from "../page-hooks.ts";
@@ -27,10 +27,10 @@ export function AccessPage({ place }: PageProps) {
   const [, kind, name = ""] = /^(user|role)\/(.+)$/s.exec(place) ?? [];
   if (kind === "user") return <UserView key={name} name={name} />;
   if (kind === "role") return <RoleView key={name} name={name} />;
-  return <Everybody />;
+  return <UsersAndRoles />;
 }
 
-function Everybody() {
+function UsersAndRoles() {
   const authentication = useLive(isAuthenticationOn, EVERY_MS);
   const names = useLive(async (member, signal) => {
     const [users, roles] = await Promise.all([listUsers(member, signal), listRoles(member, signal)]);
@@ -48,7 +48,7 @@ function Everybody() {
   return (
     <div class="stack listed">
       <h1 class="page-name">Users and roles</h1>
-      <Trouble error={authentication.error} />
+      <ErrorNotice error={authentication.error} />
       {authentication.value !== undefined && (
         <AuthenticationCard
           isOn={authentication.value}
@@ -60,7 +60,7 @@ function Everybody() {
         <OwnAccess />
       ) : (
         <>
-          {authentication.error === null && <Trouble error={names.error} />}
+          {authentication.error === null && <ErrorNotice error={names.error} />}
           {names.value !== undefined && (
             <>
               <Names kind="user" names={names.value.users} read={readUser} onNew={setAdded} empty="No users yet.">
@@ -105,7 +105,7 @@ interface NamesProps<Details> {
 
 /** All users or all roles, with what belongs to each. Only those on the screen are read. */
 function Names<Details>({ kind, names, read, onNew, empty, children }: NamesProps<Details>) {
-  const { shown, pager } = usePart(names, PAGE_SIZE);
+  const { shown, pager } = usePagination(names, PAGE_SIZE);
   const { value, error } = useLive(
     async (member, signal) =>
       new Map(await Promise.all(shown.map(async (name) => [name, await read(member, name, signal)] as const))),
@@ -156,7 +156,7 @@ function OwnAccess() {
       <Notice kind="info">
         Only users with the role root see all users and roles. Below is what you may do yourself.
       </Notice>
-      <Trouble error={error} />
+      <ErrorNotice error={error} />
       {value !== undefined && value !== null && <UserAccess roles={value} />}
     </>
   );

@@ -3,7 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
-import { Trouble } from "../components/notice.tsx";
+import { ErrorNotice } from "../components/notice.tsx";
 import { countText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { usePage } from "../page-hooks.ts";
@@ -92,7 +92,7 @@ function TurnOn({ onClose }: { onClose: () => void }) {
   const isReady = found !== null && (found.hasRoot || password !== "");
   return (
     <Confirmation title="Turn authentication on" button="Turn it on" isReady={isReady} run={run} onClose={onClose}>
-      <Trouble error={error} />
+      <ErrorNotice error={error} />
       {found === null && error === null && <p class="faint">Looking for root …</p>}
       {found !== null && (
         <div class="stack">

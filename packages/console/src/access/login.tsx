@@ -3,7 +3,7 @@
 import { useRef, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { Dialog } from "../components/dialog.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { CallError } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { useLiveInFrame, usePage, useSession } from "../page-hooks.ts";
@@ -92,7 +92,7 @@ export function LogIn() {
             autofocus={lastUser !== null}
           />
         </label>
-        <Trouble error={error} />
+        <ErrorNotice error={error} />
         <button type="submit" class="primary" disabled={isBusy}>
           {isBusy ? "Logging in …" : "Log in"}
         </button>

@@ -8,19 +8,19 @@ interface PermissionListProps {
   /** How many are shown; the rest is counted. */
   readonly limit: number;
   /** Stands behind each of them. */
-  readonly deed?: (permission: Permission) => ComponentChildren;
+  readonly action?: (permission: Permission) => ComponentChildren;
 }
 
-export function PermissionList({ permissions, limit, deed }: PermissionListProps) {
+export function PermissionList({ permissions, limit, action }: PermissionListProps) {
   return (
     <ul class="permissions">
       {permissions.slice(0, limit).map((permission) => (
         <li key={`${permission.key.join()};${permission.end.join()}`}>
-          <span class={`badge ${permission.canWrite ? "accent" : ""}`}>{rightsText(permission)}</span>
+          <span class={`badge ${permission.canWrite ? "accent" : ""}`}>{accessText(permission)}</span>
           <span>
             <RangeText range={permission} />
           </span>
-          {deed?.(permission)}
+          {action?.(permission)}
         </li>
       ))}
       {permissions.length > limit && (
@@ -32,7 +32,7 @@ export function PermissionList({ permissions, limit, deed }: PermissionListProps
   );
 }
 
-export function rightsText({ canRead, canWrite }: Permission): string {
+export function accessText({ canRead, canWrite }: Permission): string {
   return canRead && canWrite ? "read and write" : canWrite ? "write" : "read";
 }
 

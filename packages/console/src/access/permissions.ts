@@ -1,5 +1,5 @@
 /** What roles allow: ranges of keys, each to be read, written or both. */
-import { compareBytes, keyBehind, keyOfText, prefixEnd, textOfKey } from "../member/bytes.ts";
+import { compareBytes, keyAfter, keyOfText, prefixEnd, textOfKey } from "../member/bytes.ts";
 
 export interface KeyRange {
   readonly key: Uint8Array;
@@ -78,7 +78,7 @@ function isWithin(inner: Permission, outer: Permission): boolean {
 }
 
 function endOf({ key, end }: KeyRange): Uint8Array {
-  return end.length === 0 ? keyBehind(key) : end;
+  return end.length === 0 ? keyAfter(key) : end;
 }
 
 function isEndless(end: Uint8Array): boolean {

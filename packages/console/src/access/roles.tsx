@@ -4,12 +4,12 @@ import { useEffect, useState } from "preact/hooks";
 import { Button, Link, TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
 import { Card, Detail } from "../components/lists.tsx";
-import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import { shownText } from "../member/bytes.ts";
 import { useLive, usePage } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { grant, manage, ROOT, type RoleUsers, readRole, refusedText, revoke, usersOfRole } from "./access-calls.ts";
-import { PermissionList, RangeText, rightsText } from "./permission-list.tsx";
+import { accessText, PermissionList, RangeText } from "./permission-list.tsx";
 import { describe, type Permission, type RangeKind, rangeOf } from "./permissions.ts";
 
 const EVERY_MS = 10_000;
@@ -36,7 +36,7 @@ export function RoleView({ name }: { name: string }) {
   );
   return (
     <Detail from={["access", "Users and roles"]} title={title}>
-      <Trouble error={refusal ?? (error === null ? null : refusedText(error))} />
+      <ErrorNotice error={refusal ?? (error === null ? null : refusedText(error))} />
       {value === null && (
         <section class="card">
           <Empty>There is no such role.</Empty>
@@ -51,11 +51,11 @@ export function RoleView({ name }: { name: string }) {
               <PermissionList
                 permissions={value}
                 limit={SHOWN}
-                deed={(permission) =>
+                action={(permission) =>
                   mayChange && (
                     <Button
                       text="Revoke"
-                      aria-label={`Revoke ${rightsText(permission)} ${nameOfRange(permission)}`}
+                      aria-label={`Revoke ${accessText(permission)} ${nameOfRange(permission)}`}
                       onClick={() => void remove(permission)}
                     />
                   )
@@ -106,7 +106,7 @@ const KINDS: Readonly<Record<RangeKind, string>> = {
   from: "A key and all after it",
   all: "Every key",
 };
-const RIGHTS = {
+const ACCESS_TYPES = {
   both: "Read and write",
   read: "Read",
   write: "Write",
@@ -114,7 +114,7 @@ const RIGHTS = {
 
 /** Grants a role the right to touch keys. Says in words what that comes to before it is done. */
 function GrantForm({ role, onGranted }: { role: string; onGranted: () => void }) {
-  const [rights, setRights] = useState<keyof typeof RIGHTS>("both");
+  const [rights, setRights] = useState<keyof typeof ACCESS_TYPES>("both");
   const [kind, setKind] = useState<RangeKind>("prefix");
   const [text, setText] = useState("");
   const [end, setEnd] = useState("");
@@ -140,7 +140,7 @@ function GrantForm({ role, onGranted }: { role: string; onGranted: () => void })
     <Card title="Allow more">
       <form onSubmit={submit}>
         <div class="grant">
-          <Choice label="Right" value={rights} choices={RIGHTS} onChange={setRights} />
+          <Choice label="Right" value={rights} choices={ACCESS_TYPES} onChange={setRights} />
           <Choice label="Keys" value={kind} choices={KINDS} onChange={setKind} />
           {kind !== "all" && (
             <TextField
@@ -153,7 +153,7 @@ function GrantForm({ role, onGranted }: { role: string; onGranted: () => void })
           )}
           {kind === "range" && <TextField label="Up to, but without" class="mono" value={end} onInput={setEnd} />}
         </div>
-        <Trouble error={error} />
+        <ErrorNotice error={error} />
         <div class="row">
           <span class="faint" role="status">
             {permission !== null && <Meaning permission={permission} />}
@@ -250,12 +250,12 @@ function DeleteRole({ name, onClose }: { name: string; onClose: (done: string | 
       <p>
         <bdi class="name">{shownText(name)}</bdi> is gone at once, with all that it allows. The keys stay.
       </p>
-      {users !== null && <Losers users={users} />}
+      {users !== null && <AffectedUsers users={users} />}
     </Confirmation>
   );
 }
 
-function Losers({ users: { names, hasMore } }: { users: RoleUsers }) {
+function AffectedUsers({ users: { names, hasMore } }: { users: RoleUsers }) {
   if (names.length === 0) return <p>{hasMore ? "Users who have it lose it." : "No user has it."}</p>;
   return (
     <>

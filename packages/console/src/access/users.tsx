@@ -2,9 +2,9 @@
 
 import { useState } from "preact/hooks";
 import { Button, Link, TextField } from "../components/controls.tsx";
-import { Confirmation, useDeed } from "../components/dialog.tsx";
+import { Confirmation, useConfirmation } from "../components/dialog.tsx";
 import { Card, Detail } from "../components/lists.tsx";
-import { Empty, Trouble } from "../components/notice.tsx";
+import { Empty, ErrorNotice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { useLive, usePage, useSession } from "../page-hooks.ts";
@@ -24,7 +24,7 @@ export function UserView({ name }: { name: string }) {
   const { member } = usePage();
   const user = useLive((member, signal) => readUser(member, name, signal), EVERY_MS, [name]);
   const known = useLive(listRoles, EVERY_MS);
-  const deed = useDeed<"password" | "delete">(user.refresh);
+  const action = useConfirmation<"password" | "delete">(user.refresh);
   const [error, setError] = useState<Error | null>(null);
   const change = async (method: string, request: object): Promise<void> => {
     setError(null);
@@ -61,8 +61,8 @@ export function UserView({ name }: { name: string }) {
   );
   return (
     <Detail from={["access", "Users and roles"]} title={title}>
-      {deed.done}
-      <Trouble error={error ?? (user.error === null ? null : refusedText(user.error))} />
+      {action.done}
+      <ErrorNotice error={error ?? (user.error === null ? null : refusedText(user.error))} />
       {user.value === null && (
         <section class="card">
           <Empty>There is no such user.</Empty>
@@ -90,14 +90,14 @@ export function UserView({ name }: { name: string }) {
           <UserAccess roles={roles} />
           {mayChange && (
             <footer class="row">
-              <Button text="Change the password …" onClick={() => deed.ask("password")} />
-              <Button text="Delete the user …" class="danger" onClick={() => deed.ask("delete")} />
+              <Button text="Change the password …" onClick={() => action.ask("password")} />
+              <Button text="Delete the user …" class="danger" onClick={() => action.ask("delete")} />
             </footer>
           )}
         </>
       )}
-      {deed.asked === "password" && <ChangePassword name={name} onClose={deed.close} />}
-      {deed.asked === "delete" && <DeleteUser name={name} onClose={deed.close} />}
+      {action.asked === "password" && <ChangePassword name={name} onClose={action.close} />}
+      {action.asked === "delete" && <DeleteUser name={name} onClose={action.close} />}
     </Detail>
   );
 }

@@ -5,7 +5,7 @@ import { Confirmation } from "../components/dialog.tsx";
 import { sizeText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
-import { decimalOf, OnlyAt } from "./member-specific-action.tsx";
+import { decimalOf, MemberSpecificAction } from "./member-specific-action.tsx";
 import { usageText } from "./usage.ts";
 
 export type Action =
@@ -52,7 +52,7 @@ function Lead({ member, report, onClose }: MemberActionProps) {
   const leader = leaderOf(report);
   const name = nameOf(member);
   return (
-    <OnlyAt
+    <MemberSpecificAction
       title={`Let ${name} lead`}
       at={leader}
       askedId={report.askedId}
@@ -68,7 +68,7 @@ function Lead({ member, report, onClose }: MemberActionProps) {
         {name} takes over{leader === undefined ? "" : ` from ${nameOf(leader)}`}. Writes wait for a moment meanwhile,
         and none is lost.
       </p>
-    </OnlyAt>
+    </MemberSpecificAction>
   );
 }
 
@@ -76,7 +76,7 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
   const { databaseBytes = 0, databaseBytesInUse = 0 } = member.report ?? {};
   const name = nameOf(member);
   return (
-    <OnlyAt
+    <MemberSpecificAction
       title={`Defragment ${name}`}
       at={member}
       askedId={report.askedId}
@@ -93,7 +93,7 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
         {sizeText(Math.max(0, databaseBytes - databaseBytesInUse))}. Reads and writes go on meanwhile. The disk needs
         room for the copy: {sizeText(databaseBytesInUse)}, and 512 MiB beside it.
       </p>
-    </OnlyAt>
+    </MemberSpecificAction>
   );
 }
 

@@ -4,7 +4,7 @@ import { Button } from "../components/controls.tsx";
 import { Dialog } from "../components/dialog.tsx";
 import { Notice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
-import { decimalOf, OnlyAt } from "./member-specific-action.tsx";
+import { decimalOf, MemberSpecificAction } from "./member-specific-action.tsx";
 
 interface ChangeDialogProps {
   readonly kind: "promote" | "remove";
@@ -59,7 +59,7 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
     return isRemoval ? `${name} was removed.` : `${name} votes now.`;
   };
   return (
-    <OnlyAt
+    <MemberSpecificAction
       title={title}
       at={able.find(({ id }) => id === report.askedId) ?? able[0]}
       askedId={report.askedId}
@@ -71,6 +71,6 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
     >
       {plan}
       {isRemoval && <p>A member that was removed ends and keeps its files. It can come back only as a new one.</p>}
-    </OnlyAt>
+    </MemberSpecificAction>
   );
 }

@@ -17,8 +17,8 @@ import {
   type SelfReport,
 } from "@quorate/health";
 import { Command, clusterCommand, ctl, ownCommand, userOfCommands } from "../components/command.tsx";
-import { useDeed } from "../components/dialog.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { useConfirmation } from "../components/dialog.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { isUnanswered } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { useLive, usePage, useSession } from "../page-hooks.ts";
@@ -44,14 +44,14 @@ export function ClusterPage(_: PageProps) {
     const seen = [...seenBy(lastUser).slice(1 - SEEN_MAX), { report, atMs: performance.now() }];
     reports.set({ user: lastUser, seen });
   }, EVERY_MS);
-  const deed = useDeed<Action>(refresh);
+  const action = useConfirmation<Action>(refresh);
   const seen = seenBy(lastUser);
   const latest = seen.at(-1);
   if (latest === undefined) {
     return (
       <>
         <h1>Cluster</h1>
-        <Trouble error={error} />
+        <ErrorNotice error={error} />
       </>
     );
   }
@@ -71,12 +71,12 @@ export function ClusterPage(_: PageProps) {
       ) : isUnanswered(error) ? (
         <LostMember report={report} />
       ) : (
-        <Trouble error={error} />
+        <ErrorNotice error={error} />
       )}
       {error === null && <AtLearner report={report} />}
-      {deed.done}
+      {action.done}
       {cardsOf(findings).map((those) => (
-        <FindingCard key={those[0]!.title} findings={those} members={members} user={user} onAction={deed.ask} />
+        <FindingCard key={those[0]!.title} findings={those} members={members} user={user} onAction={action.ask} />
       ))}
       <div class={`grid members ${error === null ? "" : "stale"}`}>
         {members.map((member) => (
@@ -86,13 +86,19 @@ export function ClusterPage(_: PageProps) {
             isLeader={member === leader && member.kind !== "silent"}
             isAsked={member.id === report.askedId}
             behind={entriesBehind(member, report, earlier)}
-            onAction={deed.ask}
+            onAction={action.ask}
           />
         ))}
       </div>
       {error === null && <ObserverList observers={observersOf(report)} report={report} />}
-      {deed.asked !== null && (
-        <ActionDialog action={deed.asked} report={report} earlier={earlier} onAction={deed.ask} onClose={deed.close} />
+      {action.asked !== null && (
+        <ActionDialog
+          action={action.asked}
+          report={report}
+          earlier={earlier}
+          onAction={action.ask}
+          onClose={action.close}
+        />
       )}
     </div>
   );

@@ -6,7 +6,7 @@ import { Confirmation, Dialog } from "../components/dialog.tsx";
 import type { Member } from "../member/api-client.ts";
 import { useSession } from "../page-hooks.ts";
 
-interface OnlyAtProps {
+interface MemberSpecificActionProps {
   readonly title: string;
   /** The member that can do it; undefined: there is none at the moment. */
   readonly at: ReportedMember | undefined;
@@ -24,7 +24,17 @@ interface OnlyAtProps {
 }
 
 /** A page can ask only its own member. If that is another one, this says how to get there, and which command does the same. */
-export function OnlyAt({ title, at, askedId, why, words, isDangerous = false, run, onClose, children }: OnlyAtProps) {
+export function MemberSpecificAction({
+  title,
+  at,
+  askedId,
+  why,
+  words,
+  isDangerous = false,
+  run,
+  onClose,
+  children,
+}: MemberSpecificActionProps) {
   const user = userOfCommands(useSession());
   if (at?.id === askedId) {
     return (

@@ -3,7 +3,7 @@
  * the user where the cluster asks for one. Words in capitals are for the operator to fill in.
  */
 import { hasOwnCa, type ReportedMember } from "@quorate/health";
-import type { LogInState } from "../member/api-client.ts";
+import type { LoginState } from "../member/api-client.ts";
 
 /**
  * `members`: whom to ask, at one address of each; learners refuse commands. `words`: as in "compact 42". `user`: from
@@ -21,9 +21,9 @@ export function ownCommand(members: readonly ReportedMember[], words: string, us
 function accessFlags(members: readonly ReportedMember[], user: string | null): string {
   const urls = members.flatMap(({ clientUrls, isLearner }) => (isLearner ? [] : clientUrls.slice(0, 1)));
   // With a built-in CA the command finds the certificates on a member's machine, and a CA without a certificate would be rejected.
-  const authority = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
+  const caFlag = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
   const caller = user === null ? "" : ` --user=${quoted(user)}`;
-  return `--endpoints=${urls.map(quoted).join(",")}${authority}${caller}`;
+  return `--endpoints=${urls.map(quoted).join(",")}${caFlag}${caller}`;
 }
 
 /**
@@ -41,13 +41,13 @@ export function clusterCommand(members: readonly ReportedMember[], words: string
 
 /** `flags`: curl's own, as in "-T FILE". */
 export function curl(flags: string, url: string, user: string | null): string {
-  const authority = isSecure(url) ? " --cacert CA-FILE" : "";
+  const caFlag = isSecure(url) ? " --cacert CA-FILE" : "";
   const caller = user === null ? "" : ` -u ${quoted(user)}`;
-  return `curl${authority}${caller} ${flags} ${url}`;
+  return `curl${caFlag}${caller} ${flags} ${url}`;
 }
 
 /** In whose name commands are run; null: the cluster asks for no user. Both tools ask for the password. */
-export function userOfCommands({ isAuthenticationOn, lastUser }: LogInState): string | null {
+export function userOfCommands({ isAuthenticationOn, lastUser }: LoginState): string | null {
   return isAuthenticationOn === true ? (lastUser ?? "USER") : null;
 }
 

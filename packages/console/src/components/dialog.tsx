@@ -5,7 +5,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Member } from "../member/api-client.ts";
 import { usePage } from "../page-hooks.ts";
 import { Button } from "./controls.tsx";
-import { Done, Trouble } from "./notice.tsx";
+import { Done, ErrorNotice } from "./notice.tsx";
 
 interface DialogProps {
   readonly title: string;
@@ -79,7 +79,7 @@ export function Confirmation(props: ConfirmationProps) {
     <Dialog title={title} onClose={() => onClose(null)}>
       <form onSubmit={submit}>
         <div>{children}</div>
-        <Trouble error={error} action={action} />
+        <ErrorNotice error={error} action={action} />
         <div class="row">
           <Button text="Cancel" class="push" onClick={() => onClose(null)} />
           <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy || !isReady}>
@@ -92,7 +92,7 @@ export function Confirmation(props: ConfirmationProps) {
 }
 
 /** What the user is asked to confirm, and what was done then. `closed` is called after each time. */
-export function useDeed<Asked>(closed: () => void) {
+export function useConfirmation<Asked>(closed: () => void) {
   const [asked, ask] = useState<Asked | null>(null);
   const [text, setText] = useState<string | null>(null);
   const close = (outcome: string | null): void => {

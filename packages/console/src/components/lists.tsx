@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { hrefOf } from "../routing.ts";
 import { Button } from "./controls.tsx";
-import { Trouble } from "./notice.tsx";
+import { ErrorNotice } from "./notice.tsx";
 import { countText } from "./number-format.ts";
 import "./lists.css";
 
@@ -26,7 +26,7 @@ export function Card({ title, count = 0, tool, error = null, children }: CardPro
         {count > 0 && <span class="badge">{countText(count)}</span>}
         {tool}
       </header>
-      <Trouble error={error} />
+      <ErrorNotice error={error} />
       {children}
     </section>
   );
@@ -51,7 +51,7 @@ export function Detail({ from: [page, all], title, children }: DetailProps) {
   );
 }
 
-interface SomeProps {
+interface TruncatedListProps {
   /** Those that are named. */
   readonly names: readonly string[];
   /** How many there are in all. */
@@ -61,7 +61,7 @@ interface SomeProps {
 }
 
 /** The first of many, and how many more there are. */
-export function Some({ names, count, class: look, children }: SomeProps) {
+export function TruncatedList({ names, count, class: look, children }: TruncatedListProps) {
   return (
     <ul class={look}>
       {names.map((name) => (
@@ -96,7 +96,7 @@ export function Find({ label, hint, onFind, children }: FindProps) {
 }
 
 /** The part of a long list that is on the screen, and what leads to the others. */
-export function usePart<Item>(items: readonly Item[], pageSize: number) {
+export function usePagination<Item>(items: readonly Item[], pageSize: number) {
   const [wanted, setWanted] = useState(0);
   const start = pageStart(items.length, wanted, pageSize);
   const pager = <Pager count={items.length} start={start} pageSize={pageSize} onMove={setWanted} />;

@@ -1,9 +1,9 @@
 /** A sentence that the user should see: an error, a warning, what was done, or that there is nothing yet. */
 
 import type { ComponentChildren } from "preact";
-import { hasLogInEnded, isFromLearner, isUnanswered, NO_USER, refusalInWords } from "../member/api-client.ts";
+import { hasLoginExpired, isFromLearner, isUnanswered, NO_USER, refusalInWords } from "../member/api-client.ts";
 import { usePage, useSession } from "../page-hooks.ts";
-import { hrefOf, usePlace } from "../routing.ts";
+import { hrefOf, useRoute } from "../routing.ts";
 import { Button } from "./controls.tsx";
 
 export function Notice({ kind, children }: { kind: "error" | "warning" | "info"; children: ComponentChildren }) {
@@ -14,20 +14,20 @@ export function Notice({ kind, children }: { kind: "error" | "warning" | "info";
   );
 }
 
-interface TroubleProps {
+interface ErrorNoticeProps {
   readonly error: Error | null;
   /** What has not worked, as in "change the key app/config", for a user who may not. */
   readonly action?: string | undefined;
 }
 
 /** Says why something has not worked; what loads goes on trying. */
-export function Trouble({ error, action }: TroubleProps) {
+export function ErrorNotice({ error, action }: ErrorNoticeProps) {
   const { member } = usePage();
   const { session } = useSession();
-  const { page } = usePlace();
+  const { page } = useRoute();
   if (error === null) return null;
   const told = action === undefined ? error : refusalInWords(error, session?.user ?? null, action);
-  if (hasLogInEnded(told)) return <Notice kind="warning">Your log-in had ended. Try again.</Notice>;
+  if (hasLoginExpired(told)) return <Notice kind="warning">Your log-in had ended. Try again.</Notice>;
   if (told.message === NO_USER) {
     return (
       <Notice kind="info">

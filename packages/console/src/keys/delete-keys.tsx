@@ -3,11 +3,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
-import { Some } from "../components/lists.tsx";
-import { Trouble } from "../components/notice.tsx";
+import { TruncatedList } from "../components/lists.tsx";
+import { ErrorNotice } from "../components/notice.tsx";
 import { countText, sizeText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
-import { keyBehind, keyOfText } from "../member/bytes.ts";
+import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";
 import { countKeys, type KeyRecord, type ListPage, listKeys, rangeBelow, removeKey, removeRange } from "./key-calls.ts";
 
@@ -42,7 +42,7 @@ export function DeleteKey({ text, record, onClose }: DeleteKeyProps) {
 }
 
 /** Keys that are deleted with one request. Many more at once would hold up everybody else. */
-const PORTION = 1000;
+const BATCH_SIZE = 1000;
 const NAMED = 8;
 
 /** Deletes all keys that begin with a text, after the user has typed it. */
@@ -67,7 +67,7 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
   const run = async (member: Member): Promise<string> => {
     setDeleted(0);
     const passed = (count: number): void => setDeleted((before) => (before ?? 0) + count);
-    await deleteInPortions(member, bytes, stop.current.signal, passed);
+    await deleteInBatches(member, bytes, stop.current.signal, passed);
     return "";
   };
   const keys = found === null ? "many keys" : found.count === 1 ? "1 key" : `${countText(found.count)} keys`;
@@ -81,7 +81,7 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
       run={run}
       onClose={onClose}
     >
-      <Trouble error={error} action={action} />
+      <ErrorNotice error={error} action={action} />
       {found === null && error === null && <p class="faint">Counting…</p>}
       {found !== null && (
         <div class="stack">
@@ -89,9 +89,9 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
             <p>
               All keys that begin with <bdi class="mono key-name">{prefix}</bdi> will be gone for everybody:
             </p>
-            <Some class="named-keys" names={found.first.entries.map(({ text }) => text)} count={found.count}>
+            <TruncatedList class="named-keys" names={found.first.entries.map(({ text }) => text)} count={found.count}>
               {(text) => <bdi class="mono">{text}</bdi>}
-            </Some>
+            </TruncatedList>
           </div>
           <TextField
             label={
@@ -115,7 +115,7 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
   );
 }
 
-async function deleteInPortions(
+async function deleteInBatches(
   member: Member,
   prefix: Uint8Array,
   signal: AbortSignal,
@@ -123,9 +123,9 @@ async function deleteInPortions(
 ): Promise<void> {
   const { key, end } = rangeBelow(prefix);
   for (let hasMore = true; hasMore && !signal.aborted; ) {
-    const page = await listKeys(member, { prefix, separator: "", after: null, limit: PORTION }, signal);
+    const page = await listKeys(member, { prefix, separator: "", after: null, limit: BATCH_SIZE }, signal);
     const last = page.entries.at(-1);
     hasMore = page.next !== null && last !== undefined;
-    passed(await removeRange(member, { key, end: hasMore ? keyBehind(last!.name) : end }, signal));
+    passed(await removeRange(member, { key, end: hasMore ? keyAfter(last!.name) : end }, signal));
   }
 }

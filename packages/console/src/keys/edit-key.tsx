@@ -5,7 +5,7 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, focusIfLost, TextField } from "../components/controls.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { sizeText } from "../components/number-format.ts";
 import { grantLease, revokeLease } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
@@ -13,7 +13,7 @@ import { compareBytes, textOfKey } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";
 import { bytesOfEdited, type Draft, editedForm, secondsOf } from "./drafts.ts";
 import { type KeyRecord, type Outcome, writeKey } from "./key-calls.ts";
-import { DifferenceView } from "./value/diff-view.tsx";
+import { DiffView } from "./value/diff-view.tsx";
 import { readValue } from "./value/value.ts";
 import { download } from "./value/value-view.tsx";
 
@@ -108,7 +108,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           {compared.record !== null && compared.record.modRevision !== base?.modRevision && (
             <section class="stack">
               <h3>What the other change did</h3>
-              <DifferenceView
+              <DiffView
                 left={base?.value ?? NOTHING}
                 right={compared.record.value}
                 leftTitle="When you began"
@@ -118,7 +118,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           )}
           <section class="stack">
             <h3>{isOvertaken ? "What yours would change now" : "What you change"}</h3>
-            <DifferenceView
+            <DiffView
               left={compared.record?.value ?? NOTHING}
               right={value}
               leftTitle={compared.record === null ? "No such key" : `Revision ${compared.record.modRevision}`}
@@ -142,7 +142,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
         <Notice kind="warning">The value was JSON, and yours is not. Whoever reads it may not expect that.</Notice>
       )}
       {problem !== null && <Notice kind="warning">{problem}</Notice>}
-      <Trouble error={error} action={`change the key ${textOfKey(keyBytes)}`} />
+      <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />
       <div class="row">
         <button type="submit" class="primary" disabled={isBusy || problem !== null || isUnchanged}>
           {isNew ? "Create" : !isSeen ? "Look at the change" : isOvertaken ? "Save mine in its place" : "Save"}

@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { sizeText } from "../components/number-format.ts";
 import { CallError, type Member, readLines } from "../member/api-client.ts";
 import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
@@ -10,8 +10,8 @@ import { usePage } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
-import { authorOf, type Stamp, timeText, timeZoneName } from "./revision-metadata.ts";
-import { DifferenceView } from "./value/diff-view.tsx";
+import { authorOf, type RevisionMetadata, timeText, timeZoneName } from "./revision-metadata.ts";
+import { DiffView } from "./value/diff-view.tsx";
 
 interface HistoryViewProps {
   readonly keyBytes: Uint8Array;
@@ -46,7 +46,11 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
   }, [revision]);
   const text = textOfKey(keyBytes);
   if (kept === null) {
-    return error === null ? <p class="faint">Loading…</p> : <Trouble error={error} action={`read the key ${text}`} />;
+    return error === null ? (
+      <p class="faint">Loading…</p>
+    ) : (
+      <ErrorNotice error={error} action={`read the key ${text}`} />
+    );
   }
   const { versions, next } = kept;
   const then = past === null ? undefined : versions.find((each) => each.revision <= past.revision);
@@ -132,7 +136,7 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
           </tbody>
         </table>
       </div>
-      <Trouble error={error} action={`change the key ${text}`} />
+      <ErrorNotice error={error} action={`change the key ${text}`} />
       {next !== null && (
         <Button text="Show older versions" onClick={() => load(next, versions, new AbortController().signal)} />
       )}
@@ -141,13 +145,13 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
           This is the only version that is still kept, so there is nothing to compare it with.
         </Notice>
       ) : (
-        <DifferenceView left={left.value} right={right.value} leftTitle={titleOf(left)} rightTitle={titleOf(right)} />
+        <DiffView left={left.value} right={right.value} leftTitle={titleOf(left)} rightTitle={titleOf(right)} />
       )}
     </div>
   );
 }
 
-function Author({ stamp }: { stamp: Stamp }) {
+function Author({ stamp }: { stamp: RevisionMetadata }) {
   const { user, note, details } = authorOf(stamp);
   return (
     <>
@@ -168,7 +172,7 @@ interface Version {
   readonly version: number;
   /** Empty if the key was deleted here. */
   readonly value: Uint8Array;
-  readonly stamp: Stamp;
+  readonly stamp: RevisionMetadata;
 }
 
 interface Versions {
@@ -181,7 +185,7 @@ interface Versions {
 const VERSIONS = 20;
 const BYTES = 4 * 1024 * 1024;
 
-interface JsonVersion extends Stamp {
+interface JsonVersion extends RevisionMetadata {
   readonly type: "put" | "delete";
   readonly revision: number;
   readonly version?: number;
@@ -192,7 +196,7 @@ interface JsonVersion extends Stamp {
 /** Reads the versions of `revision` and before. */
 async function readVersions(member: Member, key: Uint8Array, revision: number, signal: AbortSignal): Promise<Versions> {
   const path = `/kv/${pathOfKey(key)}?history&limit=${VERSIONS}&revision=${revision}`;
-  const asked = member.readAnyway((isSerializable, signal) => {
+  const asked = member.readWithFallback((isSerializable, signal) => {
     return member.ask(isSerializable ? `${path}&serializable` : path, null, signal);
   }, signal);
   const response = await asked.catch((error) => {

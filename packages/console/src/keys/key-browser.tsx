@@ -4,7 +4,7 @@ import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks"
 import { readRole, readUser } from "../access/access-calls.ts";
 import { describe } from "../access/permissions.ts";
 import { isTakenElsewhere, Link } from "../components/controls.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { isRefusal, type Member, refusalInWords } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
 import { pause, useFollowed, usePage, useSession } from "../page-hooks.ts";
@@ -13,7 +13,7 @@ import { type ListRequest, listKeys } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
 import type { Past } from "./point-in-time.ts";
 import { TreeView } from "./tree-view.tsx";
-import { renewShown } from "./visible-keys.ts";
+import { refreshVisible } from "./visible-keys.ts";
 
 const SEPARATORS = ["/", ":", ".", "-", "|"] as const;
 /** After the last letter, and after the last movement, before the member is asked. */
@@ -88,8 +88,12 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
   const { error } = useFollowed(
     // The past does not change, so none of its rows is renewed or watched.
     (_, signal) =>
-      renewShown(tree, past === null ? shown.current.filter(({ level }) => tree.has(level)) : [], list, signal, () =>
-        performance.now(),
+      refreshVisible(
+        tree,
+        past === null ? shown.current.filter(({ level }) => tree.has(level)) : [],
+        list,
+        signal,
+        () => performance.now(),
       ),
     [tree, shownIds],
   );
@@ -147,7 +151,7 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
           <option value="">flat</option>
         </select>
       </form>
-      {rootError === null && <Trouble error={error} action={action} />}
+      {rootError === null && <ErrorNotice error={error} action={action} />}
       {isRefusal(rootError) && user !== null ? (
         <ReadableKeys user={user} moment={moment} refusal={explain(rootError!).message} onPrefix={setSearch} />
       ) : (

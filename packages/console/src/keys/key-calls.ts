@@ -6,7 +6,7 @@ import {
   base64Of,
   bytesOfBase64,
   compareBytes,
-  keyBehind,
+  keyAfter,
   keyOfPath,
   pathOfKey,
   prefixEnd,
@@ -95,7 +95,7 @@ export async function listKeys(member: Member, request: ListRequest, signal?: Ab
     ...(after === null ? [] : [`after=${pathOfKey(after)}`]),
     ...(revision === 0 ? [] : [`revision=${revision}`]),
   ];
-  const answer = await member.readAnyway(
+  const answer = await member.readWithFallback(
     (isSerializable, signal) =>
       member.read<{ revision: number; keys: JsonName[]; groups: JsonName[]; next: string | null }>(
         `/kv/${path}?${[...query, ...(isSerializable ? ["serializable"] : [])].join("&")}`,
@@ -116,7 +116,7 @@ async function listByRange(
   { prefix, after, limit, revision = 0 }: ListRequest,
   signal?: AbortSignal,
 ): Promise<ListPage> {
-  const key = after === null ? prefix : keyBehind(after);
+  const key = after === null ? prefix : keyAfter(after);
   const range = {
     key: base64Of(key),
     range_end: base64Of(prefixEnd(prefix)),
@@ -141,7 +141,7 @@ export async function readKey(
   revision: number = 0,
 ): Promise<{ readonly record: KeyRecord | null; readonly revision: number }> {
   const range = { key: base64Of(key), revision: `${revision}` };
-  const { header, kvs = [] } = await member.readAnyway(
+  const { header, kvs = [] } = await member.readWithFallback(
     (serializable, signal) => member.call<JsonAnswer>("/v3/kv/range", { ...range, serializable }, signal),
     signal,
   );
@@ -162,7 +162,7 @@ interface JsonStamps {
 export function historyCalls(member: Member, signal: AbortSignal): HistoryCalls {
   return {
     bounds: (timeMs) =>
-      member.readAnyway(async (isAlone, signal) => {
+      member.readWithFallback(async (isAlone, signal) => {
         if (isAlone) return null;
         const answer = await member.call<JsonMoment>("/v3/quorate/history/moment", { time_ms: `${timeMs}` }, signal);
         return {

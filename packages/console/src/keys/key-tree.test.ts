@@ -3,7 +3,7 @@ import { beforeEach, describe, it } from "node:test";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
 import type { ListEntry, ListPage, ListRequest } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
-import { rangesBetween, renewShown } from "./visible-keys.ts";
+import { rangesBetween, refreshVisible } from "./visible-keys.ts";
 
 const never = new AbortController().signal;
 
@@ -102,7 +102,7 @@ describe("the tree of keys", () => {
     assert.deepEqual(drawn(), ["app.json", "(inside)", "config/app.json", "▸ env/app.json.d/"]);
     await open("env/app.json.d/\\*");
     assert.deepEqual(drawn().slice(3), ["▾ env/app.json.d/", "  a", "  b"]);
-    await renewShown(tree, tree.rows, store.list, never, () => 0);
+    await refreshVisible(tree, tree.rows, store.list, never, () => 0);
     await tree.showBelow(Buffer.of(), never);
     assert.deepEqual(drawn(), ["app.json", "▸ config/", "▸ env/"]);
   });
@@ -137,7 +137,7 @@ describe("the tree of keys", () => {
     await tree.showBelow(Buffer.of(), never);
     store.put("b", "d", "f/1");
     store.keys.delete("a");
-    const { revision } = await renewShown(tree, tree.rows, store.list, never, () => 1000);
+    const { revision } = await refreshVisible(tree, tree.rows, store.list, never, () => 1000);
     assert.equal(revision, store.revision);
     assert.deepEqual(drawn(), ["a deleted", "b changed", "c", "d new", "▸ e/", "▸ f/ new"]);
     tree.forgetMarks(1001);
@@ -148,9 +148,9 @@ describe("the tree of keys", () => {
     store.put(...Array.from({ length: 500 }, (_, i) => `k${i + 1000}`));
     await tree.showBelow(Buffer.of(), never);
     store.put("k1000", "k1100x", "k1199x");
-    await renewShown(tree, tree.rows.slice(90, 110), store.list, never, () => 0);
+    await refreshVisible(tree, tree.rows.slice(90, 110), store.list, never, () => 0);
     assert.deepEqual([tree.changeOf("k1000"), tree.changeOf("k1100x"), tree.rows.length], [null, "new", 202]);
-    await renewShown(tree, tree.rows.slice(190), store.list, never, () => 0);
+    await refreshVisible(tree, tree.rows.slice(190), store.list, never, () => 0);
     assert.deepEqual([tree.changeOf("k1199x"), drawn().at(-1)], [null, "(more)"]);
   });
 

@@ -24,7 +24,7 @@ const OPENED_ALONG = 8;
 /** Pages that a search goes through by itself. */
 const SEARCHED_PAGES = 5;
 /** No text has such a byte, so all names that begin with a text come before it and eight of these. */
-const BEHIND_TEXT: Uint8Array = new Uint8Array(8).fill(0xff);
+const AFTER_TEXT: Uint8Array = new Uint8Array(8).fill(0xff);
 
 export type Change = "new" | "changed" | "deleted";
 
@@ -169,10 +169,10 @@ export class KeyTree {
     const before = level.entries ?? [];
     // What lies behind the last entry so far is for "more" to show.
     const last = level.hasMore ? before.at(-1)?.name : undefined;
-    const entries = last === undefined ? page.entries : page.entries.slice(0, firstBehind(page.entries, last));
+    const entries = last === undefined ? page.entries : page.entries.slice(0, firstAfter(page.entries, last));
     const end = entries.length < page.entries.length ? last! : page.next;
-    const from = after === null ? 0 : firstBehind(before, after);
-    const to = end === null ? before.length : firstBehind(before, end);
+    const from = after === null ? 0 : firstAfter(before, after);
+    const to = end === null ? before.length : firstAfter(before, end);
     const known = new Map(before.slice(from, to).map((entry) => [entry.text, entry]));
     for (const { text, revision } of entries) {
       const old = known.get(text);
@@ -267,7 +267,7 @@ export class KeyTree {
       level.hasMore = next !== null;
       if (search !== null) {
         const isAmongOthers = next !== null && beginsWith(next, search.text);
-        search.behind = isAmongOthers ? joined([search.text, BEHIND_TEXT]) : next;
+        search.behind = isAmongOthers ? joined([search.text, AFTER_TEXT]) : next;
       }
     } catch (error) {
       if (signal?.aborted !== true) level.error = error as Error;
@@ -327,7 +327,7 @@ function beginsWith(name: Uint8Array, text: Uint8Array): boolean {
 }
 
 /** The index of the first entry behind `name`. */
-function firstBehind(entries: readonly ListEntry[], name: Uint8Array): number {
+function firstAfter(entries: readonly ListEntry[], name: Uint8Array): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {

@@ -3,10 +3,10 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Fact, focusIfLost, Link } from "../components/controls.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText, durationText, sizeText } from "../components/number-format.ts";
 import { readLease } from "../leases/lease-calls.ts";
-import { keyBehind, keyOfText } from "../member/bytes.ts";
+import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { DeleteKey } from "./delete-keys.tsx";
@@ -40,7 +40,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
       const { record: current, revision } = await readKey(member, key, signal);
       const record = past === null ? current : (await readKey(member, key, signal, past.revision)).record;
       const seen: Seen = { record, current, revision };
-      return { value: seen, revision, ranges: [{ key, end: keyBehind(key) }] };
+      return { value: seen, revision, ranges: [{ key, end: keyAfter(key) }] };
     },
     [text],
   );
@@ -95,7 +95,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
           </div>
         )}
       </header>
-      <Trouble error={error} action={`read the key ${text}`} />
+      <ErrorNotice error={error} action={`read the key ${text}`} />
       {value === undefined && error === null && <p class="faint">Loading…</p>}
       {record !== null && (
         <Facts record={record} hasJustChanged={record.modRevision !== first.current}>

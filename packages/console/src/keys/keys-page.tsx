@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { Command, curl, userOfCommands } from "../components/command.tsx";
 import { Button, TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
-import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
 import { usePage, useSession } from "../page-hooks.ts";
@@ -31,7 +31,7 @@ function Keys({ place, moment }: PageProps) {
   const { session } = useSession();
   const [asked, setAsked] = useState<Asked | null>(null);
   const { member, drafts } = usePage();
-  const areOld = member.areReadsOld.use();
+  const areOld = member.areReadsStale.use();
   const text = textOfKey(keyOfText(place));
   const { value: found, error } = usePast(moment);
   /** null: the present; undefined: there are no keys to show. */
@@ -62,7 +62,7 @@ function Keys({ place, moment }: PageProps) {
         {moment === "" && <Button text="New key" onClick={() => setAsked({ what: "new", prefix: "" })} />}
         {!hasKeys && error !== null && <BackToNow openKey={text} />}
       </header>
-      {!hasKeys && <Trouble error={error} action="look at the past" />}
+      {!hasKeys && <ErrorNotice error={error} action="look at the past" />}
       {found != null && found.kind !== "found" && error === null && <NoPastNotice past={found} openKey={text} />}
       {hasKeys && (
         <>

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { authorOf, type Stamp } from "./revision-metadata.ts";
+import { authorOf, type RevisionMetadata } from "./revision-metadata.ts";
 
 test("a version without a user says whether there was none, it is unknown, or it is withheld", () => {
   const time = "2026-12-24T17:00:00.000Z";
-  const expected: [Stamp, string][] = [
+  const expected: [RevisionMetadata, string][] = [
     [{ time, user: "ann", address: "10.0.0.7", request: "txn" }, "ann: txn from 10.0.0.7"],
     [{ time, address: "local", request: "lease-revoke" }, "not logged in: lease revoked from a Unix socket"],
     [{ time, request: "delete" }, "only root sees who: delete"],

@@ -1,7 +1,7 @@
 /** When a revision was made, by whom and by which request, in words. Times are shown in the browser's time zone. */
 
 /** A field is left out if it is unknown or withheld from this user, as in the lines of `/kv/KEY?history`. */
-export interface Stamp {
+export interface RevisionMetadata {
   /** ISO 8601. */
   readonly time?: string;
   readonly user?: string;
@@ -17,7 +17,7 @@ interface Author {
   readonly details: string;
 }
 
-export function authorOf({ time, user, address, request }: Stamp): Author {
+export function authorOf({ time, user, address, request }: RevisionMetadata): Author {
   if (request === undefined) return { user: null, note: "unknown", details: "" };
   if (request === "lease-expiry") return { user: null, note: "nobody", details: "its lease ran out" };
   const how = request === "lease-revoke" ? "lease revoked" : request;

@@ -1,13 +1,13 @@
 /** Keeps the part of the tree that is on the screen as the keys are: reads it anew, and says what has to be watched. */
 
 import { isRefusal } from "../member/api-client.ts";
-import { compareBytes, keyBehind, prefixEnd } from "../member/bytes.ts";
+import { compareBytes, keyAfter, prefixEnd } from "../member/bytes.ts";
 import type { Followed } from "../page-hooks.ts";
 import type { KeyRange, ListEntry } from "./key-calls.ts";
 import type { KeyTree, Level, ListKeys, Row } from "./key-tree.ts";
 
 /** New keys between those on the screen, which a renewal finds too. */
-const ROOM_FOR_NEW = 20;
+const EXTRA_ENTRIES = 20;
 /** A long screen full of groups; what is beyond it is not watched. */
 const RANGES_MAX = 100;
 
@@ -18,7 +18,7 @@ interface Part {
   count: number;
 }
 
-export async function renewShown(
+export async function refreshVisible(
   tree: KeyTree,
   rows: readonly Row[],
   list: ListKeys,
@@ -33,7 +33,7 @@ export async function renewShown(
     if (level.error !== null || level.entries === null) continue;
     const { prefix } = level;
     const after = before?.name ?? null;
-    const page = await list({ prefix, separator: tree.separator, after, limit: count + ROOM_FOR_NEW }, signal);
+    const page = await list({ prefix, separator: tree.separator, after, limit: count + EXTRA_ENTRIES }, signal);
     if (signal.aborted) break;
     tree.renew(level, after, page, nowMs());
     revision = Math.min(revision, page.revision);
@@ -91,5 +91,5 @@ export function rangesBetween(
 
 /** The first key that the entry does not stand for. */
 function behind({ name, revision }: ListEntry): Uint8Array {
-  return revision === null ? prefixEnd(name) : keyBehind(name);
+  return revision === null ? prefixEnd(name) : keyAfter(name);
 }

@@ -1,8 +1,8 @@
 /** Shows who holds locks and leads elections, and the leases that these and other keys live by. */
 import { useState } from "preact/hooks";
-import { useDeed } from "../components/dialog.tsx";
+import { useConfirmation } from "../components/dialog.tsx";
 import { Card } from "../components/lists.tsx";
-import { Notice, Trouble } from "../components/notice.tsx";
+import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { isDenied } from "../member/api-client.ts";
 import { useLive } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
@@ -35,7 +35,7 @@ function AllLeases() {
     areMany ? EVERY_MS_IF_MANY : EVERY_MS,
   );
   const [round, setRound] = useState(0);
-  const revocation = useDeed<string>(() => {
+  const revocation = useConfirmation<string>(() => {
     setRound((before) => before + 1);
     refresh();
   });
@@ -54,7 +54,7 @@ function AllLeases() {
         </>
       ) : (
         <>
-          <Trouble error={error} />
+          <ErrorNotice error={error} />
           {value !== undefined && (
             <>
               <LockList ids={value} round={round} />

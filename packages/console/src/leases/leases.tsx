@@ -2,9 +2,9 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Button, Fact, Link } from "../components/controls.tsx";
-import { Confirmation, useDeed } from "../components/dialog.tsx";
-import { Card, Detail, Find, Some, usePart } from "../components/lists.tsx";
-import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { Confirmation, useConfirmation } from "../components/dialog.tsx";
+import { Card, Detail, Find, TruncatedList, usePagination } from "../components/lists.tsx";
+import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText, durationText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
@@ -26,7 +26,7 @@ interface LeaseListProps {
 
 /** All leases, a page at a time: only those on the screen are asked for. */
 export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
-  const { shown, pager } = usePart(ids, PAGE_SIZE);
+  const { shown, pager } = usePagination(ids, PAGE_SIZE);
   const { value = [], error } = useLive(
     (member, signal) => Promise.all(shown.map((id) => readLease(member, id, signal))),
     LIST_EVERY_MS,
@@ -99,7 +99,7 @@ const NAMED = 200;
 /** One lease: how long it lives, and what ends with it. */
 export function LeaseView({ id }: { id: string }) {
   const { value, error, refresh } = useLive((member, signal) => readLease(member, id, signal), EVERY_MS, [id]);
-  const revocation = useDeed<true>(refresh);
+  const revocation = useConfirmation<true>(refresh);
   const title = (
     <>
       Lease <span class="mono">{id}</span>
@@ -108,7 +108,7 @@ export function LeaseView({ id }: { id: string }) {
   return (
     <Detail from={["leases", "Leases and locks"]} title={title}>
       {revocation.done}
-      <Trouble error={error} />
+      <ErrorNotice error={error} />
       {value === null && !revocation.done && (
         <section class="card">
           <Empty>There is no such lease. It has ended, and its keys are gone with it.</Empty>
@@ -184,7 +184,7 @@ export function RevokeLease({ id, lock, onClose }: RevokeLeaseProps) {
       run={run}
       onClose={onClose}
     >
-      <Trouble error={error} />
+      <ErrorNotice error={error} />
       {lease === undefined && error === null && <p class="faint">Looking for its keys …</p>}
       {lease === null && <p>Lease {id} has ended already.</p>}
       {lease != null && <Consequences lease={lease} lock={lock} />}
@@ -198,12 +198,12 @@ function Consequences({ lease, lock }: { lease: Lease; lock: HeldLock | null }) 
   return (
     <>
       <p>
-        Lease <span class="mono">{id}</span> ends at once, and cannot be renewed any more. <Doomed keys={keys} />
+        Lease <span class="mono">{id}</span> ends at once, and cannot be renewed any more. <DeletedKeys keys={keys} />
       </p>
       {keys !== null && keys.length > 0 && (
-        <Some class="key-links" names={keys.slice(0, LOST_NAMED).map(textOfKey)} count={keys.length}>
+        <TruncatedList class="key-links" names={keys.slice(0, LOST_NAMED).map(textOfKey)} count={keys.length}>
           {(text) => <bdi class="mono">{text}</bdi>}
-        </Some>
+        </TruncatedList>
       )}
       {(lock !== null || locks.length > 0) && (
         <Notice kind="warning">
@@ -219,7 +219,7 @@ function holderText(lockCount: number): string {
   return `the program that holds ${lockCount === 1 ? "the lock" : "these locks"}`;
 }
 
-function Doomed({ keys }: { keys: Lease["keys"] }) {
+function DeletedKeys({ keys }: { keys: Lease["keys"] }) {
   if (keys === null) return <>Its keys are deleted, some of which you may not see.</>;
   if (keys.length === 0) return <>No keys are attached to it.</>;
   return <>{keys.length === 1 ? "This key is" : `These ${countText(keys.length)} keys are`} deleted for everybody:</>;
@@ -239,9 +239,9 @@ interface KeyLinksProps {
 /** Names keys, each with a link to the page that shows it. */
 export function KeyLinks({ keys, limit }: KeyLinksProps) {
   return (
-    <Some class="key-links" names={keys.slice(0, limit).map(textOfKey)} count={keys.length}>
+    <TruncatedList class="key-links" names={keys.slice(0, limit).map(textOfKey)} count={keys.length}>
       {(text) => <KeyLink text={text} />}
-    </Some>
+    </TruncatedList>
   );
 }
 

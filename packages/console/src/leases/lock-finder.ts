@@ -79,7 +79,7 @@ export function isCandidate({ lease, value }: Contender): boolean {
 }
 
 /** The place on the page of a lock with this name, and of a lease. */
-export function placeOfLock(name: string): string {
+export function pathOfLock(name: string): string {
   return `lock/${name}`;
 }
 

@@ -2,9 +2,9 @@
 
 import { useState } from "preact/hooks";
 import { Button, Link } from "../components/controls.tsx";
-import { useDeed } from "../components/dialog.tsx";
+import { useConfirmation } from "../components/dialog.tsx";
 import { Card, Detail, Find, Pager, pageStart } from "../components/lists.tsx";
-import { Empty, Notice, Trouble } from "../components/notice.tsx";
+import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText } from "../components/number-format.ts";
 import { isDenied, type Member } from "../member/api-client.ts";
 import { keyOfText, shownBytes, textOfKey } from "../member/bytes.ts";
@@ -12,7 +12,7 @@ import { useLive } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { type Contender, type Lease, readContenders, readLease } from "./lease-calls.ts";
 import { KeyLink, KeyLinks, RevokeLease, TimeLeft } from "./leases.tsx";
-import { isCandidate, LockFinder, lockNameOf, placeOfLock } from "./lock-finder.ts";
+import { isCandidate, LockFinder, lockNameOf, pathOfLock } from "./lock-finder.ts";
 
 const LIST_EVERY_MS = 2000;
 const PAGE_SIZE = 12;
@@ -85,7 +85,7 @@ export function LockList({ ids, round }: LockListProps) {
             {locks.map(({ name, lock }) => (
               <tr key={name}>
                 <td>
-                  <Link class="mono" to={hrefOf("leases", placeOfLock(name))} text={name} />
+                  <Link class="mono" to={hrefOf("leases", pathOfLock(name))} text={name} />
                 </td>
                 <td class="wide">
                   {lock === null ? (
@@ -117,7 +117,7 @@ export function LockList({ ids, round }: LockListProps) {
 function FindLock() {
   const open = (typed: string): void => {
     const name = textOfKey(keyOfText(typed)).replace(/(?<=.)\/$/, "");
-    goTo("leases", placeOfLock(name));
+    goTo("leases", pathOfLock(name));
   };
   return <Find label="Name of a lock or an election" hint="Name" onFind={open} />;
 }
@@ -136,7 +136,7 @@ export function LockView({ name, text }: LockViewProps) {
   const { value, error, refresh } = useLive((member, signal) => readLock(member, name, SHOWN, signal), EVERY_MS, [
     text,
   ]);
-  const revocation = useDeed<string>(refresh);
+  const revocation = useConfirmation<string>(refresh);
   const [holder, ...waiting] = value?.contenders ?? [];
   const isElection = holder !== undefined && isCandidate(holder.contender);
   const lasting = value?.contenders.findIndex(({ contender }) => contender.lease === null) ?? -1;
@@ -153,7 +153,7 @@ export function LockView({ name, text }: LockViewProps) {
           You may not read the keys below {`\u2068${text}/\u2069`}, so who has it is hidden from you.
         </Notice>
       ) : (
-        <Trouble error={error} />
+        <ErrorNotice error={error} />
       )}
       {value !== undefined && holder === undefined && (
         <section class="card">

@@ -1,6 +1,6 @@
 /** Shows what the member that serves this page has to do, and how long it takes. */
 import "./load.css";
-import { Trouble } from "../components/notice.tsx";
+import { ErrorNotice } from "../components/notice.tsx";
 import { countText, sizeText } from "../components/number-format.ts";
 import { useLive, usePage } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
@@ -78,7 +78,7 @@ export function LoadPage(_: PageProps) {
         <h1 class="tight">Load</h1>
         <p class="faint">What this member has done in the last five minutes, as long as you have looked.</p>
       </header>
-      <Trouble error={error} />
+      <ErrorNotice error={error} />
       <div class="grid">
         {CHARTS.map((chart) => (
           <Chart key={chart.title} {...chart} samples={value} />

@@ -33,7 +33,7 @@ test("a member alone is asked until the cluster gives a sign, or has made a chan
   const member = new Member();
   const asked: string[] = [];
   const read = (): Promise<string> =>
-    member.readAnyway(async (isSerializable) => {
+    member.readWithFallback(async (isSerializable) => {
       asked.push(isSerializable ? "member" : "cluster");
       if (!isSerializable && !doesAnswer) throw new CallError(503, 14, "no leader");
       return "a value";
@@ -46,17 +46,17 @@ test("a member alone is asked until the cluster gives a sign, or has made a chan
   assert.equal(await read(), "a value");
   await secondPasses();
   await read();
-  assert.deepEqual([asked.splice(0), member.areReadsOld.value], [["cluster", "member", "member"], true]);
+  assert.deepEqual([asked.splice(0), member.areReadsStale.value], [["cluster", "member", "member"], true]);
   doesAnswer = true;
   await secondPasses();
   await read();
-  assert.deepEqual([asked.splice(0), member.areReadsOld.value], [["cluster"], false]);
+  assert.deepEqual([asked.splice(0), member.areReadsStale.value], [["cluster"], false]);
 
   doesAnswer = false;
   await read();
   doesAnswer = true;
   await member.write("/v3/kv/put", {});
-  assert.equal(member.areReadsOld.value, false, "changes do not have to wait");
+  assert.equal(member.areReadsStale.value, false, "changes do not have to wait");
   await secondPasses();
   assert.equal(fetched.mock.callCount(), 3, "nobody looks for it any more");
 });
@@ -76,12 +76,12 @@ test("an answer that takes long is waited for as long as the cluster gives a sig
     });
   };
   const outcome = async (): Promise<unknown> => {
-    const answer = member.readAnyway(slow);
+    const answer = member.readWithFallback(slow);
     for (const ms of [2000, 3000]) {
       context.mock.timers.tick(ms);
       await new Promise(setImmediate);
     }
-    return [await answer, member.areReadsOld.value, asked.splice(0)];
+    return [await answer, member.areReadsStale.value, asked.splice(0)];
   };
   assert.deepEqual(await outcome(), ["new", false, ["cluster"]]);
   status = 503;

@@ -13,7 +13,7 @@ export interface Session {
   readonly token: string;
 }
 
-export interface LogInState {
+export interface LoginState {
   /** null: nobody is logged in. */
   readonly session: Session | null;
   /** The user is being asked to log in. */
@@ -32,13 +32,13 @@ type Ask<Answer> = (isSerializable: boolean, signal: AbortSignal | undefined) =>
 /** From here on the page says that it waits, instead of just "Loading…". All answers take long while there is no leader. */
 const LONG_WAIT_MS = 2500;
 /** Without a sign of the cluster for so long, the member alone is asked. */
-const PATIENCE_MS = 2000;
-const LOOK_EVERY_MS = 1000;
+const PROBE_TIMEOUT_MS = 2000;
+const POLL_EVERY_MS = 1000;
 /** Takes a leader and an answer of the cluster, but no user. Without a leader it fails at once. */
-const SIGN_PATH = "/health?exclude=NOSPACE&exclude=CORRUPT";
+const HEALTH_PATH = "/health?exclude=NOSPACE&exclude=CORRUPT";
 
 export class Member {
-  readonly logIns: PageState<LogInState> = new PageState<LogInState>({
+  readonly logIns: PageState<LoginState> = new PageState<LoginState>({
     session: null,
     isAsked: false,
     lastUser: null,
@@ -46,11 +46,11 @@ export class Member {
   });
   /** How many answers have taken long and have not come yet. */
   readonly longWaits: PageState<number> = new PageState(0);
-  /** Whether the last answer of {@link readAnyway} was this member's alone. */
-  readonly areReadsOld: PageState<boolean> = new PageState(false);
-  /** {@link readAnyway} asks this member alone. */
-  #isAlone = false;
-  #isLooking = false;
+  /** Whether the last answer of {@link readWithFallback} was this member's alone. */
+  readonly areReadsStale: PageState<boolean> = new PageState(false);
+  /** {@link readWithFallback} asks this member alone. */
+  #isLocalOnly = false;
+  #isPolling = false;
 
   logIn(session: Session): void {
     this.#change({ session, lastUser: session.user, isAsked: false, isAuthenticationOn: true });
@@ -69,7 +69,7 @@ export class Member {
     if (isOn !== this.logIns.value.isAuthenticationOn) this.#change({ isAuthenticationOn: isOn });
   }
 
-  #change(changes: Partial<LogInState>): void {
+  #change(changes: Partial<LoginState>): void {
     this.logIns.set({ ...this.logIns.value, ...changes });
   }
 
@@ -133,7 +133,7 @@ export class Member {
     const refusal = new CallError(response.status, answer.code ?? 2, FROM_LEARNER.test(said) ? NOT_HERE : said);
     // The answer to an older call may come after a new log-in.
     const isOurs = session?.token === this.logIns.value.session?.token;
-    if (hasLogInEnded(refusal) && isOurs) this.#change({ session: null, isAsked: true });
+    if (hasLoginExpired(refusal) && isOurs) this.#change({ session: null, isAsked: true });
     if (said === NO_USER) this.noteAuthentication(true);
     throw refusal;
   }
@@ -145,52 +145,52 @@ export class Member {
    *     ask the cluster ──2 s without a sign of it──▶ ask this member alone
    *                   a second later, again and again: ask for a sign ──it comes, or a change was made──▶ ask the cluster …
    */
-  async readAnyway<Answer>(ask: Ask<Answer>, signal?: AbortSignal): Promise<Answer> {
-    if (!this.#isAlone) {
-      const patience = new AbortController();
+  async readWithFallback<Answer>(ask: Ask<Answer>, signal?: AbortSignal): Promise<Answer> {
+    if (!this.#isLocalOnly) {
+      const timeout = new AbortController();
       // A search or a slow line may take its time, as long as there is a cluster that can answer.
       const timer = setTimeout(async () => {
-        if (!(await this.#hasSign())) patience.abort();
-      }, PATIENCE_MS);
+        if (!(await this.#isClusterHealthy())) timeout.abort();
+      }, PROBE_TIMEOUT_MS);
       try {
-        const answer = await ask(false, AbortSignal.any([patience.signal, ...(signal === undefined ? [] : [signal])]));
-        this.areReadsOld.set(false);
+        const answer = await ask(false, AbortSignal.any([timeout.signal, ...(signal === undefined ? [] : [signal])]));
+        this.areReadsStale.set(false);
         return answer;
       } catch (error) {
-        if (signal?.aborted === true || !(patience.signal.aborted || isUnanswered(error as Error))) throw error;
+        if (signal?.aborted === true || !(timeout.signal.aborted || isUnanswered(error as Error))) throw error;
       } finally {
         clearTimeout(timer);
       }
     }
     const answer = await ask(true, signal);
-    this.areReadsOld.set(true);
-    this.#isAlone = true;
-    if (!this.#isLooking) void this.#lookForCluster();
+    this.areReadsStale.set(true);
+    this.#isLocalOnly = true;
+    if (!this.#isPolling) void this.#pollCluster();
     return answer;
   }
 
-  /** A call that only the cluster can answer, so that {@link readAnyway} asks the cluster again. */
+  /** A call that only the cluster can answer, so that {@link readWithFallback} asks the cluster again. */
   async write<Answer>(path: string, request: Request, signal?: AbortSignal): Promise<Answer> {
     const answer = await this.call<Answer>(path, request, signal);
-    this.#isAlone = false;
-    this.areReadsOld.set(false);
+    this.#isLocalOnly = false;
+    this.areReadsStale.set(false);
     return answer;
   }
 
-  async #lookForCluster(): Promise<void> {
-    this.#isLooking = true;
-    while (this.#isAlone) {
-      await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+  async #pollCluster(): Promise<void> {
+    this.#isPolling = true;
+    while (this.#isLocalOnly) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_EVERY_MS));
       // Nobody is asked while nobody looks.
-      if (!this.#isAlone || document.hidden) continue;
-      if (await this.#hasSign()) this.#isAlone = false;
+      if (!this.#isLocalOnly || document.hidden) continue;
+      if (await this.#isClusterHealthy()) this.#isLocalOnly = false;
     }
-    this.#isLooking = false;
+    this.#isPolling = false;
   }
 
   /** Whether the cluster answers. */
-  #hasSign(): Promise<boolean> {
-    return this.ask(SIGN_PATH, null, AbortSignal.timeout(PATIENCE_MS)).then(
+  #isClusterHealthy(): Promise<boolean> {
+    return this.ask(HEALTH_PATH, null, AbortSignal.timeout(PROBE_TIMEOUT_MS)).then(
       () => true,
       () => false,
     );
@@ -261,7 +261,7 @@ export function isUnanswered(error: Error | null): boolean {
 }
 
 /** The member did not accept the token, so the user is being asked to log in again. */
-export function hasLogInEnded(error: Error): boolean {
+export function hasLoginExpired(error: Error): boolean {
   return error instanceof CallError && (error.status === 401 || error.message === OLD_TOKEN);
 }
 

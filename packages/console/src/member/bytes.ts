@@ -97,7 +97,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 }
 
 /** The first key behind `key`. */
-export function keyBehind(key: Uint8Array): Uint8Array {
+export function keyAfter(key: Uint8Array): Uint8Array {
   return joined([key, new Uint8Array(1)]);
 }
 

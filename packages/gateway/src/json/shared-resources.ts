@@ -1,7 +1,7 @@
 /** The memory limits and schedulers that all JSON API calls of one member share. */
 
 import type { Timers } from "@quorate/platform";
-import type { ReadingTurns } from "@quorate/rpc";
+import type { ReadScheduler } from "@quorate/rpc";
 import { BodyMemoryLimiter } from "../body-buffers.ts";
 import { type GatewayContext, turnsOf } from "../context.ts";
 
@@ -9,7 +9,7 @@ const MIB = 1024 * 1024;
 
 export class SharedResources {
   readonly context: GatewayContext;
-  readonly turns: ReadingTurns;
+  readonly turns: ReadScheduler;
   readonly drainPoller: DrainPoller;
   /** The maximum size of one message as JSON. Base64 and field names make the JSON larger than the protobuf message. */
   readonly maxTextBytes: number;

@@ -4,7 +4,7 @@
  */
 
 import { Reader, WireType } from "@quorate/protobuf";
-import type { HeaderFields, HttpExchange, ReadingTurns, Reader as TurnReader } from "@quorate/rpc";
+import type { HeaderFields, HttpExchange, ReadScheduler, Reader as TurnReader } from "@quorate/rpc";
 import type { GatewayContext, RunningCall, Services } from "../context.ts";
 import { boundedOrigin, isBounded } from "./bounded-staleness.ts";
 import { respondWithFailure, respondWithProblem } from "./error-responses.ts";
@@ -13,7 +13,7 @@ import { type KeyRequest, spanBelow } from "./key-request.ts";
 
 /** The dependencies of the list, history, watch and wait handlers. */
 export interface ViewContext extends GatewayContext {
-  readonly turns: ReadingTurns;
+  readonly turns: ReadScheduler;
 }
 
 interface RevisionCheck {
@@ -80,7 +80,7 @@ type TakeElements = (elements: readonly Buffer[], isEnd: boolean) => boolean;
  *                                          └─▶ false: next batch after `resume`
  */
 export class ElementBatcher implements TurnReader {
-  readonly #turns: ReadingTurns;
+  readonly #turns: ReadScheduler;
   readonly #take: TakeElements;
   #call: RunningCall | null = null;
   #elements: readonly Buffer[] = [];
@@ -89,7 +89,7 @@ export class ElementBatcher implements TurnReader {
   /** True if the consumer has paused delivery. */
   #isBlocked = false;
 
-  constructor(turns: ReadingTurns, take: TakeElements) {
+  constructor(turns: ReadScheduler, take: TakeElements) {
     this.#turns = turns;
     this.#take = take;
   }

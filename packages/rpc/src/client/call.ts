@@ -30,7 +30,7 @@ export interface ClientStreamHandler {
 }
 
 /** What a call needs from its client. */
-interface CallHome {
+interface CallCallbacks {
   /** The call has ended. */
   callEnded(call: ClientCall): void;
   /** Repeats a call that the server has not seen. False if that is not possible now. */
@@ -45,7 +45,7 @@ export class ClientCall implements Timed {
   deadlineAfter: Timed | null = null;
   /** The answer's headers, by lower-case name; null until they have come. */
   headers: ReadonlyMap<string, string> | null = null;
-  readonly #home: CallHome;
+  readonly #callbacks: CallCallbacks;
   readonly #handler: ClientStreamHandler | null;
   readonly #done: UnaryDone | null;
   readonly #message: Uint8Array | null;
@@ -59,14 +59,14 @@ export class ClientCall implements Timed {
   #response: Buffer | null = null;
 
   constructor(
-    home: CallHome,
+    callbacks: CallCallbacks,
     head: RequestHead,
     deadlineMs: number,
     message: Uint8Array | null,
     done: UnaryDone | null,
     handler: ClientStreamHandler | null,
   ) {
-    this.#home = home;
+    this.#callbacks = callbacks;
     this.head = head;
     this.deadlineMs = deadlineMs;
     this.#message = message;
@@ -161,7 +161,7 @@ export class ClientCall implements Timed {
     if (this.#message !== null && !this.#hasRetried && !this.#isEnded) {
       this.#hasRetried = true;
       this.#response = null;
-      if (this.#home.retry(this)) return;
+      if (this.#callbacks.retry(this)) return;
     }
     this.finish(unseen(error));
   }
@@ -172,7 +172,7 @@ export class ClientCall implements Timed {
     this.#isEnded = true;
     this.#stream = null;
     this.#early = null;
-    this.#home.callEnded(this);
+    this.#callbacks.callEnded(this);
     if (this.#handler !== null) this.#handler.ended(this, error);
     else if (error !== null) this.#done!(error, null);
     else if (this.#response !== null) this.#done!(null, this.#response);
@@ -193,9 +193,9 @@ export class ClientCall implements Timed {
 /** What a call's stream uses of its connection. */
 interface CallConnection extends Connection {
   /** Why the connection ends, for the errors of its calls. */
-  readonly goodbye: string;
+  readonly closeMessage: string;
   /** There never was a connection: its socket was broken from the start. */
-  readonly isStillborn: boolean;
+  readonly neverConnected: boolean;
 }
 
 /** The HTTP/2 stream of a running call. */
@@ -287,7 +287,7 @@ export class ClientStream extends GrpcStream {
     }
   }
 
-  protected override messageRefused(code: StatusCode, text: string): void {
+  protected override messageRejected(code: StatusCode, text: string): void {
     this.#fail(code, text, ErrorCode.Cancel);
   }
 
@@ -299,7 +299,7 @@ export class ClientStream extends GrpcStream {
   aborted(reason: AbortReason, code: number): void {
     this.dropPartial();
     if (reason === "connection") {
-      const { goodbye, isStillborn } = this.connection;
+      const { closeMessage: goodbye, neverConnected: isStillborn } = this.connection;
       const error = new RpcError(StatusCode.Unavailable, goodbye);
       this.#call.finish(isStillborn ? unseen(error) : error);
     } else {
@@ -313,7 +313,7 @@ export class ClientStream extends GrpcStream {
   /** According to its GOAWAY the server has not seen this stream. */
   unseen(): void {
     this.connection.forgetStream(this);
-    this.#call.unseen(new RpcError(StatusCode.Unavailable, this.connection.goodbye));
+    this.#call.unseen(new RpcError(StatusCode.Unavailable, this.connection.closeMessage));
   }
 
   queueDrained(): void {
@@ -326,7 +326,7 @@ export class ClientStream extends GrpcStream {
     if (this.isLocalClosed) this.connection.forgetStream(this);
     else this.connection.resetStream(this, ErrorCode.Cancel);
     const code = trailers.grpcStatus;
-    if (this.isMessageTorn) {
+    if (this.hasPartialMessage) {
       this.dropPartial();
       this.#call.finish(new RpcError(StatusCode.Internal, "unexpected EOF"));
     } else if (code === StatusCode.Ok) this.#call.finish(null);

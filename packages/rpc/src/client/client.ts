@@ -114,7 +114,7 @@ export class RpcClient {
   close(): void {
     this.#isClosed = true;
     for (const connection of [...this.#connections.members]) {
-      (connection as ClientConnection).goodbye = "client closed";
+      (connection as ClientConnection).closeMessage = "client closed";
       connection.close("local");
     }
     this.#failWaiting("client closed");
@@ -130,28 +130,28 @@ export class RpcClient {
   ): ClientCall {
     const head = this.#heads.of(path, options.metadata);
     const deadlineMs = options.deadlineMs ?? Number.POSITIVE_INFINITY;
-    const call = new ClientCall(this.#home, head, deadlineMs, message, done, handler);
-    if (this.#isClosed) return this.#refuse(call, new RpcError(StatusCode.Unavailable, "client closed"));
+    const call = new ClientCall(this.#callbacks, head, deadlineMs, message, done, handler);
+    if (this.#isClosed) return this.#reject(call, new RpcError(StatusCode.Unavailable, "client closed"));
     const { maxPendingCalls } = this.#limits;
     if (this.#waiting.size >= maxPendingCalls) {
       const text = `more than ${maxPendingCalls} calls are waiting`;
-      return this.#refuse(call, new RpcError(StatusCode.ResourceExhausted, text));
+      return this.#reject(call, new RpcError(StatusCode.ResourceExhausted, text));
     }
     if (deadlineMs !== Number.POSITIVE_INFINITY) this.#deadlines.add(call);
     // Calls that find others waiting stand in line.
-    if (this.#waiting.size > 0 || this.#isDispatching || !this.#connection().hasRoom) {
+    if (this.#waiting.size > 0 || this.#isDispatching || !this.#connection().hasCapacity) {
       this.#waiting.add(call);
       this.#dispatch();
     } else this.#open(call);
     return call;
   }
 
-  #refuse(call: ClientCall, error: RpcError): ClientCall {
+  #reject(call: ClientCall, error: RpcError): ClientCall {
     this.#options.timers.nextTurn(() => call.finish(unseen(error)));
     return call;
   }
 
-  readonly #home = {
+  readonly #callbacks = {
     callEnded: (call: ClientCall): void => {
       if (this.#waiting.size > 0) this.#waiting.delete(call);
       this.#deadlines.remove(call);
@@ -170,7 +170,7 @@ export class RpcClient {
     if (this.#isDispatching || this.#isClosed) return;
     this.#isDispatching = true;
     for (const call of this.#waiting) {
-      if (!this.#connection().hasRoom) break;
+      if (!this.#connection().hasCapacity) break;
       this.#waiting.delete(call);
       this.#open(call);
     }
@@ -198,7 +198,7 @@ export class RpcClient {
     if (this.#waiting.size === 0 || this.#isClosed) return;
     // Calls that only waited for a stream try the next connection, unless the server could not be reached at all.
     if (connection.isEstablished) this.#options.timers.nextTurn(() => this.#dispatch());
-    else this.#failWaiting(connection.goodbye);
+    else this.#failWaiting(connection.closeMessage);
   }
 
   #failWaiting(text: string): void {
@@ -215,26 +215,26 @@ interface ClientContext extends ConnectionOwner {
 }
 
 /** How many streams are opened before the server's SETTINGS say how many may be. */
-const CAUTIOUS_STREAMS = 100;
+const INITIAL_MAX_STREAMS = 100;
 
 /** The client's end of an HTTP/2 connection: it opens streams for calls, encodes their headers, and reads those of answers. */
 export class ClientConnection extends Connection {
   /** Why the connection ends, for the errors of its calls. */
-  goodbye = "connection closed";
+  closeMessage = "connection closed";
   /** The server has sent its SETTINGS, so that later errors are not failures to connect. */
   isEstablished = false;
-  readonly isStillborn: boolean;
+  readonly neverConnected: boolean;
   protected readonly isServer = false;
   readonly #context: ClientContext;
   readonly #encoder: HpackEncoder = new HpackEncoder();
   readonly #heads: ResponseHeadReader;
   #nextStreamId = 1;
-  #maxStreams = CAUTIOUS_STREAMS;
+  #maxStreams = INITIAL_MAX_STREAMS;
 
   constructor(socket: Duplex, context: ClientContext, limits: RpcLimits) {
     super(socket, context, limits);
     this.#context = context;
-    this.isStillborn = socket.destroyed;
+    this.neverConnected = socket.destroyed;
     this.#heads = new ResponseHeadReader(this.decoder, limits);
     this.output.append(clientPreface, 0, clientPreface.length);
     const settings: [number, number][] = [
@@ -248,7 +248,7 @@ export class ClientConnection extends Connection {
   }
 
   /** Whether a stream can be opened now. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.isDraining && this.streams.size < this.#maxStreams;
   }
 
@@ -307,7 +307,7 @@ export class ClientConnection extends Connection {
 
   protected goAwayReceived(lastStreamId: number, code: number, debugText: string): void {
     this.isDraining = true;
-    this.goodbye = `server sent GOAWAY, code ${code}${debugText === "" ? "" : `: ${debugText}`}`;
+    this.closeMessage = `server sent GOAWAY, code ${code}${debugText === "" ? "" : `: ${debugText}`}`;
     for (const stream of this.streams.all()) {
       if (stream.id > lastStreamId) (stream as ClientStream).unseen();
     }
@@ -324,13 +324,13 @@ export class ClientConnection extends Connection {
     if (!this.isEstablished) {
       this.isEstablished = true;
       // SETTINGS without a limit of streams mean that there is none.
-      if (this.#maxStreams === CAUTIOUS_STREAMS) this.#maxStreams = Number.POSITIVE_INFINITY;
+      if (this.#maxStreams === INITIAL_MAX_STREAMS) this.#maxStreams = Number.POSITIVE_INFINITY;
     }
     this.#context.capacityChanged(this);
   }
 
   protected override abortStreams(): void {
-    if (this.socketError !== null) this.goodbye = this.socketError.message;
+    if (this.socketError !== null) this.closeMessage = this.socketError.message;
     super.abortStreams();
   }
 }

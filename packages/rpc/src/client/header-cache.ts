@@ -4,7 +4,7 @@
  */
 import { encodeValue, formatTimeout, type Metadata } from "../grpc/headers.ts";
 import { decodeStatusMessage, StatusCode } from "../grpc/status.ts";
-import { type FieldSink, type HpackDecoder, Scratch, SeenBlocks } from "../hpack/decoder.ts";
+import { BlockCache, type FieldSink, type HpackDecoder, Scratch } from "../hpack/decoder.ts";
 import type { EncodableField, HpackEncoder } from "../hpack/encoder.ts";
 import { FieldKind, type HeaderField } from "../hpack/header-field.ts";
 import type { RpcLimits } from "../limits.ts";
@@ -177,7 +177,7 @@ export class ResponseHeadReader {
   begun: ResponseHead;
   readonly #decoder: HpackDecoder;
   readonly #limits: RpcLimits;
-  readonly #seen: SeenBlocks<ResponseHead> = new SeenBlocks(SEEN_BLOCKS, SEEN_BLOCK_BYTES);
+  readonly #seen: BlockCache<ResponseHead> = new BlockCache(SEEN_BLOCKS, SEEN_BLOCK_BYTES);
 
   constructor(decoder: HpackDecoder, limits: RpcLimits) {
     this.#decoder = decoder;

@@ -127,17 +127,17 @@ const word: HttpHandler = (exchange) => {
 };
 
 function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): string {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const hooks = new CountingObserver();
   const server = new RpcServer({
     methods: testMethods(),
     plainHandler: word,
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     hooks,
     limits: { maxConcurrentStreams: STREAMS_MAX },
   });
-  const peer = new WirePeer(server, world, false);
+  const peer = new WirePeer(server, platform, false);
   if (isGreeted) {
     peer.send(clientPreface, settings());
     peer.frames();
@@ -147,10 +147,10 @@ function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): st
     else peer.send(bytes);
   }
   const said = transcript(peer.frames());
-  world.pass(2000);
+  platform.pass(2000);
   if (said.includes("goaway")) assert.ok(peer.socket.isEnded, "the connection is closed");
   peer.socket.destroy();
-  world.pass(2000);
+  platform.pass(2000);
   assert.equal(server.connectionCount + server.streamCount, 0);
   assert.equal(peer.connection.heldBytes, 0);
   assert.equal(hooks.started, hooks.ended.length, "every call that began has ended");

@@ -9,23 +9,23 @@ class Waiting implements Timed {
   deadlineAfter: Timed | null = null;
   firedMs = -1;
   deadlineMs: number;
-  readonly #world: ManualPlatform;
+  readonly #platform: ManualPlatform;
   readonly #then: () => void;
-  constructor(world: ManualPlatform, deadlineMs: number, then: () => void = () => {}) {
-    this.#world = world;
+  constructor(platform: ManualPlatform, deadlineMs: number, then: () => void = () => {}) {
+    this.#platform = platform;
     this.deadlineMs = deadlineMs;
     this.#then = then;
   }
   deadlinePassed(): void {
     assert.equal(this.firedMs, -1, "only once");
-    this.firedMs = this.#world.monotonicMs();
+    this.firedMs = this.#platform.monotonicMs();
     this.#then();
   }
 }
 
 test("every deadline fires once, not early, and at most two slots late", () => {
-  const world = new ManualPlatform();
-  const deadlines = new Deadlines(world, world);
+  const platform = new ManualPlatform();
+  const deadlines = new Deadlines(platform, platform);
   let seed = 12;
   const random = (below: number) => {
     seed = (Math.imul(seed, 1103515245) + 12345) >>> 0;
@@ -38,16 +38,16 @@ test("every deadline fires once, not early, and at most two slots late", () => {
     if (roll < 7) {
       // Near, far beyond the wheel's reach, and already over.
       const ahead = roll < 4 ? random(300) : roll < 6 ? random(60_000) : -random(50);
-      const one = new Waiting(world, world.monotonicMs() + ahead);
+      const one = new Waiting(platform, platform.monotonicMs() + ahead);
       waiting.push(one);
       deadlines.add(one);
     } else if (roll < 8.5 && waiting.length > 0) {
       const one = waiting[Math.floor(random(waiting.length))]!;
       if (one.firedMs < 0) removed.add(one);
       deadlines.remove(one);
-    } else world.pass(random(60));
+    } else platform.pass(random(60));
   }
-  world.pass(70_000);
+  platform.pass(70_000);
   for (const one of waiting) {
     if (removed.has(one)) assert.equal(one.firedMs, -1);
     else {
@@ -55,48 +55,48 @@ test("every deadline fires once, not early, and at most two slots late", () => {
     }
   }
   assert.equal(deadlines.count, 0);
-  assert.equal(world.timerCount, 0, "no timer without a deadline");
+  assert.equal(platform.timerCount, 0, "no timer without a deadline");
 });
 
 test("a deadline is at most two slots late when the clock runs evenly", () => {
-  const world = new ManualPlatform();
-  const deadlines = new Deadlines(world, world);
-  const waiting = Array.from({ length: 500 }, (_, i) => new Waiting(world, world.monotonicMs() + i * 37.3 + 0.1));
+  const platform = new ManualPlatform();
+  const deadlines = new Deadlines(platform, platform);
+  const waiting = Array.from({ length: 500 }, (_, i) => new Waiting(platform, platform.monotonicMs() + i * 37.3 + 0.1));
   for (const one of waiting) deadlines.add(one);
-  world.pass(25_000);
+  platform.pass(25_000);
   for (const one of waiting) assert.ok(one.firedMs - one.deadlineMs <= 16, `${one.firedMs - one.deadlineMs}`);
 });
 
 test("a deadline may remove its neighbours, add others, and survive a long pause of the process", () => {
-  const world = new ManualPlatform();
-  const deadlines = new Deadlines(world, world);
-  const at = world.monotonicMs() + 100;
-  const b = new Waiting(world, at);
-  const late = new Waiting(world, at + 5);
-  const a = new Waiting(world, at, () => {
+  const platform = new ManualPlatform();
+  const deadlines = new Deadlines(platform, platform);
+  const at = platform.monotonicMs() + 100;
+  const b = new Waiting(platform, at);
+  const late = new Waiting(platform, at + 5);
+  const a = new Waiting(platform, at, () => {
     deadlines.remove(b);
     deadlines.add(late);
   });
-  const c = new Waiting(world, at);
+  const c = new Waiting(platform, at);
   for (const one of [a, b, c]) deadlines.add(one);
-  world.pass(100_000);
+  platform.pass(100_000);
   assert.ok(a.firedMs > 0 && c.firedMs > 0 && late.firedMs > 0);
   assert.equal(b.firedMs, -1);
   assert.equal(deadlines.count, 0);
 });
 
 test("very many deadlines that pass together are told in slices", () => {
-  const world = new ManualPlatform();
-  const deadlines = new Deadlines(world, world);
-  const at = world.monotonicMs() + 100;
+  const platform = new ManualPlatform();
+  const deadlines = new Deadlines(platform, platform);
+  const at = platform.monotonicMs() + 100;
   let told = 0;
   let inThisTurn = 0;
   let mostInOneTurn = 0;
   for (let i = 0; i < 5000; i++) {
     deadlines.add(
-      new Waiting(world, at, () => {
+      new Waiting(platform, at, () => {
         if (inThisTurn === 0) {
-          world.nextTurn(() => {
+          platform.nextTurn(() => {
             inThisTurn = 0;
           });
         }
@@ -105,8 +105,8 @@ test("very many deadlines that pass together are told in slices", () => {
       }),
     );
   }
-  world.pass(200);
+  platform.pass(200);
   assert.deepEqual([told, mostInOneTurn], [5000, 1000]);
   assert.equal(deadlines.count, 0);
-  assert.equal(world.timerCount, 0);
+  assert.equal(platform.timerCount, 0);
 });

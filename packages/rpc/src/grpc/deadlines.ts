@@ -28,9 +28,9 @@ const SLOT_COUNT = 1024;
 /** The list of calls whose deadline has passed and that were not told yet. */
 const DUE_SLOT: number = SLOT_COUNT;
 /** The most calls told in one turn. What each costs depends on its service, so the time is limited as well. */
-const TOLD_PER_TURN = 1000;
-const TOLD_PER_LOOK = 50;
-const TELLING_MS_PER_TURN = 10;
+const EXPIRIES_PER_TURN = 1000;
+const EXPIRIES_PER_CLOCK_CHECK = 50;
+const EXPIRY_MS_PER_TURN = 10;
 
 export class Deadlines {
   /** How many calls are being watched. */
@@ -42,7 +42,7 @@ export class Deadlines {
   #timerTick = 0;
   /** All slots up to this tick were looked at. */
   #doneTick: number;
-  #isTelling = false;
+  #isExpiring = false;
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
@@ -86,7 +86,7 @@ export class Deadlines {
   stop(): void {
     if (this.#timer !== null) this.#timer.cancel();
     this.#timer = null;
-    this.#isTelling = false;
+    this.#isExpiring = false;
   }
 
   #arm(tick: number): void {
@@ -104,9 +104,9 @@ export class Deadlines {
     let tick = Math.max(this.#doneTick + 1, nowTick - SLOT_COUNT + 1);
     this.#doneTick = Math.max(this.#doneTick, nowTick);
     for (; tick <= nowTick; tick++) this.#collect(tick % SLOT_COUNT, nowMs);
-    if (!this.#isTelling) {
-      this.#isTelling = true;
-      this.#tell();
+    if (!this.#isExpiring) {
+      this.#isExpiring = true;
+      this.#expireDue();
     }
     if (this.count > 0 && this.#timer === null) this.#armNext();
   };
@@ -125,20 +125,20 @@ export class Deadlines {
   }
 
   /** Tells calls one by one, always the first in the list, since a call that is told may remove others from it. */
-  readonly #tell = (): void => {
-    if (!this.#isTelling) return;
-    const untilMs = this.#clock.monotonicMs() + TELLING_MS_PER_TURN;
-    for (let told = 0; told < TOLD_PER_TURN; told++) {
-      if (told % TOLD_PER_LOOK === 0 && this.#clock.monotonicMs() >= untilMs) break;
+  readonly #expireDue = (): void => {
+    if (!this.#isExpiring) return;
+    const untilMs = this.#clock.monotonicMs() + EXPIRY_MS_PER_TURN;
+    for (let told = 0; told < EXPIRIES_PER_TURN; told++) {
+      if (told % EXPIRIES_PER_CLOCK_CHECK === 0 && this.#clock.monotonicMs() >= untilMs) break;
       const call = this.#slots[DUE_SLOT] ?? null;
       if (call === null) {
-        this.#isTelling = false;
+        this.#isExpiring = false;
         return;
       }
       this.remove(call);
       call.deadlinePassed();
     }
-    this.#timers.nextTurn(this.#tell);
+    this.#timers.nextTurn(this.#expireDue);
   };
 
   #armNext(): void {

@@ -21,7 +21,7 @@ import { StatusCode } from "./status.ts";
 export const MESSAGE_PREFIX_BYTES = 5;
 
 /** A message whose end has not arrived. */
-interface TornMessage {
+interface PartialMessage {
   /** Prefix and message, in [0, filled). */
   bytes: Buffer;
   filled: number;
@@ -33,7 +33,7 @@ export abstract class GrpcStream extends Stream {
   readonly connection: Connection;
   /** The peer's grpc-encoding. "" and "identity" stand for no compression. */
   protected peerEncoding = "";
-  #partial: TornMessage | null = null;
+  #partial: PartialMessage | null = null;
 
   constructor(connection: Connection, id: number, sendWindow: number, nowMs: number) {
     super(id, sendWindow, connection.limits.streamWindowBytes, nowMs);
@@ -43,10 +43,10 @@ export abstract class GrpcStream extends Stream {
   /** A message was received; borrowed until return. `isLast`: the peer has closed its half of the stream with it. */
   protected abstract message(buffer: Buffer, start: number, end: number, isLast: boolean): void;
   /** The peer has sent a message that can not be accepted. Must end the call. */
-  protected abstract messageRefused(code: StatusCode, text: string): void;
+  protected abstract messageRejected(code: StatusCode, text: string): void;
 
   /** Whether a message has begun and not ended. */
-  protected get isMessageTorn(): boolean {
+  protected get hasPartialMessage(): boolean {
     return this.#partial !== null;
   }
   protected dropPartial(): void {
@@ -63,7 +63,7 @@ export abstract class GrpcStream extends Stream {
   receive(buffer: Buffer, start: number, end: number): void {
     let at = start;
     if (this.#partial !== null) {
-      at = this.#gather(this.#partial, buffer, at, end);
+      at = this.#appendToPartial(this.#partial, buffer, at, end);
     }
     while (at < end && !this.isGone) {
       const left = end - at;
@@ -88,20 +88,20 @@ export abstract class GrpcStream extends Stream {
     const flag = buffer[at]!;
     const length = buffer[at + 1]! * 0x100_0000 + ((buffer[at + 2]! << 16) | (buffer[at + 3]! << 8) | buffer[at + 4]!);
     if (flag > 1) {
-      this.#refuse(StatusCode.Internal, `grpc: received unexpected payload format ${flag}`);
+      this.#reject(StatusCode.Internal, `grpc: received unexpected payload format ${flag}`);
       return -1;
     }
     const limit = this.connection.limits.maxMessageBytes;
     if (length > limit) {
-      this.#refuse(StatusCode.ResourceExhausted, `grpc: received message larger than max (${length} vs. ${limit})`);
+      this.#reject(StatusCode.ResourceExhausted, `grpc: received message larger than max (${length} vs. ${limit})`);
       return -1;
     }
     return length;
   }
 
-  #refuse(code: StatusCode, text: string): void {
+  #reject(code: StatusCode, text: string): void {
     this.dropPartial();
-    this.messageRefused(code, text);
+    this.messageRejected(code, text);
   }
 
   #deliver(buffer: Buffer, start: number, end: number, endsFrame: boolean): void {
@@ -111,12 +111,12 @@ export abstract class GrpcStream extends Stream {
       return;
     }
     if (this.peerEncoding === "" || this.peerEncoding === "identity") {
-      this.#refuse(StatusCode.Internal, "grpc: compressed flag set with identity or empty encoding");
+      this.#reject(StatusCode.Internal, "grpc: compressed flag set with identity or empty encoding");
       return;
     }
     if (this.peerEncoding !== "gzip") {
       const encoding = quoted(this.peerEncoding);
-      this.#refuse(StatusCode.Unimplemented, `grpc: Decompressor is not installed for grpc-encoding ${encoding}`);
+      this.#reject(StatusCode.Unimplemented, `grpc: Decompressor is not installed for grpc-encoding ${encoding}`);
       return;
     }
     const limit = this.connection.limits.maxMessageBytes;
@@ -125,11 +125,11 @@ export abstract class GrpcStream extends Stream {
       inflated = gunzip(buffer.subarray(start + MESSAGE_PREFIX_BYTES, end), Math.max(1, limit));
     } catch (error) {
       if (error instanceof RangeError) {
-        this.#refuse(
+        this.#reject(
           StatusCode.ResourceExhausted,
           `grpc: received message after decompression larger than max ${limit}`,
         );
-      } else this.#refuse(StatusCode.Internal, "grpc: failed to decompress the received message");
+      } else this.#reject(StatusCode.Internal, "grpc: failed to decompress the received message");
       return;
     }
     this.message(inflated, 0, inflated.length, isLast);
@@ -139,7 +139,7 @@ export abstract class GrpcStream extends Stream {
   #keep(buffer: Buffer, start: number, end: number, whole: number): void {
     const filled = end - start;
     const size = Math.min(Math.max(whole, MESSAGE_PREFIX_BYTES), Math.max(filled * 2, FIRST_PARTIAL_BYTES));
-    const bytes = this.#room(Math.max(size, filled), 0);
+    const bytes = this.#allocate(Math.max(size, filled), 0);
     if (bytes === null) return;
     buffer.copy(bytes, 0, start, end);
     this.#partial = { bytes, filled, whole };
@@ -149,10 +149,10 @@ export abstract class GrpcStream extends Stream {
   /**
    * A buffer for a torn message, to replace one of `oldBytes`. If there is no memory for it, ends the call and returns null.
    */
-  #room(bytes: number, oldBytes: number): Buffer | null {
+  #allocate(bytes: number, oldBytes: number): Buffer | null {
     const { torn } = this.connection;
-    if (!torn.findsRoom(bytes - oldBytes)) {
-      this.#refuse(StatusCode.Unavailable, "grpc: too many messages are waiting for their end");
+    if (!torn.ensureCapacity(bytes - oldBytes)) {
+      this.#reject(StatusCode.Unavailable, "grpc: too many messages are waiting for their end");
       return null;
     }
     torn.change(bytes - oldBytes);
@@ -160,7 +160,7 @@ export abstract class GrpcStream extends Stream {
   }
 
   /** Adds the received bytes to a torn message. Returns where the next message begins. */
-  #gather(partial: TornMessage, buffer: Buffer, start: number, end: number): number {
+  #appendToPartial(partial: PartialMessage, buffer: Buffer, start: number, end: number): number {
     let at = start;
     if (partial.whole === 0) {
       const take = Math.min(MESSAGE_PREFIX_BYTES - partial.filled, end - at);
@@ -176,7 +176,7 @@ export abstract class GrpcStream extends Stream {
     const filled = partial.filled + take;
     if (filled > partial.bytes.length) {
       const size = Math.min(partial.whole, Math.max(filled, partial.bytes.length * 2));
-      const grown = this.#room(size, partial.bytes.length);
+      const grown = this.#allocate(size, partial.bytes.length);
       if (grown === null) return end;
       partial.bytes.copy(grown, 0, 0, partial.filled);
       partial.bytes = grown;

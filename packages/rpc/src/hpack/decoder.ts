@@ -121,7 +121,7 @@ export class HpackDecoder {
    * Takes in a literal field without decoding its value, which must be larger than the table. `buffer[start, end)` holds the
    * field up to the value's bytes. Returns the field with a placeholder for the value. Throws {@link HpackError}.
    */
-  passOver(buffer: Buffer, start: number, end: number): HeaderField {
+  skipValue(buffer: Buffer, start: number, end: number): HeaderField {
     const isForTable = buffer[start]! >= 0x40;
     const index = this.#integer(buffer, start, end, isForTable ? 0x3f : 0x0f);
     const named = index === 0 ? null : this.#lookup(index);
@@ -247,10 +247,10 @@ export class HpackDecoder {
  * Remembers the latest short blocks, and what their reader has made of them. A block means the same again if it has the same bytes, and
  * came with the same dynamic table and did not change it.
  */
-export class SeenBlocks<Head> {
+export class BlockCache<Head> {
   readonly #blocksMax: number;
   readonly #bytesMax: number;
-  readonly #seen: SeenBlock<Head>[] = [];
+  readonly #seen: CachedBlock<Head>[] = [];
   #next = 0;
 
   /** Remembers so many blocks, each of at most `bytesMax`. */
@@ -282,7 +282,7 @@ export class SeenBlocks<Head> {
   }
 }
 
-interface SeenBlock<Head> {
+interface CachedBlock<Head> {
   readonly bytes: Uint8Array;
   readonly length: number;
   readonly tableVersion: number;

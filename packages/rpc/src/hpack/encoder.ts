@@ -58,7 +58,7 @@ export class HpackEncoder {
 
   /**
    * Appends one whole block at `at` and returns the position after it. `into` must have room for 12 bytes plus, for
-   * each field, name + value + 12. Sensitive fields, such as tokens, are sent as "never indexed". Names in `PASSING` have a
+   * each field, name + value + 12. Sensitive fields, such as tokens, are sent as "never indexed". Names in `UNINDEXED_NAMES` have a
    * different value in each request, which would only push other fields out of the table.
    */
   encode(fields: readonly EncodableField[], into: Buffer, at: number): number {
@@ -82,7 +82,7 @@ export class HpackEncoder {
     if (field.sensitive === true) return writeLiteral(into, at, field.name, field.value, 0x10, 0x0f);
     const sizeBytes = field.name.length + field.value.length + 32;
     // A field that takes a large part of the table would only push out fields that are used more often.
-    if (PASSING.has(field.name) || sizeBytes > this.#limitBytes / 2) {
+    if (UNINDEXED_NAMES.has(field.name) || sizeBytes > this.#limitBytes / 2) {
       return writeLiteral(into, at, field.name, field.value, 0x00, 0x0f);
     }
     const end = writeLiteral(into, at, field.name, field.value, 0x40, 0x3f);
@@ -117,7 +117,7 @@ export interface EncodableField {
   readonly sensitive?: boolean;
 }
 
-const PASSING: ReadonlySet<string> = new Set(["grpc-timeout", "content-length", "grpc-status", "grpc-message"]);
+const UNINDEXED_NAMES: ReadonlySet<string> = new Set(["grpc-timeout", "content-length", "grpc-status", "grpc-message"]);
 
 function writeLiteral(
   into: Buffer,

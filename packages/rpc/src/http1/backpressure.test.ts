@@ -99,11 +99,11 @@ test("a request waits for the answer to the one before it, and so does the clien
 });
 
 test("whoever asks for one thing comes before those who did not wait for their answers", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: new Map(), clock: world, timers: world });
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: new Map(), clock: platform, timers: platform });
   const asked: HttpExchange[] = [];
   const handler = (exchange: HttpExchange): void => {
-    world.nowMs += 4;
+    platform.nowMs += 4;
     asked.push(exchange);
   };
   const client = (text: string): void => {
@@ -111,13 +111,13 @@ test("whoever asks for one thing comes before those who did not wait for their a
     server.acceptHttp1(socket.asDuplex(), Buffer.from(text), { handler, isTls: false, headMs: 20_000 });
   };
   for (let i = 0; i < 30; i++) client(get("/many").repeat(3));
-  while (asked.length < 30) world.runTurn();
+  while (asked.length < 30) platform.runTurn();
   for (const exchange of asked.splice(0)) exchange.respond(200, {}, "");
-  world.runTurn();
+  platform.runTurn();
   // Writing those answers took the rest of the turn's time.
-  world.nowMs += 20;
+  platform.nowMs += 20;
   client(get("/one"));
-  world.runTurn();
+  platform.runTurn();
   assert.ok(asked.some(({ request }) => request.target === "/one"));
   server.close();
 });

@@ -7,7 +7,7 @@
  *                                                       closing, gently ◀──────────────┴────────────┘
  *
  * Bytes that cannot be read yet are held: those of the next request, or of a body that nobody wants yet. If they are many, the
- * socket is paused. A chunk is read when there is time ({@link ReadingTurns}), and so is each further request in it.
+ * socket is paused. A chunk is read when there is time ({@link ReadScheduler}), and so is each further request in it.
  *
  * A client may close its side before it has its answer. One that has gone looks the same at first. But its system refuses the
  * keep-alive probes of ours after a minute, and the next write then fails, even an empty one: see `sweep`.
@@ -21,8 +21,8 @@
 import type { Duplex } from "node:stream";
 import { type Clock, NO_BYTES } from "@quorate/platform";
 import type { HttpHandler } from "../http/exchange.ts";
-import type { KeptConnection, MemoryBudget } from "../http2/connection-set.ts";
-import { LONG_CHUNK_BYTES, type Reader, type ReadingTurns } from "../http2/connection-set.ts";
+import type { ManagedConnection, MemoryBudget } from "../http2/connection-set.ts";
+import { LONG_CHUNK_BYTES, type Reader, type ReadScheduler } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import type { RpcLimits } from "../limits.ts";
 import type { AcceptedSocket } from "../server/method.ts";
@@ -30,7 +30,7 @@ import { ChunkedBody } from "./chunked-body.ts";
 import { type ExchangeCarrier, Http1Exchange, Outbox } from "./exchange.ts";
 import { CHUNKED, type HeadReader, type Refusal } from "./request-head.ts";
 import type { HttpDate } from "./response-head.ts";
-import { type AnswerHeads, fieldLines, statusLine } from "./response-head.ts";
+import { fieldLines, type ResponseHeadCache, statusLine } from "./response-head.ts";
 
 /** What the caller of `RpcServer.acceptHttp1` knows about the socket, and wants done with its requests. */
 export interface AcceptedHttp1 extends AcceptedSocket {
@@ -58,11 +58,11 @@ export interface Http1Hooks {
 /** What all connections of a server share. */
 export interface Http1Context {
   readonly clock: Clock;
-  readonly reading: ReadingTurns;
+  readonly reading: ReadScheduler;
   /** Bounds the answers that wait to be read. */
   readonly unsent: MemoryBudget;
   readonly heads: HeadReader;
-  readonly answerHeads: AnswerHeads;
+  readonly answerHeads: ResponseHeadCache;
   readonly date: HttpDate;
   readonly limits: RpcLimits;
   scheduleFlush(connection: Http1Connection): void;
@@ -85,7 +85,7 @@ const BAD_CHUNK: Refusal = { status: 400, reason: "the request's body has malfor
 const KEEP_ALIVE = "connection: keep-alive\r\n";
 const CLOSE = "connection: close\r\n";
 
-export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader {
+export class Http1Connection implements ExchangeCarrier, ManagedConnection, Reader {
   readonly socket: Duplex;
   readonly outbox: Outbox;
   readonly highWaterBytes: number;
@@ -131,7 +131,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   #mustLinger = false;
   /** Our side is closed. */
   #hasFinished = false;
-  #isGivenUp = false;
+  #isEvicted = false;
   #closeReason: CloseReason | null = null;
   /** When the connection became idle, a head was begun, or something of a body or an answer moved. */
   #sinceMs: number;
@@ -158,7 +158,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     return this.#exchange?.isOpen === true ? 1 : 0;
   }
 
-  get answerHeads(): AnswerHeads {
+  get answerHeads(): ResponseHeadCache {
     return this.#context.answerHeads;
   }
 
@@ -267,8 +267,8 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     }
     const request = heads.read(unread, this.#at, this.#accepted.isTls ?? false);
     if (request === null) {
-      if (heads.refusal !== null) this.#refuse(heads.refusal);
-      else if (headBytes > limits.maxHeaderListBytes) this.#refuse(HEAD_TOO_LARGE);
+      if (heads.refusal !== null) this.#reject(heads.refusal);
+      else if (headBytes > limits.maxHeaderListBytes) this.#reject(HEAD_TOO_LARGE);
       else {
         if (this.#searchedBytes === 0) this.#sinceMs = nowMs;
         this.#searchedBytes = headBytes;
@@ -277,7 +277,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     }
     this.#searchedBytes = 0;
     if (heads.end - this.#at > limits.maxHeaderListBytes) {
-      this.#refuse(HEAD_TOO_LARGE);
+      this.#reject(HEAD_TOO_LARGE);
       return false;
     }
     this.#at = heads.end;
@@ -324,7 +324,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     if (chunks !== null) {
       this.#at = chunks.read(unread, from);
       if (this.#at < 0) {
-        this.#refuse(BAD_CHUNK);
+        this.#reject(BAD_CHUNK);
         return false;
       }
       [start, end] = [chunks.pieceStart, chunks.pieceEnd];
@@ -351,7 +351,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   }
 
   /** Answers what is no valid request, and closes the connection. */
-  #refuse({ status, reason }: Refusal): void {
+  #reject({ status, reason }: Refusal): void {
     const exchange = this.#exchange;
     this.#exchange = null;
     if (exchange === null || (exchange.isOpen && !exchange.hasBegun)) {
@@ -436,7 +436,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   flush(): void {
     this.#isDirty = false;
     if (this.isClosed) return;
-    if (this.#isGivenUp) {
+    if (this.#isEvicted) {
       this.destroy("memory");
       return;
     }
@@ -474,7 +474,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   };
 
   giveUp(): void {
-    this.#isGivenUp = true;
+    this.#isEvicted = true;
     this.touched();
   }
 
@@ -536,9 +536,9 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     } else if (this.#isWaiting || this.#isHeld) {
       // The client waits for us.
     } else if (exchange === null) {
-      if (this.#searchedBytes > 0 && sinceMs >= headMs) this.#refuse(HEAD_TOO_SLOW);
+      if (this.#searchedBytes > 0 && sinceMs >= headMs) this.#reject(HEAD_TOO_SLOW);
     } else if (this.#waitsForBody(exchange)) {
-      if (sinceMs >= 3 * headMs) this.#refuse(BODY_TOO_SLOW);
+      if (sinceMs >= 3 * headMs) this.#reject(BODY_TOO_SLOW);
     } else if (this.#hasEnded) {
       // The exchange may have got its owner since.
       if (this.#bodyBytes === 0) exchange.sideClosed();

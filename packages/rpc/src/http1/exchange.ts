@@ -12,12 +12,12 @@ import { BudgetShare, type MemoryBudget } from "../http2/connection-set.ts";
 import { Output, SendQueue, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import type { ServerPeer } from "../server/method.ts";
 import type { Http1Request } from "./request-head.ts";
-import type { AnswerHeads } from "./response-head.ts";
+import type { ResponseHeadCache } from "./response-head.ts";
 
 /** What an exchange needs of its connection. */
 export interface ExchangeCarrier extends ServerPeer {
   readonly outbox: Outbox;
-  readonly answerHeads: AnswerHeads;
+  readonly answerHeads: ResponseHeadCache;
   /** `send` returns false while so much is queued. */
   readonly highWaterBytes: number;
   /** The lines Date and Connection of an answer that begins now. With `mustClose` the connection's end is the answer's end. */
@@ -40,7 +40,7 @@ export interface ExchangeCarrier extends ServerPeer {
 /** How the client finds the end of an answer that was begun. */
 type Framing = "length" | "chunks" | "none";
 
-const NO_ROOM = "too many answers wait to be read\n";
+const OUT_OF_MEMORY_BODY = "too many answers wait to be read\n";
 
 export class Http1Exchange implements HttpExchange {
   readonly request: Http1Request;
@@ -97,8 +97,8 @@ export class Http1Exchange implements HttpExchange {
     const { connection } = this;
     const { outbox } = connection;
     const bytes = typeof body === "string" ? Buffer.byteLength(body) : body.length;
-    if (!outbox.findsRoom(bytes) && body !== NO_ROOM) {
-      this.respond(503, PLAIN_TEXT, NO_ROOM);
+    if (!outbox.ensureCapacity(bytes) && body !== OUT_OF_MEMORY_BODY) {
+      this.respond(503, PLAIN_TEXT, OUT_OF_MEMORY_BODY);
       return;
     }
     this.isOpen = false;
@@ -145,7 +145,7 @@ export class Http1Exchange implements HttpExchange {
     const { outbox } = connection;
     const bytes = typeof piece === "string" ? Buffer.byteLength(piece) : piece.length;
     if (bytes === 0 || (this.#framing === "length" && this.#leftBytes === 0)) return !this.#isFull();
-    if (!outbox.findsRoom(bytes)) {
+    if (!outbox.ensureCapacity(bytes)) {
       connection.giveUp();
       return false;
     }
@@ -238,12 +238,12 @@ export class Outbox {
   /** Made when the socket is full for the first time. */
   #queue: SendQueue | null = null;
 
-  /** `keepsNothing`: see `Output.flush`. `givenUp` is called if others need the memory that is held here. */
-  constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, unsent: MemoryBudget, givenUp: () => void) {
+  /** `keepsNothing`: see `Output.flush`. `onEvicted` is called if others need the memory that is held here. */
+  constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, unsent: MemoryBudget, onEvicted: () => void) {
     this.#socket = socket;
     this.#keepsNothing = keepsNothing;
     this.#turnBytes = turnBytes;
-    this.#share = new BudgetShare(unsent, givenUp);
+    this.#share = new BudgetShare(unsent, onEvicted);
   }
 
   /** Bytes that have not left for the client. */
@@ -256,8 +256,8 @@ export class Outbox {
     return this.#output.bytes === 0 && (this.#queue === null || this.#queue.bytes === 0);
   }
 
-  findsRoom(bytes: number): boolean {
-    return this.#share.findsRoom(bytes);
+  ensureCapacity(bytes: number): boolean {
+    return this.#share.ensureCapacity(bytes);
   }
 
   /** Appends text of one byte per character. */

@@ -71,23 +71,23 @@ export class HeadReader {
     let at = start;
     while (at < end && TOKEN[bytes[at]!] === 1) at++;
     if (at === end) return null;
-    if (bytes[at] !== SPACE || at === start) return this.#refuse(BAD_LINE);
+    if (bytes[at] !== SPACE || at === start) return this.#reject(BAD_LINE);
     const method = methodOf(bytes, start, at);
     const targetStart = ++at;
     while (at < end && TARGET[bytes[at]!] === 1) at++;
     if (at === end) return null;
-    if (bytes[at] !== SPACE || at === targetStart) return this.#refuse(BAD_LINE);
+    if (bytes[at] !== SPACE || at === targetStart) return this.#reject(BAD_LINE);
     const targetEnd = at++;
-    if (at + 10 > end) return bytes.indexOf(LF, at) < 0 ? null : this.#refuse(BAD_LINE);
+    if (at + 10 > end) return bytes.indexOf(LF, at) < 0 ? null : this.#reject(BAD_LINE);
     // "HTTP/1.1\r\n"
     if (bytes[at] !== 72 || bytes[at + 1] !== 84 || bytes[at + 2] !== 84 || bytes[at + 3] !== 80) {
-      return this.#refuse(BAD_LINE);
+      return this.#reject(BAD_LINE);
     }
     if (bytes[at + 4] !== SLASH || bytes[at + 6] !== 46 || bytes[at + 8] !== CR || bytes[at + 9] !== LF) {
-      return this.#refuse(BAD_LINE);
+      return this.#reject(BAD_LINE);
     }
     const minor = bytes[at + 7]! - 48;
-    if (bytes[at + 5] !== 49 || (minor !== 0 && minor !== 1)) return this.#refuse(BAD_VERSION);
+    if (bytes[at + 5] !== 49 || (minor !== 0 && minor !== 1)) return this.#reject(BAD_VERSION);
     const fieldsStart = at + 10;
     this.keepsAlive = minor === 1;
     if (!this.#readFields(bytes, fieldsStart)) return null;
@@ -194,25 +194,25 @@ export class HeadReader {
     version: "1.0" | "1.1",
   ): Http1Request | null {
     if (this.#isChunked) {
-      if (this.#hasLength) return this.#refuse(TWO_LENGTHS);
-      if (version === "1.0") return this.#refuse(OLD_CODING);
+      if (this.#hasLength) return this.#reject(TWO_LENGTHS);
+      if (version === "1.0") return this.#reject(OLD_CODING);
       this.bodyBytes = CHUNKED;
     }
     if (version === "1.0") this.expectsContinue = false;
-    if (this.#hosts > 1 || (this.#hosts === 0 && version === "1.1")) return this.#refuse(BAD_HOST);
+    if (this.#hosts > 1 || (this.#hosts === 0 && version === "1.1")) return this.#reject(BAD_HOST);
     let host = this.#hosts === 0 ? "" : trimmed(bytes, this.#hostStart, this.#hostEnd);
     let target = bytes.toString("latin1", targetStart, targetEnd);
     if (bytes[targetStart] !== SLASH && target !== "*") {
       const parts = ABSOLUTE.exec(target);
-      if (parts === null) return this.#refuse(BAD_TARGET);
+      if (parts === null) return this.#reject(BAD_TARGET);
       host = parts[1]!;
       target = parts[2]!.startsWith("/") ? parts[2]! : `/${parts[2]!}`;
     }
-    if (!HOST.test(host)) return this.#refuse(BAD_HOST);
+    if (!HOST.test(host)) return this.#reject(BAD_HOST);
     return new Http1Request(method, target, host, isTls, version, bytes, fieldsStart);
   }
 
-  #refuse(refused: Refusal): null {
+  #reject(refused: Refusal): null {
     this.refusal = refused;
     return null;
   }

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type FuzzRandom, property } from "@quorate/platform/testing";
-import { TextScene } from "../testing/raw-client.ts";
+import { Http1Fixture } from "../testing/raw-client.ts";
 
 const HOST = "Host: a\r\n";
 
 /** Sends `text` cut at the given places. */
-function sendInPieces(scene: TextScene, text: string, cuts: readonly number[]): void {
+function sendInPieces(fixture: Http1Fixture, text: string, cuts: readonly number[]): void {
   let from = 0;
   for (const cut of [...cuts, text.length]) {
-    scene.send(text.slice(from, cut));
+    fixture.send(text.slice(from, cut));
     from = cut;
   }
 }
@@ -42,10 +42,10 @@ const GOOD: readonly [what: string, request: string, seen: string, body?: string
 for (const [what, request, seen, body = ""] of GOOD) {
   test(`${what} is understood, wherever the bytes are cut`, () => {
     for (let cut = 0; cut < request.length; cut++) {
-      const scene = new TextScene();
-      sendInPieces(scene, request, [cut]);
-      assert.equal(scene.asked.length, 1, `cut at ${cut}`);
-      const { exchange, hasEnded, body: read } = scene.asked[0]!;
+      const fixture = new Http1Fixture();
+      sendInPieces(fixture, request, [cut]);
+      assert.equal(fixture.asked.length, 1, `cut at ${cut}`);
+      const { exchange, hasEnded, body: read } = fixture.asked[0]!;
       const { method, target, version, host } = exchange.request;
       assert.deepEqual([`${method} ${target} ${version} ${host}`, read, hasEnded], [seen, body, true], `cut at ${cut}`);
     }
@@ -122,37 +122,37 @@ const BAD: readonly [what: string, request: string, status: number][] = [
 
 for (const [what, request, status] of BAD) {
   test(`a request with ${what} is refused, and nothing after it is read`, () => {
-    const scene = new TextScene();
-    scene.send(`${request}\r\n\r\nGET /smuggled HTTP/1.1\r\n${HOST}\r\n`);
-    const heard = scene.heard();
+    const fixture = new Http1Fixture();
+    fixture.send(`${request}\r\n\r\nGET /smuggled HTTP/1.1\r\n${HOST}\r\n`);
+    const heard = fixture.heard();
     assert.match(heard, new RegExp(`^HTTP/1.1 ${status} .*\r\nconnection: close\r\n\r\n.+\n$`, "s"));
     assert.equal(heard.match(/^HTTP\/1\.1 \d{3} /gm)!.length, 1);
-    assert.ok(scene.socket.isEnded);
-    assert.ok(scene.asked.every(({ exchange, hasEnded }) => !exchange.isOpen && !hasEnded));
-    assert.ok(!scene.asked.some(({ exchange }) => exchange.request.target === "/smuggled"));
+    assert.ok(fixture.socket.isEnded);
+    assert.ok(fixture.asked.every(({ exchange, hasEnded }) => !exchange.isOpen && !hasEnded));
+    assert.ok(!fixture.asked.some(({ exchange }) => exchange.request.target === "/smuggled"));
   });
 }
 
 test("whoever copies a header from another answer with its line end is told so", () => {
-  const scene = new TextScene();
-  scene.send(`PUT / HTTP/1.1\r\n${HOST}If-Match: "7"\r\r\nX: y\r\n\r\n`);
-  assert.match(scene.heard(), /^HTTP\/1\.1 400 .*carriage return/s);
+  const fixture = new Http1Fixture();
+  fixture.send(`PUT / HTTP/1.1\r\n${HOST}If-Match: "7"\r\r\nX: y\r\n\r\n`);
+  assert.match(fixture.heard(), /^HTTP\/1\.1 400 .*carriage return/s);
 });
 
 test("a head may come in chunks as large as it may be", () => {
-  const scene = new TextScene();
+  const fixture = new Http1Fixture();
   const head = `GET / HTTP/1.1\r\n${HOST}X: ${"x".repeat(65_536)}`;
-  scene.send(head.slice(0, 65_536));
-  assert.ok(!scene.socket.isPaused());
-  scene.send(head.slice(65_536));
-  assert.match(scene.heard(), /^HTTP\/1.1 431 /);
+  fixture.send(head.slice(0, 65_536));
+  assert.ok(!fixture.socket.isPaused());
+  fixture.send(head.slice(65_536));
+  assert.match(fixture.heard(), /^HTTP\/1.1 431 /);
 });
 
 test("headers are found by their names in lower case, and several of a name are joined", () => {
-  const scene = new TextScene();
+  const fixture = new Http1Fixture();
   const lines = ["X-Long:  a b\t", "x_under: 1", "X: 1", "XX: 2", "x: 3", "Empty:", "X-:4", "colon:x: y"];
-  scene.send(`GET / HTTP/1.1\r\n${HOST}${lines.join("\r\n")}\r\n\r\nX-After: 1\r\n`);
-  const { request } = scene.asked[0]!.exchange;
+  fixture.send(`GET / HTTP/1.1\r\n${HOST}${lines.join("\r\n")}\r\n\r\nX-After: 1\r\n`);
+  const { request } = fixture.asked[0]!.exchange;
   for (const [name, value] of [
     ["x-long", "a b"],
     ["x_under", "1"],
@@ -188,19 +188,19 @@ property("any row of requests is read alike, however its bytes are cut", (round)
     const wire = requests.map((each) => each.wire).join("");
     const cuts = Array.from({ length: random.below(12) }, () => random.below(wire.length)).sort((a, b) => a - b);
     const isLate = random.below(2) === 0;
-    const scene = new TextScene((exchange) => {
-      const asked = scene.asked.at(-1)!;
+    const fixture = new Http1Fixture((exchange) => {
+      const asked = fixture.asked.at(-1)!;
       exchange.readBody({
         received: (bytes) => asked.received(bytes),
         ended: () => {
           const answer = (): void => exchange.respond(200, {}, `${exchange.request.target} ${asked.body}`);
-          if (isLate) scene.world.nextTurn(answer);
+          if (isLate) fixture.platform.nextTurn(answer);
           else answer();
         },
       });
     });
-    sendInPieces(scene, wire, cuts);
-    const answers = scene.heard().split(/HTTP\/1\.1 200 OK\r\n(?:[\w-]+: [^\r]*\r\n)+\r\n/);
+    sendInPieces(fixture, wire, cuts);
+    const answers = fixture.heard().split(/HTTP\/1\.1 200 OK\r\n(?:[\w-]+: [^\r]*\r\n)+\r\n/);
     assert.deepEqual(answers, ["", ...requests.map(({ seen }) => seen)]);
   }
 });
@@ -215,42 +215,42 @@ property("whatever is done to a request's bytes, the server answers or waits", (
       const put = random.below(3) === 0 ? "" : bytes[random.below(bytes.length)]!;
       wire = wire.slice(0, at) + put + wire.slice(at + random.below(2));
     }
-    const scene = new TextScene((exchange) => {
+    const fixture = new Http1Fixture((exchange) => {
       if (random.below(2) === 0) exchange.respond(200, {}, "");
       else exchange.readBody({ received() {}, ended: () => exchange.respond(200, {}, "") });
     });
-    sendInPieces(scene, wire, [random.below(wire.length)]);
-    const statuses = [...scene.heard().matchAll(/^HTTP\/1.1 (\d+)/gm)].map(([, status]) => status!);
+    sendInPieces(fixture, wire, [random.below(wire.length)]);
+    const statuses = [...fixture.heard().matchAll(/^HTTP\/1.1 (\d+)/gm)].map(([, status]) => status!);
     assert.ok(
       statuses.slice(0, -1).every((status) => status === "200"),
       "a refusal is the last answer",
     );
-    assert.ok(scene.asked.every(({ exchange }, i) => !exchange.isOpen || i === scene.asked.length - 1));
-    scene.end();
-    scene.world.pass(7000);
-    assert.ok(scene.socket.destroyed, "the connection is left open");
-    assert.equal(scene.reasons.length, 1);
+    assert.ok(fixture.asked.every(({ exchange }, i) => !exchange.isOpen || i === fixture.asked.length - 1));
+    fixture.end();
+    fixture.platform.pass(7000);
+    assert.ok(fixture.socket.destroyed, "the connection is left open");
+    assert.equal(fixture.reasons.length, 1);
   }
 });
 
 test("headers are found by their names in lower case, which can be listed", () => {
-  const scene = new TextScene();
-  scene.send(`GET / HTTP/1.1\r\n${HOST}X-a:1\r\nx-A: 2 \r\nEmpty:\r\n\r\n`);
-  const { request } = scene.asked[0]!.exchange;
+  const fixture = new Http1Fixture();
+  fixture.send(`GET / HTTP/1.1\r\n${HOST}X-a:1\r\nx-A: 2 \r\nEmpty:\r\n\r\n`);
+  const { request } = fixture.asked[0]!.exchange;
   assert.deepEqual(request.names(), ["host", "x-a", "x-a", "empty"]);
   assert.deepEqual([request.header("x-a"), request.header("empty"), request.header("x")], ["1, 2", "", undefined]);
 });
 
 property("damaged requests get the same answers however their bytes are cut", (round) => {
   const answersTo = (chunks: readonly Buffer[]): string[] => {
-    const scene = new TextScene((exchange) => {
-      const asked = scene.asked.at(-1)!;
+    const fixture = new Http1Fixture((exchange) => {
+      const asked = fixture.asked.at(-1)!;
       const ended = (): void => exchange.respond(200, {}, `${exchange.request.target} ${asked.body}`);
       exchange.readBody({ received: (bytes) => asked.received(bytes), ended });
     });
-    for (const chunk of chunks) scene.send(chunk.toString("latin1"));
+    for (const chunk of chunks) fixture.send(chunk.toString("latin1"));
     // When a head has two faults, the cut decides which is seen first.
-    return scene.heard().split(/HTTP\/1\.1 [45]\d\d .*/s);
+    return fixture.heard().split(/HTTP\/1\.1 [45]\d\d .*/s);
   };
   for (const chance of round.cases(300)) {
     const words = ["\r\n", "Content-Length: 3\r\n", "Transfer-Encoding: chunked\r\n", "Connection: close\r\n"];

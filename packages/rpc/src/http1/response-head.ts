@@ -59,7 +59,7 @@ export function fieldLines(headers: HeaderFields): string {
 }
 
 /** The first lines of answers: the status and the handler's headers. Most answers have the same ones, so the latest are kept. */
-export class AnswerHeads {
+export class ResponseHeadCache {
   #status = 0;
   #common: HeaderFields | null = null;
   #headers: HeaderFields | null = null;

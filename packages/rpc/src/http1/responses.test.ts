@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TextScene } from "../testing/raw-client.ts";
+import { Http1Fixture } from "../testing/raw-client.ts";
 
 const get = (more = ""): string => `GET / HTTP/1.1\r\nHost: a\r\n${more}\r\n`;
 const post = (more: string): string => `POST / HTTP/1.1\r\nHost: a\r\n${more}`;
@@ -9,21 +9,21 @@ const STAYS = "connection: keep-alive\r\n\r\n";
 const CLOSES = "connection: close\r\n\r\n";
 
 test("an answer has its length, the time and the headers that it was given", () => {
-  const scene = new TextScene();
-  scene.send(get());
-  const { exchange } = scene.asked[0]!;
+  const fixture = new Http1Fixture();
+  fixture.send(get());
+  const { exchange } = fixture.asked[0]!;
   exchange.commonHeaders = { vary: "origin" };
   exchange.respond(412, { "x-key": "a\r\nx-evil: 1\u010a\u20ac\xe9" }, "é");
   assert.equal(
-    scene.heard(),
+    fixture.heard(),
     `HTTP/1.1 412 Precondition Failed\r\nvary: origin\r\nx-key: a??x-evil: 1??\xe9\r\ncontent-length: 2\r\n${DATE}${STAYS}\xc3\xa9`,
   );
   assert.equal(exchange.isOpen, false);
   exchange.respond(200, {}, "again");
   exchange.cutOff();
-  assert.equal(scene.heard(), "");
-  scene.send(get());
-  assert.equal(scene.asked.length, 2);
+  assert.equal(fixture.heard(), "");
+  fixture.send(get());
+  assert.equal(fixture.asked.length, 2);
 });
 
 test("what must not have a body has none", () => {
@@ -34,37 +34,37 @@ test("what must not have a body has none", () => {
     [get(), 304, "", ""],
     [get(), 200, "content-length: 3\r\n", "abc"],
   ] as const) {
-    const scene = new TextScene();
-    scene.send(request);
-    scene.asked[0]!.exchange.respond(status, {}, "abc");
-    const [line = ""] = scene.heard().split("\r\n", 1);
-    scene.send(request);
-    scene.asked[1]!.exchange.respond(status, {}, Buffer.from("abc"));
-    assert.equal(scene.heard(), `${line}\r\n${lines}${DATE}${STAYS}${body}`);
-    scene.send(request);
-    const { exchange } = scene.asked[2]!;
+    const fixture = new Http1Fixture();
+    fixture.send(request);
+    fixture.asked[0]!.exchange.respond(status, {}, "abc");
+    const [line = ""] = fixture.heard().split("\r\n", 1);
+    fixture.send(request);
+    fixture.asked[1]!.exchange.respond(status, {}, Buffer.from("abc"));
+    assert.equal(fixture.heard(), `${line}\r\n${lines}${DATE}${STAYS}${body}`);
+    fixture.send(request);
+    const { exchange } = fixture.asked[2]!;
     exchange.begin(status, { "content-length": "3" });
     exchange.send("abc");
     exchange.end();
-    assert.equal(scene.heard(), `${line}\r\ncontent-length: 3\r\n${DATE}${STAYS}${body}`);
-    assert.deepEqual(scene.uses.join(" "), "asked answered asked answered asked streams answered");
+    assert.equal(fixture.heard(), `${line}\r\ncontent-length: 3\r\n${DATE}${STAYS}${body}`);
+    assert.deepEqual(fixture.uses.join(" "), "asked answered asked answered asked streams answered");
   }
 });
 
 test("an answer of unknown length comes in chunks, and over HTTP/1.0 ends with the connection", () => {
-  const scene = new TextScene();
-  scene.send(get());
-  const { exchange } = scene.asked[0]!;
+  const fixture = new Http1Fixture();
+  fixture.send(get());
+  const { exchange } = fixture.asked[0]!;
   exchange.begin(200, {});
-  assert.equal(scene.heard(), `HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n${DATE}${STAYS}`);
+  assert.equal(fixture.heard(), `HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n${DATE}${STAYS}`);
   exchange.send("é\n");
   exchange.send("");
   exchange.send(Buffer.alloc(5000, "x"));
-  assert.equal(scene.heard(), `3\r\n\xc3\xa9\n\r\n1388\r\n${"x".repeat(5000)}\r\n`);
+  assert.equal(fixture.heard(), `3\r\n\xc3\xa9\n\r\n1388\r\n${"x".repeat(5000)}\r\n`);
   exchange.end();
-  assert.equal(scene.heard(), "0\r\n\r\n");
+  assert.equal(fixture.heard(), "0\r\n\r\n");
 
-  const old = new TextScene();
+  const old = new Http1Fixture();
   old.send("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n");
   old.asked[0]!.exchange.respond(200, {}, "");
   assert.equal(old.heard(), `HTTP/1.1 200 OK\r\ncontent-length: 0\r\n${DATE}${STAYS}`);
@@ -84,12 +84,12 @@ test("the connection closes after the answer if the client wants that, or speaks
     "GET / HTTP/1.0\r\n\r\n",
   ];
   for (const request of closing) {
-    const scene = new TextScene();
-    scene.send(request + get());
-    scene.asked[0]!.exchange.respond(200, {}, "x");
-    assert.equal(scene.heard(), `HTTP/1.1 200 OK\r\ncontent-length: 1\r\n${DATE}${CLOSES}x`);
-    assert.equal(scene.asked.length, 1);
-    assert.ok(scene.socket.isEnded);
+    const fixture = new Http1Fixture();
+    fixture.send(request + get());
+    fixture.asked[0]!.exchange.respond(200, {}, "x");
+    assert.equal(fixture.heard(), `HTTP/1.1 200 OK\r\ncontent-length: 1\r\n${DATE}${CLOSES}x`);
+    assert.equal(fixture.asked.length, 1);
+    assert.ok(fixture.socket.isEnded);
   }
 });
 
@@ -98,148 +98,148 @@ test("an answer that is cut off, or shorter than it was said to be, ends with it
     [{}, "cutOff"],
     [{ "content-length": "5" }, "end"],
   ] as const) {
-    const scene = new TextScene();
-    scene.send(get());
-    const { exchange } = scene.asked[0]!;
+    const fixture = new Http1Fixture();
+    fixture.send(get());
+    const { exchange } = fixture.asked[0]!;
     exchange.begin(200, headers);
     exchange.send("abc");
     exchange[spoil]();
-    assert.match(scene.heard(), /abc(\r\n)?$/);
-    assert.ok(scene.socket.destroyed);
-    assert.equal(scene.asked[0]!.isCancelled, false);
+    assert.match(fixture.heard(), /abc(\r\n)?$/);
+    assert.ok(fixture.socket.destroyed);
+    assert.equal(fixture.asked[0]!.isCancelled, false);
   }
 });
 
 test("a client that waits to be told to continue is told so when its body is wanted", () => {
   const request = post("Content-Length: 3\r\nExpect: 100-Continue\r\n\r\n");
-  const scene = new TextScene(() => {});
-  scene.send(request);
-  assert.equal(scene.heard(), "");
-  const asked = scene.asked[0]!;
+  const fixture = new Http1Fixture(() => {});
+  fixture.send(request);
+  assert.equal(fixture.heard(), "");
+  const asked = fixture.asked[0]!;
   asked.exchange.readBody(asked);
-  assert.equal(scene.heard(), "HTTP/1.1 100 Continue\r\n\r\n");
-  scene.send("abc");
+  assert.equal(fixture.heard(), "HTTP/1.1 100 Continue\r\n\r\n");
+  fixture.send("abc");
   assert.ok(asked.hasEnded);
   asked.exchange.respond(200, {}, "");
-  assert.match(scene.heard(), /^HTTP\/1.1 200 .*keep-alive/s);
+  assert.match(fixture.heard(), /^HTTP\/1.1 200 .*keep-alive/s);
 
   // Whether the client sends the body of a refused request is for it to decide, so what follows could not be told apart.
-  scene.send(request);
-  scene.asked[1]!.exchange.respond(413, {}, "");
-  assert.match(scene.heard(), /^HTTP\/1.1 413 .*connection: close/s);
+  fixture.send(request);
+  fixture.asked[1]!.exchange.respond(413, {}, "");
+  assert.match(fixture.heard(), /^HTTP\/1.1 413 .*connection: close/s);
 
-  const hasty = new TextScene();
+  const hasty = new Http1Fixture();
   hasty.send(`${request}abc`);
   assert.equal(hasty.heard(), "");
   assert.equal(hasty.asked[0]!.body, "abc");
 });
 
 test("a body waits until it is wanted, and while it is paused", () => {
-  const scene = new TextScene(() => {});
-  scene.send(`${post("Content-Length: 200000\r\n\r\n")}abc`);
-  const asked = scene.asked[0]!;
-  scene.send("x".repeat(70_000));
-  assert.ok(scene.socket.isPaused(), "no more is held than one connection should");
+  const fixture = new Http1Fixture(() => {});
+  fixture.send(`${post("Content-Length: 200000\r\n\r\n")}abc`);
+  const asked = fixture.asked[0]!;
+  fixture.send("x".repeat(70_000));
+  assert.ok(fixture.socket.isPaused(), "no more is held than one connection should");
   assert.equal(asked.body, "");
   asked.exchange.readBody(asked);
-  scene.world.turn();
+  fixture.platform.turn();
   assert.equal(asked.body.length, 70_003);
-  assert.ok(!scene.socket.isPaused());
+  assert.ok(!fixture.socket.isPaused());
   asked.exchange.pauseBody();
-  scene.send("x".repeat(129_997));
+  fixture.send("x".repeat(129_997));
   assert.equal(asked.body.length, 70_003);
   asked.exchange.resumeBody();
-  scene.world.turn();
+  fixture.platform.turn();
   assert.deepEqual([asked.body.length, asked.hasEnded], [200_000, true]);
 });
 
 test("the rest of a body that was answered early is dropped if it is small, and else the connection closes gently", () => {
-  const scene = new TextScene(() => {});
-  scene.send(`${post("Content-Length: 100000\r\n\r\n")}abc`);
-  scene.asked[0]!.exchange.respond(404, {}, "");
-  assert.match(scene.heard(), /keep-alive/);
-  scene.send("x".repeat(99_997) + get());
-  assert.equal(scene.asked.length, 2);
+  const fixture = new Http1Fixture(() => {});
+  fixture.send(`${post("Content-Length: 100000\r\n\r\n")}abc`);
+  fixture.asked[0]!.exchange.respond(404, {}, "");
+  assert.match(fixture.heard(), /keep-alive/);
+  fixture.send("x".repeat(99_997) + get());
+  assert.equal(fixture.asked.length, 2);
 
   for (const [head, says] of [
     ["Content-Length: 10000000\r\n\r\n", /connection: close/],
     ["Transfer-Encoding: chunked\r\n\r\nfffffff\r\n", /keep-alive/],
   ] as const) {
-    const large = new TextScene(() => {});
+    const large = new Http1Fixture(() => {});
     large.send(post(head));
     large.asked[0]!.exchange.respond(413, {}, "");
     assert.match(large.heard(), says);
     for (let i = 0; i < 10; i++) large.send("x".repeat(60_000));
     assert.ok(large.socket.isEnded && !large.socket.destroyed && !large.socket.isPaused());
-    large.world.pass(7000);
+    large.platform.pass(7000);
     assert.ok(large.socket.destroyed);
   }
 });
 
 test("the owner of an answer is told that the client has gone, and what it sends is dropped", () => {
-  const scene = new TextScene();
-  scene.send(get());
-  scene.socket.destroy();
-  const { exchange, isCancelled } = scene.asked[0]!;
+  const fixture = new Http1Fixture();
+  fixture.send(get());
+  fixture.socket.destroy();
+  const { exchange, isCancelled } = fixture.asked[0]!;
   assert.ok(isCancelled && !exchange.isOpen);
   exchange.respond(200, {}, "");
   exchange.begin(200, {});
   assert.equal(exchange.send("x"), false);
   exchange.end();
-  assert.deepEqual(scene.reasons, ["peer"]);
+  assert.deepEqual(fixture.reasons, ["peer"]);
 });
 
 test("a client that has closed its side gets its answers, and a watch of its goes on", () => {
-  const scene = new TextScene();
-  scene.send(get() + get());
-  scene.end();
-  scene.asked[0]!.exchange.respond(200, {}, "first");
-  assert.match(scene.heard(), /first$/);
-  const { exchange, isSideClosed } = scene.asked[1]!;
+  const fixture = new Http1Fixture();
+  fixture.send(get() + get());
+  fixture.end();
+  fixture.asked[0]!.exchange.respond(200, {}, "first");
+  assert.match(fixture.heard(), /first$/);
+  const { exchange, isSideClosed } = fixture.asked[1]!;
   assert.ok(isSideClosed, "its owner may decide otherwise");
   exchange.begin(200, {});
   exchange.send("event");
-  assert.match(scene.heard(), /event\r\n$/);
-  scene.world.pass(3_600_000);
+  assert.match(fixture.heard(), /event\r\n$/);
+  fixture.platform.pass(3_600_000);
   assert.ok(exchange.isOpen && exchange.send("later"));
-  assert.match(scene.heard(), /later\r\n$/);
+  assert.match(fixture.heard(), /later\r\n$/);
   exchange.end();
-  assert.equal(scene.heard(), "0\r\n\r\n");
-  assert.ok(scene.socket.isEnded);
+  assert.equal(fixture.heard(), "0\r\n\r\n");
+  assert.ok(fixture.socket.isEnded);
 
-  const torn = new TextScene();
+  const torn = new Http1Fixture();
   torn.send(`${post("Content-Length: 5\r\n\r\n")}abc`);
   torn.end();
   assert.ok(torn.asked[0]!.isCancelled && torn.socket.destroyed, "the rest of this request will never come");
 });
 
 test("the owner hears of a closed side though nobody reads the body, and though it comes late", () => {
-  const scene = new TextScene(() => {});
-  scene.send(get());
-  const asked = scene.asked[0]!;
+  const fixture = new Http1Fixture(() => {});
+  fixture.send(get());
+  const asked = fixture.asked[0]!;
   asked.exchange.owner = null;
-  scene.end();
+  fixture.end();
   assert.ok(!asked.isSideClosed);
   asked.exchange.owner = asked;
-  scene.world.pass(1000);
+  fixture.platform.pass(1000);
   assert.ok(asked.isSideClosed);
 
-  const early = new TextScene(() => {});
+  const early = new Http1Fixture(() => {});
   early.send(get());
   early.end();
   assert.ok(early.asked[0]!.isSideClosed);
 });
 
 test("the hooks hear that a client which is being answered may have gone", () => {
-  const scene = new TextScene();
-  scene.send(get());
-  scene.asked[0]!.exchange.begin(200, {});
-  scene.end();
-  scene.asked[0]!.exchange.end();
-  scene.heard();
-  assert.equal(scene.uses.join(" "), "asked streams mayHaveGone answered");
+  const fixture = new Http1Fixture();
+  fixture.send(get());
+  fixture.asked[0]!.exchange.begin(200, {});
+  fixture.end();
+  fixture.asked[0]!.exchange.end();
+  fixture.heard();
+  assert.equal(fixture.uses.join(" "), "asked streams mayHaveGone answered");
 
-  const early = new TextScene();
+  const early = new Http1Fixture();
   early.send(get());
   early.end();
   early.asked[0]!.exchange.begin(200, {});
@@ -247,7 +247,7 @@ test("the hooks hear that a client which is being answered may have gone", () =>
 });
 
 test("a connection is idle when the answer has left and the request's body was read, whichever comes last", () => {
-  const uploading = new TextScene();
+  const uploading = new Http1Fixture();
   uploading.send(`${post("Content-Length: 5\r\n\r\n")}ab`);
   uploading.asked[0]!.exchange.respond(403, {}, "no");
   uploading.heard();
@@ -255,11 +255,11 @@ test("a connection is idle when the answer has left and the request's body was r
   uploading.send("cde");
   assert.equal(uploading.uses.join(" "), "asked answered");
 
-  const reading = new TextScene();
+  const reading = new Http1Fixture();
   reading.socket.isStalled = true;
   reading.send(get());
   reading.asked[0]!.exchange.respond(200, {}, Buffer.alloc(300_000));
-  reading.world.pass(100_000);
+  reading.platform.pass(100_000);
   reading.socket.isStalled = false;
   reading.socket.release();
   assert.match(reading.heard(), /^HTTP\/1.1 200 /);
@@ -267,72 +267,72 @@ test("a connection is idle when the answer has left and the request's body was r
 });
 
 test("a slow reader makes its owner wait, and pays with no more than its high-water mark", () => {
-  const scene = new TextScene();
-  scene.socket.isStalled = true;
-  scene.send(get());
-  const asked = scene.asked[0]!;
+  const fixture = new Http1Fixture();
+  fixture.socket.isStalled = true;
+  fixture.send(get());
+  const asked = fixture.asked[0]!;
   asked.exchange.begin(200, {});
   const piece = Buffer.alloc(10_000);
   let sent = 0;
   while (asked.exchange.send(piece)) {
     sent++;
-    scene.world.turn();
+    fixture.platform.turn();
   }
   assert.ok(sent * 10_000 > 200_000 && asked.exchange.queuedBytes < 300_000);
   assert.equal(asked.drains, 0);
-  scene.socket.release();
-  scene.world.turn();
+  fixture.socket.release();
+  fixture.platform.turn();
   assert.equal(asked.drains, 1);
   assert.ok(asked.exchange.send(piece));
 });
 
 test("a client that asks for much and reads nothing is not answered further", () => {
   const body = "x".repeat(100_000);
-  const scene = new TextScene((exchange) => exchange.respond(200, {}, body));
-  scene.socket.isStalled = true;
-  scene.send(get().repeat(200));
-  assert.ok(scene.asked.length < 5);
-  scene.socket.isStalled = false;
-  scene.socket.release();
-  scene.world.turn();
-  assert.equal(scene.asked.length, 200);
-  assert.equal(scene.heard().match(/HTTP\/1.1 200/g)!.length, 200);
+  const fixture = new Http1Fixture((exchange) => exchange.respond(200, {}, body));
+  fixture.socket.isStalled = true;
+  fixture.send(get().repeat(200));
+  assert.ok(fixture.asked.length < 5);
+  fixture.socket.isStalled = false;
+  fixture.socket.release();
+  fixture.platform.turn();
+  assert.equal(fixture.asked.length, 200);
+  assert.equal(fixture.heard().match(/HTTP\/1.1 200/g)!.length, 200);
 });
 
 test("answers that find no memory are refused, and the greediest reader is cut off", () => {
-  const scene = new TextScene(null, { maxUnsentBytes: 1_000_000 });
-  scene.send(get());
-  scene.asked[0]!.exchange.respond(200, {}, Buffer.alloc(1_000_001));
-  assert.match(scene.heard(), /^HTTP\/1.1 503 /);
-  scene.socket.isStalled = true;
-  scene.send(get());
-  const { exchange } = scene.asked[1]!;
+  const fixture = new Http1Fixture(null, { maxUnsentBytes: 1_000_000 });
+  fixture.send(get());
+  fixture.asked[0]!.exchange.respond(200, {}, Buffer.alloc(1_000_001));
+  assert.match(fixture.heard(), /^HTTP\/1.1 503 /);
+  fixture.socket.isStalled = true;
+  fixture.send(get());
+  const { exchange } = fixture.asked[1]!;
   exchange.begin(200, {});
   for (let i = 0; i < 100 && exchange.isOpen; i++) {
     exchange.send(Buffer.alloc(50_000));
-    scene.world.turn();
+    fixture.platform.turn();
   }
-  assert.ok(scene.asked[1]!.isCancelled);
-  assert.deepEqual(scene.reasons, ["memory"]);
+  assert.ok(fixture.asked[1]!.isCancelled);
+  assert.deepEqual(fixture.reasons, ["memory"]);
 });
 
 test("an answer larger than a turn's share is written over several turns", () => {
-  const scene = new TextScene();
-  scene.send(get());
-  scene.asked[0]!.exchange.respond(200, {}, Buffer.alloc(1_000_000, "y"));
-  scene.world.runTurn();
-  assert.ok(scene.socket.take().length < 300_000);
-  assert.equal(scene.uses.join(" "), "asked");
-  assert.ok(scene.heard().length > 700_000);
-  assert.equal(scene.uses.join(" "), "asked answered");
+  const fixture = new Http1Fixture();
+  fixture.send(get());
+  fixture.asked[0]!.exchange.respond(200, {}, Buffer.alloc(1_000_000, "y"));
+  fixture.platform.runTurn();
+  assert.ok(fixture.socket.take().length < 300_000);
+  assert.equal(fixture.uses.join(" "), "asked");
+  assert.ok(fixture.heard().length > 700_000);
+  assert.equal(fixture.uses.join(" "), "asked answered");
 });
 
 test("heads and bodies have a time, and idle clients stay", () => {
-  const silent = (text: string, ms: number): TextScene => {
-    const scene = new TextScene();
-    scene.send(text);
-    scene.world.pass(ms);
-    return scene;
+  const silent = (text: string, ms: number): Http1Fixture => {
+    const fixture = new Http1Fixture();
+    fixture.send(text);
+    fixture.platform.pass(ms);
+    return fixture;
   };
   assert.equal(silent("GET / HT", 19_000).heard(), "");
   assert.match(silent("GET / HT", 22_000).heard(), /^HTTP\/1.1 408 /);
@@ -346,41 +346,41 @@ test("heads and bodies have a time, and idle clients stay", () => {
 
   const slow = silent(post("Content-Length: 10\r\n\r\n"), 0);
   for (let i = 0; i < 10; i++) {
-    slow.world.pass(50_000);
+    slow.platform.pass(50_000);
     slow.send("x");
   }
   assert.ok(slow.asked[0]!.hasEnded, "a slow upload is no attack");
-  slow.world.pass(3_600_000);
+  slow.platform.pass(3_600_000);
   slow.asked[0]!.exchange.respond(200, {}, "");
   assert.match(slow.heard(), /^HTTP\/1.1 200 /);
   // Load balancers keep connections for ten minutes and more, and lose a request on one that is being closed.
-  slow.world.pass(3_600_000);
+  slow.platform.pass(3_600_000);
   slow.send(get());
   assert.equal(slow.asked.length, 2);
 });
 
 test("a server that drains closes idle connections, and the others after their answers", () => {
-  const idle = new TextScene();
+  const idle = new Http1Fixture();
   idle.send(get());
   idle.asked[0]!.exchange.respond(200, {}, "");
   idle.heard();
-  const busy = new TextScene();
+  const busy = new Http1Fixture();
   busy.send(get());
   const drained: string[] = [];
   idle.server.drain(1000, () => drained.push("idle"));
   busy.server.drain(1000, () => drained.push("busy"));
-  idle.world.turn();
-  busy.world.turn();
+  idle.platform.turn();
+  busy.platform.turn();
   assert.deepEqual(drained, ["idle"]);
   busy.asked[0]!.exchange.respond(200, {}, "");
   assert.match(busy.heard(), /^HTTP\/1.1 200 .*connection: close/s);
   assert.deepEqual(drained, ["idle", "busy"]);
 
-  const watching = new TextScene();
+  const watching = new Http1Fixture();
   watching.send(get());
   watching.asked[0]!.exchange.begin(200, {});
   watching.server.drain(1000, () => drained.push("watching"));
-  watching.world.pass(1000);
+  watching.platform.pass(1000);
   assert.ok(watching.asked[0]!.isCancelled);
   assert.equal(drained.length, 3);
 });

@@ -1,10 +1,10 @@
 /** What the connections of one server or client share: their timers, the memory for what waits, and the time to read. */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
-import { SpareSlabs } from "./output-buffer.ts";
+import { SlabPool } from "./output-buffer.ts";
 
 /** What the set needs from its connections. */
-export interface KeptConnection {
+export interface ManagedConnection {
   flush(): void;
   sweep(nowMs: number): void;
   readonly streamCount: number;
@@ -17,11 +17,11 @@ const SWEEP_INTERVAL_MS = 1000;
 const LATEST_SWEEP_MS = 3 * SWEEP_INTERVAL_MS;
 /**
  * The most streams of closed connections that are ended in one turn. What each costs depends on its service, so the time is
- * limited as well, and checked after every {@link ENDINGS_PER_LOOK}.
+ * limited as well, and checked after every {@link ABORTS_PER_CLOCK_CHECK}.
  */
-const ENDINGS_PER_TURN = 1000;
-const ENDINGS_PER_LOOK = 50;
-const ENDING_MS_PER_TURN = 10;
+const ABORTS_PER_TURN = 1000;
+const ABORTS_PER_CLOCK_CHECK = 50;
+const ABORT_MS_PER_TURN = 10;
 
 /**
  * The connections of one server or client, and the work that is done for all of them together: flushing their output once per
@@ -30,28 +30,28 @@ const ENDING_MS_PER_TURN = 10;
  *
  * The timer runs only while there is a connection.
  */
-export class ConnectionSet<C extends KeptConnection> {
+export class ConnectionSet<C extends ManagedConnection> {
   readonly members: Set<C> = new Set();
   readonly unsent: MemoryBudget;
   readonly torn: MemoryBudget;
-  readonly reading: ReadingTurns;
-  readonly spares: SpareSlabs = new SpareSlabs();
+  readonly reading: ReadScheduler;
+  readonly spares: SlabPool = new SlabPool();
   readonly #clock: Clock;
   readonly #timers: Timers;
-  #toFlush: KeptConnection[] = [];
+  #toFlush: ManagedConnection[] = [];
   #isTurnScheduled = false;
   #sweepTimer: Timer | null = null;
   #sweptMs = 0;
   /** Closed connections with streams that were not told yet. */
-  readonly #ending: Set<KeptConnection> = new Set();
-  #endingsLeft: number = ENDINGS_PER_TURN;
-  #endingMsLeft: number = ENDING_MS_PER_TURN;
+  readonly #ending: Set<ManagedConnection> = new Set();
+  #endingsLeft: number = ABORTS_PER_TURN;
+  #endingMsLeft: number = ABORT_MS_PER_TURN;
   #isEndingScheduled = false;
 
   constructor(clock: Clock, timers: Timers, limits: RpcLimits) {
     this.unsent = new MemoryBudget(limits.maxUnsentBytes);
     this.torn = new MemoryBudget(limits.maxTornBytes);
-    this.reading = new ReadingTurns(clock, timers);
+    this.reading = new ReadScheduler(clock, timers);
     this.#clock = clock;
     this.#timers = timers;
   }
@@ -71,7 +71,7 @@ export class ConnectionSet<C extends KeptConnection> {
   }
 
   /** Makes the next `flush` write out what `connection` has, at the latest in the next turn. */
-  scheduleFlush(connection: KeptConnection): void {
+  scheduleFlush(connection: ManagedConnection): void {
     this.#toFlush.push(connection);
     if (this.#isTurnScheduled) return;
     this.#isTurnScheduled = true;
@@ -87,7 +87,7 @@ export class ConnectionSet<C extends KeptConnection> {
   }
 
   /** Ends the streams of a closed connection, now or, if there are too many for this turn, in the next ones. */
-  scheduleEnding(connection: KeptConnection): void {
+  scheduleEnding(connection: ManagedConnection): void {
     this.#ending.add(connection);
     this.#scheduleEndMore();
     this.#endSome();
@@ -99,8 +99,8 @@ export class ConnectionSet<C extends KeptConnection> {
         if (this.#endingsLeft <= 0 || this.#endingMsLeft <= 0) return;
         const beganMs = this.#clock.monotonicMs();
         // Counted before: streams that end may close other connections, whose streams count for the same turn.
-        this.#endingsLeft -= ENDINGS_PER_LOOK;
-        connection.endStreams(ENDINGS_PER_LOOK);
+        this.#endingsLeft -= ABORTS_PER_CLOCK_CHECK;
+        connection.endStreams(ABORTS_PER_CLOCK_CHECK);
         this.#endingMsLeft -= this.#clock.monotonicMs() - beganMs;
       }
       this.#ending.delete(connection);
@@ -115,8 +115,8 @@ export class ConnectionSet<C extends KeptConnection> {
 
   readonly #endMore = (): void => {
     this.#isEndingScheduled = false;
-    this.#endingsLeft = ENDINGS_PER_TURN;
-    this.#endingMsLeft = ENDING_MS_PER_TURN;
+    this.#endingsLeft = ABORTS_PER_TURN;
+    this.#endingMsLeft = ABORT_MS_PER_TURN;
     if (this.#ending.size === 0) return;
     this.#scheduleEndMore();
     this.#endSome();
@@ -175,16 +175,16 @@ export class MemoryBudget {
   }
 
   /** Frees `bytes` by taking all from those shares that hold more than that, greediest first; false if that is not enough. */
-  makeRoom(bytes: number): boolean {
+  evictFor(bytes: number): boolean {
     while (this.freeBytes < bytes) {
-      let greediest: BudgetShare | null = null;
+      let largest: BudgetShare | null = null;
       for (const holder of this.#holders) {
-        if (holder.heldBytes > (greediest?.heldBytes ?? bytes)) greediest = holder;
+        if (holder.heldBytes > (largest?.heldBytes ?? bytes)) largest = holder;
       }
-      if (greediest === null) return false;
-      this.#holders.delete(greediest);
-      this.#heldBytes -= greediest.heldBytes;
-      greediest.giveUp();
+      if (largest === null) return false;
+      this.#holders.delete(largest);
+      this.#heldBytes -= largest.heldBytes;
+      largest.giveUp();
     }
     return true;
   }
@@ -194,41 +194,41 @@ export class MemoryBudget {
 export class BudgetShare {
   heldBytes = 0;
   readonly #budget: MemoryBudget;
-  readonly #givenUp: () => void;
-  #isGivenUp = false;
+  readonly #onEvicted: () => void;
+  #isEvicted = false;
 
   /**
-   * `givenUp` is called once, if other connections need the memory of this share. It is not counted from then on and must be
+   * `onEvicted` is called once, if other connections need the memory of this share. It is not counted from then on and must be
    * released soon, but not within the call, which another connection makes in the middle of its work.
    */
-  constructor(budget: MemoryBudget, givenUp: () => void) {
+  constructor(budget: MemoryBudget, onEvicted: () => void) {
     this.#budget = budget;
-    this.#givenUp = givenUp;
+    this.#onEvicted = onEvicted;
   }
 
   /** Whether there is room for `bytes` more without taking it from others. */
   mayHold(bytes: number): boolean {
-    return !this.#isGivenUp && this.heldBytes + bytes <= this.#budget.freeBytes;
+    return !this.#isEvicted && this.heldBytes + bytes <= this.#budget.freeBytes;
   }
 
   /** Whether there is room for `bytes` more. A share that holds little gets it from greedier ones, if necessary. */
-  findsRoom(bytes: number): boolean {
+  ensureCapacity(bytes: number): boolean {
     if (this.mayHold(bytes)) return true;
-    if (this.#isGivenUp || this.heldBytes > this.#budget.littleBytes) return false;
-    return this.#budget.makeRoom(this.heldBytes + bytes);
+    if (this.#isEvicted || this.heldBytes > this.#budget.littleBytes) return false;
+    return this.#budget.evictFor(this.heldBytes + bytes);
   }
 
   /** This share now holds `bytes` more, or fewer if negative, whether there is room or not. */
   change(bytes: number): void {
     if (bytes === 0) return;
     this.heldBytes += bytes;
-    if (!this.#isGivenUp) this.#budget.change(this, bytes);
+    if (!this.#isEvicted) this.#budget.change(this, bytes);
   }
 
   /** Called by the budget, which does not count this share any more. */
   giveUp(): void {
-    this.#isGivenUp = true;
-    this.#givenUp();
+    this.#isEvicted = true;
+    this.#onEvicted();
   }
 }
 
@@ -255,7 +255,7 @@ const LITTLE_MS = 1;
  * Short chunks get more time than long ones, and are read before them, because their clients have asked for little. Chunks of
  * the same kind are read in the order they came.
  */
-export class ReadingTurns {
+export class ReadScheduler {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #longMs: number;

@@ -26,7 +26,7 @@ import {
 } from "./frames.ts";
 import { HeaderBlock } from "./header-block.ts";
 import type { SendQueue } from "./output-buffer.ts";
-import { Floods, ReceiveWindows, type WindowGranter } from "./peer-limits.ts";
+import { FloodLimiter, ReceiveWindows, type WindowGranter } from "./peer-limits.ts";
 import type { Stream } from "./streams.ts";
 import { ClosedStreams } from "./streams.ts";
 import { type CloseReason, Transport, type TransportOwner } from "./transport.ts";
@@ -50,7 +50,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   readonly #reader: FrameReader;
   readonly #windows: ReceiveWindows;
   readonly #block: HeaderBlock;
-  readonly #floods: Floods;
+  readonly #floods: FloodLimiter;
   #expect: number = Expect.Settings;
   /** The stream that was looked up last, because DATA usually follows the HEADERS of the same stream. */
   #latest: Stream | null = null;
@@ -62,7 +62,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     this.#reader = new FrameReader(this);
     this.#block = new HeaderBlock(this.decoder, limits);
     this.#windows = new ReceiveWindows(limits, this);
-    this.#floods = new Floods(limits, this.nowMs);
+    this.#floods = new FloodLimiter(limits, this.nowMs);
   }
 
   /** Bytes held for frames and header blocks that are not complete, and for what the socket has not taken yet. For tests. */
@@ -140,7 +140,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   }
 
   /** Ends a stream for which there is no {@link Stream}: with the header block `block`, or with a reset if that is null. */
-  protected turnAway(streamId: number, endsStream: boolean, block: Buffer | null, code: ErrorCode): void {
+  protected rejectStream(streamId: number, endsStream: boolean, block: Buffer | null, code: ErrorCode): void {
     if (block !== null) this.writeHeaders(streamId, block, true);
     if (!endsStream) this.closedStreams.linger(streamId);
     else this.closedStreams.add(streamId);
@@ -191,7 +191,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     return this.owner.reading.hasTime();
   }
 
-  frameRefused(code: ErrorCode, reason: string): void {
+  frameRejected(code: ErrorCode, reason: string): void {
     this.fail(code, code === ErrorCode.FrameSizeError ? "frame-size" : "protocol", reason);
   }
 
@@ -340,7 +340,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
       this.#protocolError("DATA on an idle stream");
     } else if (this.closedStreams.isLingering(streamId)) {
       if (endsStream) this.closedStreams.stopLingering(streamId);
-    } else if (this.isServer && this.closedStreams.wasClosedLately(streamId)) {
+    } else if (this.isServer && this.closedStreams.wasClosedRecently(streamId)) {
       // A client's error. A client does not hold the same against its server.
       this.fail(ErrorCode.StreamClosed, "protocol", "DATA on a closed stream");
     }

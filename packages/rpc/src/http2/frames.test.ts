@@ -11,7 +11,7 @@ class Recorder implements FrameSink {
     this.seen.push(`${type} ${flags} ${streamId} ${buffer.toString("hex", start, end)}`);
     return this.seen.length < this.stopAfter;
   }
-  frameRefused(code: ErrorCode, reason: string): void {
+  frameRejected(code: ErrorCode, reason: string): void {
     this.refused = `${code} ${reason}`;
   }
   mayReadOn(): boolean {
@@ -109,7 +109,7 @@ test("a chunk that arrives while another is read waits its turn", () => {
       if (order.length === 1) reader.read(ping, 0, ping.length);
       return true;
     },
-    frameRefused: () => assert.fail(),
+    frameRejected: () => assert.fail(),
     mayReadOn: () => assert.fail("before what came meanwhile"),
   });
   const two = Buffer.concat([settings([3, 1]), frame(FrameType.Data, 0, 1, Buffer.from([5]))]);

@@ -105,7 +105,7 @@ export interface FrameSink {
   /** One whole frame; the payload is borrowed until return. False stops the reader for good. */
   frame(type: number, flags: number, streamId: number, buffer: Buffer, start: number, end: number): boolean;
   /** A frame's header breaks the rules. The reader has stopped. */
-  frameRefused(code: ErrorCode, reason: string): void;
+  frameRejected(code: ErrorCode, reason: string): void;
   /** Asked now and then within a chunk. If it returns false, the rest of the chunk is left for later. */
   mayReadOn(): boolean;
 }
@@ -151,7 +151,7 @@ export class FrameReader {
     }
     this.#isReading = true;
     try {
-      const stoppedAt = this.#cut(chunk, start, end, start + BYTES_PER_LOOK);
+      const stoppedAt = this.#cut(chunk, start, end, start + BYTES_PER_CLOCK_CHECK);
       if (stoppedAt < end) return stoppedAt;
       while (this.#waiting !== null) {
         const waiting = this.#waiting;
@@ -199,7 +199,7 @@ export class FrameReader {
       }
       at = next;
       if (at >= nextLookAt && at < end) {
-        nextLookAt = at + BYTES_PER_LOOK;
+        nextLookAt = at + BYTES_PER_CLOCK_CHECK;
         // Chunks that came meanwhile follow this one, so it must be read to its end if there are any.
         if (this.#waiting === null && !this.#sink.mayReadOn()) return at;
       }
@@ -300,13 +300,13 @@ export class FrameReader {
     }
     if (reason === "") return true;
     this.stop();
-    this.#sink.frameRefused(code, reason);
+    this.#sink.frameRejected(code, reason);
     return false;
   }
 }
 
 /** How many bytes are read between two looks at the clock, which cost a thousandth of what so many bytes can ask for. */
-const BYTES_PER_LOOK = 4096;
+const BYTES_PER_CLOCK_CHECK = 4096;
 /** A larger buffer for torn frames is dropped once the frame is complete. */
 const KEPT_TORN_BYTES = 4096;
 

@@ -27,7 +27,7 @@ export class HeaderBlock {
   #buffer: Buffer = NO_BYTES;
   #length = 0;
   /** Bytes to come of a value that is being skipped. */
-  #passedBytes = 0;
+  #bytesToSkip = 0;
 
   constructor(decoder: HpackDecoder, limits: RpcLimits) {
     this.#decoder = decoder;
@@ -55,8 +55,8 @@ export class HeaderBlock {
    * known any more, so the connection must end.
    */
   receive(piece: Buffer, start: number, end: number): boolean {
-    const passedBytes = Math.min(this.#passedBytes, end - start);
-    this.#passedBytes -= passedBytes;
+    const passedBytes = Math.min(this.#bytesToSkip, end - start);
+    this.#bytesToSkip -= passedBytes;
     const from = start + passedBytes;
     if (from === end) return true;
     if (this.#length === 0) return this.#decode(piece, from, end);
@@ -66,7 +66,7 @@ export class HeaderBlock {
 
   /** Ends the block after its last piece. Throws HpackError if a field is incomplete. */
   finish(): void {
-    if (this.#passedBytes > 0) throw new HpackError("string cut short");
+    if (this.#bytesToSkip > 0) throw new HpackError("string cut short");
     // Table size updates may come without a field; any other rest is an error.
     this.#decodeWhole(this.#buffer, 0, this.#length);
   }
@@ -77,7 +77,7 @@ export class HeaderBlock {
     this.#sink = null;
     this.#buffer = NO_BYTES;
     this.#length = 0;
-    this.#passedBytes = 0;
+    this.#bytesToSkip = 0;
   }
 
   #decode(buffer: Buffer, start: number, end: number): boolean {
@@ -95,9 +95,9 @@ export class HeaderBlock {
     }
     if (extent.valueAt === null) return false;
     this.#decodeWhole(buffer, whole, extent.at);
-    const field = this.#decoder.passOver(buffer, extent.at, extent.valueAt);
+    const field = this.#decoder.skipValue(buffer, extent.at, extent.valueAt);
     this.listBytes += field.sizeBytes - field.value.length + extent.end - extent.valueAt;
-    this.#passedBytes = extent.end - end;
+    this.#bytesToSkip = extent.end - end;
     if (this.listBytes > this.#maxListBytes) return false;
     this.#sink!.field(field, this.listBytes);
     return true;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
 import test from "node:test";
 import { FakeSocket } from "../testing/client-server-pair.ts";
-import { Output, SendQueue, SpareSlabs } from "./output-buffer.ts";
+import { Output, SendQueue, SlabPool } from "./output-buffer.ts";
 
 test("bytes leave a queue in the order and number they came, copied or shared, in any portions", () => {
   let seed = 21;
@@ -41,7 +41,7 @@ test("bytes leave a queue in the order and number they came, copied or shared, i
 });
 
 test("connections use each other's slabs again, but none that a socket has yet to send", () => {
-  const spares = new SpareSlabs();
+  const spares = new SlabPool();
   const piece = (value: number): Buffer => Buffer.alloc(1000, value);
   /** Returns what the socket has got, not copied. */
   const send = (value: number, count: number, isSentAtOnce: boolean) => {

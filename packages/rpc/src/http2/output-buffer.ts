@@ -15,7 +15,7 @@ import { copyBytes, NO_BYTES } from "@quorate/platform";
  * it any more. A TCP socket whose `writableLength` is 0 after a write has handed everything to the kernel, so with a peer that
  * reads, no flush makes garbage. Any other socket may keep what it is given until later. For these, small flushes are copied
  * into a buffer of the right size, and large ones give the slab away: giving it away always made a thousand connections three
- * times slower (bench/echo.ts -c 1000). Slabs of the largest size go back to the {@link SpareSlabs} when they are free.
+ * times slower (bench/echo.ts -c 1000). Slabs of the largest size go back to the {@link SlabPool} when they are free.
  */
 export class Output {
   /** To write a frame, call `reserve`, put it at `slab[used]`, and advance `used`. */
@@ -25,12 +25,12 @@ export class Output {
   #partBytes = 0;
   /** The size of the next slab: that of the last one which was given away. */
   #slabBytes: number = SMALLEST_SLAB_BYTES;
-  readonly #spares: SpareSlabs | null;
+  readonly #spares: SlabPool | null;
   /** The slabs of the largest size among `#parts`. */
   readonly #sealed: Buffer[] = [];
 
   /** Without `spares` an output keeps its last slab, whatever its size. */
-  constructor(spares: SpareSlabs | null = null) {
+  constructor(spares: SlabPool | null = null) {
     this.#spares = spares;
   }
 
@@ -145,7 +145,7 @@ const SPARE_SLABS_MAX = 256;
  * Free slabs of the largest size, which the connections of a server or client share. Events for 100,000 watchers fill 35 MB of them.
  * As garbage, that much makes V8 collect the whole heap, which takes longer than the delivery (bench/observers.ts, fan-out).
  */
-export class SpareSlabs {
+export class SlabPool {
   readonly #slabs: Buffer[] = [];
   #wasTaken = false;
 

@@ -113,7 +113,7 @@ const WINDOW_CHANGE_PER_SECOND = 200_000;
  * Limits how many frames a peer may send that are legal but cost the receiver more than the sender. Each connection has one of
  * these; its methods return false when the peer has sent too many.
  */
-export class Floods {
+export class FloodLimiter {
   readonly #limits: RpcLimits;
   readonly #glitches: TokenBucket;
   readonly #settings: TokenBucket;

@@ -17,7 +17,7 @@ import type { Stream } from "./streams.ts";
  * A smaller frame is hardly worth sending while more is queued and the window may grow. Some are allowed, because the last
  * bytes of a window are often that few. A peer that only ever opens tiny windows gets one small frame a second.
  */
-const DECENT_FRAME_BYTES = 1024;
+const EFFICIENT_FRAME_BYTES = 1024;
 const LEAST_FRAME_BYTES = 64;
 const SMALL_FRAMES_MAX = 32;
 
@@ -42,11 +42,11 @@ export class SendScheduler {
   readonly #highWaterBytes: number;
   #head: Stream | null = null;
   #tail: Stream | null = null;
-  #decentBytes: number = DECENT_FRAME_BYTES;
+  #efficientBytes: number = EFFICIENT_FRAME_BYTES;
   /** How many small frames may still be sent. Each larger frame earns one; without any, so does a second. */
   #smallFrames: number = SMALL_FRAMES_MAX;
   /** Streams whose window has room for a small frame only, and that wait because no more of these may be sent. */
-  readonly #cramped: Set<Stream> = new Set();
+  readonly #throttled: Set<Stream> = new Set();
 
   constructor(output: Output, owner: SchedulerOwner, unsent: BudgetShare, window: number, highWaterBytes: number) {
     this.#output = output;
@@ -58,7 +58,7 @@ export class SendScheduler {
 
   /** SETTINGS have changed the window of new streams. If it is small by design, so may the frames be. */
   initialWindowChanged(bytes: number): void {
-    this.#decentBytes = Math.max(LEAST_FRAME_BYTES, Math.min(DECENT_FRAME_BYTES, bytes >>> 1));
+    this.#efficientBytes = Math.max(LEAST_FRAME_BYTES, Math.min(EFFICIENT_FRAME_BYTES, bytes >>> 1));
   }
 
   /** Streams are waiting in line, so that DATA must not be written past them. */
@@ -77,8 +77,8 @@ export class SendScheduler {
   }
 
   /** Whether there is room for `bytes`; if not, connections that hold more are closed to make some. For answers that would otherwise be refused. */
-  findsRoom(bytes: number): boolean {
-    return this.#unsent.findsRoom(bytes);
+  ensureCapacity(bytes: number): boolean {
+    return this.#unsent.ensureCapacity(bytes);
   }
 
   /** The stream's queue, made if it has none. After putting bytes into it, call `queued`. */
@@ -106,7 +106,7 @@ export class SendScheduler {
   /** Puts the stream in line if it has something to send. May be called at any time. */
   wake(stream: Stream): void {
     if (stream.isReady || stream.isGone || stream.sending === null) return;
-    if (this.#cramped.size > 0) this.#cramped.delete(stream);
+    if (this.#throttled.size > 0) this.#throttled.delete(stream);
     stream.isReady = true;
     stream.nextReady = null;
     if (this.#tail === null) this.#head = stream;
@@ -133,9 +133,9 @@ export class SendScheduler {
 
   /** Called once a second: allows one more small frame if none is left. Returns whether `pump` would now send something. */
   secondPassed(): boolean {
-    if (this.#smallFrames === 0 && (this.#head !== null || this.#cramped.size > 0)) this.#smallFrames = 1;
-    for (const stream of this.#cramped) {
-      this.#cramped.delete(stream);
+    if (this.#smallFrames === 0 && (this.#head !== null || this.#throttled.size > 0)) this.#smallFrames = 1;
+    for (const stream of this.#throttled) {
+      this.#throttled.delete(stream);
       if (stream.sendWindow <= 0) continue;
       this.wake(stream);
       break;
@@ -149,7 +149,7 @@ export class SendScheduler {
     if (queue === null) return;
     this.queuedBytes -= queue.bytes;
     this.#charge(queue, 0);
-    this.#cramped.delete(stream);
+    this.#throttled.delete(stream);
     stream.sending = null;
     releaseSource(queue);
   }
@@ -164,7 +164,7 @@ export class SendScheduler {
   /** The connection's window has room for a small frame only, and no more of these may be sent. */
   #waitsForWindow(stream: Stream): boolean {
     const queue = stream.sending;
-    if (this.window >= this.#decentBytes || this.#smallFrames > 0 || queue === null || stream.isGone) return false;
+    if (this.window >= this.#efficientBytes || this.#smallFrames > 0 || queue === null || stream.isGone) return false;
     return this.window < Math.min(stream.sendWindow, queue.bytes + queue.sourceBytes);
   }
 
@@ -177,9 +177,9 @@ export class SendScheduler {
     }
     let room = Math.min(FRAME_BYTES_MAX, stream.sendWindow, this.window, pending);
     if (room <= 0) return 0;
-    if (room < this.#decentBytes && room < pending) {
+    if (room < this.#efficientBytes && room < pending) {
       if (this.#smallFrames === 0) {
-        this.#cramped.add(stream);
+        this.#throttled.add(stream);
         return 0;
       }
       this.#smallFrames--;
@@ -213,7 +213,7 @@ export class SendScheduler {
     }
     const ownMostBytes = queue.bytes + (queue.source?.heldBytes ?? 0);
     if (queue.ownBytes > ownMostBytes) this.#charge(queue, ownMostBytes);
-    if (length >= this.#decentBytes && this.#smallFrames < SMALL_FRAMES_MAX) this.#smallFrames++;
+    if (length >= this.#efficientBytes && this.#smallFrames < SMALL_FRAMES_MAX) this.#smallFrames++;
     stream.sendWindow -= length;
     this.window -= length;
     this.framesSent++;

@@ -80,8 +80,8 @@ export abstract class Stream {
  */
 export class StreamTable {
   size = 0;
-  #ids: Int32Array = new Int32Array(LEAST_PLACES);
-  #streams: (Stream | null)[] = new Array<Stream | null>(LEAST_PLACES).fill(null);
+  #ids: Int32Array = new Int32Array(MIN_SLOTS);
+  #streams: (Stream | null)[] = new Array<Stream | null>(MIN_SLOTS).fill(null);
   /** The streams are in [#first, #end), with gaps between them but not at either end. */
   #first = 0;
   #end = 0;
@@ -116,7 +116,7 @@ export class StreamTable {
     if (this.size === 0) {
       this.#first = 0;
       this.#end = 0;
-      if (streams.length > KEPT_PLACES) this.#resize(LEAST_PLACES);
+      if (streams.length > RETAINED_SLOTS) this.#resize(MIN_SLOTS);
       return;
     }
     while (streams[this.#first] === null) this.#first++;
@@ -151,17 +151,17 @@ export class StreamTable {
 
   /** Makes room at the end: at least half of the places are free afterwards. */
   #closeGaps(): void {
-    let places = LEAST_PLACES;
-    while (places < this.size * 2) places *= 2;
-    this.#resize(places);
+    let slots = MIN_SLOTS;
+    while (slots < this.size * 2) slots *= 2;
+    this.#resize(slots);
   }
 
-  #resize(places: number): void {
+  #resize(slots: number): void {
     const ids = this.#ids;
     const streams = this.#streams;
-    const isNew = places !== ids.length;
-    const newIds = isNew ? new Int32Array(places) : ids;
-    const newStreams = isNew ? new Array<Stream | null>(places).fill(null) : streams;
+    const isNew = slots !== ids.length;
+    const newIds = isNew ? new Int32Array(slots) : ids;
+    const newStreams = isNew ? new Array<Stream | null>(slots).fill(null) : streams;
     let to = 0;
     for (let at = this.#first; at < this.#end; at++) {
       const stream = streams[at]!;
@@ -177,14 +177,14 @@ export class StreamTable {
   }
 }
 
-const LEAST_PLACES = 64;
+const MIN_SLOTS = 64;
 /** An empty table of up to this size keeps its places, because the next requests will need them. */
-const KEPT_PLACES = 512;
+const RETAINED_SLOTS = 512;
 
 /** How many lingering streams are remembered. */
 const LINGERING_MAX = 1000;
 /** How many closed streams are remembered. */
-const LATELY_MAX = 64;
+const RECENTLY_CLOSED_MAX = 64;
 
 /**
  * Remembers streams that have ended, to tell frames that were already on their way from a peer's errors. Streams that this
@@ -193,12 +193,12 @@ const LATELY_MAX = 64;
  */
 export class ClosedStreams {
   readonly #lingering: Set<number> = new Set();
-  readonly #lately: Int32Array = new Int32Array(LATELY_MAX);
+  readonly #recentlyClosed: Int32Array = new Int32Array(RECENTLY_CLOSED_MAX);
   #count = 0;
 
   /** The stream has ended. */
   add(id: number): void {
-    this.#lately[this.#count++ % LATELY_MAX] = id;
+    this.#recentlyClosed[this.#count++ % RECENTLY_CLOSED_MAX] = id;
   }
 
   /** This side has ended or refused the stream, and the peer may still be sending. */
@@ -206,7 +206,7 @@ export class ClosedStreams {
     if (this.#lingering.size >= LINGERING_MAX) {
       for (const oldest of this.#lingering) {
         this.#lingering.delete(oldest);
-        this.#forgetLately(oldest);
+        this.#forgetRecentlyClosed(oldest);
         break;
       }
     }
@@ -222,14 +222,14 @@ export class ClosedStreams {
     this.#lingering.delete(id);
   }
 
-  wasClosedLately(id: number): boolean {
-    return this.#lately.indexOf(id) >= 0;
+  wasClosedRecently(id: number): boolean {
+    return this.#recentlyClosed.indexOf(id) >= 0;
   }
 
   /** Frames on a stream that lingered are legal, so it must not be taken for closed once it is not known to linger. */
-  #forgetLately(id: number): void {
-    const at = this.#lately.indexOf(id);
-    if (at >= 0) this.#lately[at] = 0;
+  #forgetRecentlyClosed(id: number): void {
+    const at = this.#recentlyClosed.indexOf(id);
+    if (at >= 0) this.#recentlyClosed[at] = 0;
   }
 
   clear(): void {

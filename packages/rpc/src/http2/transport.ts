@@ -19,7 +19,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
-import { BudgetShare, LONG_CHUNK_BYTES, type MemoryBudget, type ReadingTurns } from "./connection-set.ts";
+import { BudgetShare, LONG_CHUNK_BYTES, type MemoryBudget, type ReadScheduler } from "./connection-set.ts";
 import {
   DEFAULT_WINDOW_BYTES,
   ErrorCode,
@@ -33,7 +33,7 @@ import {
   STREAM_ID_MAX,
   writeFrameHeader,
 } from "./frames.ts";
-import type { SendQueue, SpareSlabs } from "./output-buffer.ts";
+import type { SendQueue, SlabPool } from "./output-buffer.ts";
 import { Output } from "./output-buffer.ts";
 import { headersFlags, type SchedulerOwner, SendScheduler } from "./send-scheduler.ts";
 import type { Stream } from "./streams.ts";
@@ -68,8 +68,8 @@ export interface TransportOwner {
   readonly unsent: MemoryBudget;
   /** Bounds the messages whose end has not arrived. */
   readonly torn: MemoryBudget;
-  readonly reading: ReadingTurns;
-  readonly spares: SpareSlabs;
+  readonly reading: ReadScheduler;
+  readonly spares: SlabPool;
   scheduleFlush(connection: Transport): void;
   /** Calls the connection's `endStreams`, now and in later turns, until no streams are left. */
   scheduleEnding(connection: Transport): void;
@@ -112,7 +112,7 @@ export abstract class Transport implements SchedulerOwner {
   #isDirty = false;
   #isFlushing = false;
   /** The connection must end because others need the memory that it holds. */
-  #isGivenUp = false;
+  #isEvicted = false;
   /** Nothing is read until the socket has drained. */
   #isUnread = false;
   /** Nothing is read until `readOn` is called, in a turn that has time for it. */
@@ -211,7 +211,7 @@ export abstract class Transport implements SchedulerOwner {
     this.#isDirty = false;
     // A closing connection has already written its last bytes.
     if (this.#isFlushing || this.isClosing) return;
-    if (this.#isGivenUp) {
+    if (this.#isEvicted) {
       this.fail(ErrorCode.EnhanceYourCalm, "memory", "holds more memory than any other connection");
       return;
     }
@@ -226,7 +226,7 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   readonly #giveUp = (): void => {
-    this.#isGivenUp = true;
+    this.#isEvicted = true;
     this.touched();
   };
 

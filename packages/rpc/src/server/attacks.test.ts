@@ -21,7 +21,7 @@ const { EndHeaders, EndStream } = FrameFlag;
 const GONE_CALM = `goaway ${ErrorCode.EnhanceYourCalm}`;
 
 class Scene {
-  readonly world = new ManualPlatform();
+  readonly platform = new ManualPlatform();
   readonly hooks = new CountingObserver();
   readonly holding = new Holding();
   readonly server: RpcServer;
@@ -30,24 +30,24 @@ class Scene {
   constructor(limits: Partial<RpcLimits> = {}, more: [string, Method][] = []) {
     this.server = new RpcServer({
       methods: new Map([...testMethods(this.holding), ...more]),
-      clock: this.world,
-      timers: this.world,
+      clock: this.platform,
+      timers: this.platform,
       hooks: this.hooks,
       limits,
     });
-    this.peer = new WirePeer(this.server, this.world);
+    this.peer = new WirePeer(this.server, this.platform);
   }
 
   /** Closes the socket, checks that nothing is left of the connection, and returns the reason for which it ended. */
   end(): string {
-    this.world.pass(1500);
+    this.platform.pass(1500);
     this.peer.socket.destroy();
     assert.equal(this.server.connectionCount, 0);
     assert.equal(this.server.streamCount, 0);
     assert.equal(this.peer.connection.heldBytes, 0);
     assert.equal(this.peer.connection.admittedBytes, 0);
     assert.equal(this.hooks.started, this.hooks.ended.length);
-    assert.equal(this.world.timerCount, 0);
+    assert.equal(this.platform.timerCount, 0);
     return this.hooks.closed.join();
   }
 
@@ -63,47 +63,47 @@ const ping = frame(FrameType.Ping, 0, 0, Buffer.alloc(8, 1));
 
 test("a client that cancels calls keeps its connection, however soon it does and however many they are", () => {
   // covers: H2-01
-  const scene = new Scene({ maxConcurrentStreams: 10 });
-  const { peer } = scene;
+  const fixture = new Scene({ maxConcurrentStreams: 10 });
+  const { peer } = fixture;
   let id = 1;
   // The server reads all of it together after a pause, so that no call has any age.
   for (let round = 0; round < 20; round++) {
     const chunk = Array.from({ length: 1000 }, () => {
-      const call = Buffer.concat([scene.head(id), reset(id)]);
+      const call = Buffer.concat([fixture.head(id), reset(id)]);
       id += 2;
       return call;
     });
     peer.send(...chunk);
   }
   assert.equal(peer.verdict(), "");
-  assert.equal(scene.hooks.started, 20_000);
-  assert.equal(scene.server.streamCount, 0);
+  assert.equal(fixture.hooks.started, 20_000);
+  assert.equal(fixture.server.streamCount, 0);
   peer.send(peer.request(id, "/t.Test/Echo", "x"));
   assert.equal(peer.verdict(), `status ${id} 0`);
-  scene.end();
+  fixture.end();
 });
 
 test("resets that cross the server's answers are normal, even several for each stream", () => {
   // covers: H2-01
-  const scene = new Scene();
+  const fixture = new Scene();
   const ids = Array.from({ length: 9000 }, (_, i) => 1 + 2 * i);
-  for (const id of ids) scene.peer.send(scene.peer.request(id, "/t.Test/Echo", "x"));
-  for (const id of ids) scene.peer.send(reset(id), reset(id), reset(id));
-  assert.equal(scene.peer.connection.isClosing, false);
-  scene.end();
+  for (const id of ids) fixture.peer.send(fixture.peer.request(id, "/t.Test/Echo", "x"));
+  for (const id of ids) fixture.peer.send(reset(id), reset(id), reset(id));
+  assert.equal(fixture.peer.connection.isClosing, false);
+  fixture.end();
 });
 
 test("a client that gets a whole chunk's refusals may still be sending on a stream that ended before", () => {
   // covers: H2-01
-  const scene = new Scene({ maxConcurrentStreams: 1 });
-  const { peer } = scene;
+  const fixture = new Scene({ maxConcurrentStreams: 1 });
+  const { peer } = fixture;
   // Answered, and reset, before the message is whole.
-  peer.send(scene.head(1, "/t.Test/Echo"), frame(FrameType.Data, 0, 1, Buffer.from([0, 255, 0, 0, 0])));
+  peer.send(fixture.head(1, "/t.Test/Echo"), frame(FrameType.Data, 0, 1, Buffer.from([0, 255, 0, 0, 0])));
   assert.match(peer.verdict(), /status 1 8/);
-  peer.send(scene.head(3), ...Array.from({ length: 1100 }, (_, i) => scene.head(5 + 2 * i)));
+  peer.send(fixture.head(3), ...Array.from({ length: 1100 }, (_, i) => fixture.head(5 + 2 * i)));
   peer.send(frame(FrameType.Data, EndStream, 1, Buffer.alloc(10)));
   assert.equal(peer.connection.isClosing, false);
-  scene.end();
+  fixture.end();
 });
 
 test("work that goes on after a reset counts against the limit of streams", () => {
@@ -118,64 +118,64 @@ test("work that goes on after a reset counts against the limit of streams", () =
       calls.push(call);
     },
   };
-  const scene = new Scene({ maxConcurrentStreams: 10 }, [["/t.Test/Work", working]]);
-  for (let id = 1; id < 20; id += 2) scene.peer.send(scene.peer.request(id, "/t.Test/Work", "x"), reset(id));
+  const fixture = new Scene({ maxConcurrentStreams: 10 }, [["/t.Test/Work", working]]);
+  for (let id = 1; id < 20; id += 2) fixture.peer.send(fixture.peer.request(id, "/t.Test/Work", "x"), reset(id));
   assert.equal(calls.length, 10);
-  assert.equal(scene.server.streamCount, 0);
-  scene.peer.send(scene.peer.request(21, "/t.Test/Work", "x"));
-  assert.equal(scene.peer.verdict(), `reset 21 ${ErrorCode.RefusedStream}`);
+  assert.equal(fixture.server.streamCount, 0);
+  fixture.peer.send(fixture.peer.request(21, "/t.Test/Work", "x"));
+  assert.equal(fixture.peer.verdict(), `reset 21 ${ErrorCode.RefusedStream}`);
   calls[0]!.releaseSlot();
   calls[0]!.releaseSlot();
-  scene.peer.send(scene.peer.request(23, "/t.Test/Work", "x"), scene.peer.request(25, "/t.Test/Work", "x"));
-  assert.equal(scene.peer.verdict(), `reset 25 ${ErrorCode.RefusedStream}`);
+  fixture.peer.send(fixture.peer.request(23, "/t.Test/Work", "x"), fixture.peer.request(25, "/t.Test/Work", "x"));
+  assert.equal(fixture.peer.verdict(), `reset 25 ${ErrorCode.RefusedStream}`);
   for (const call of calls) call.releaseSlot();
-  assert.equal(scene.peer.connection.heldSlots, 0);
-  scene.end();
+  assert.equal(fixture.peer.connection.heldSlots, 0);
+  fixture.end();
 });
 
 test("making the server reset leaves nothing behind, and ends no connection for mistakes within a stream", () => {
   // covers: H2-02
-  const tricks: [string, (scene: Scene, id: number) => Buffer[]][] = [
-    ["WINDOW_UPDATE of 0", (scene, id) => [scene.head(id), windowUpdate(id, 0)]],
-    ["window overflow", (scene, id) => [scene.head(id), windowUpdate(id, 0x7fff_ffff)]],
+  const tricks: [string, (fixture: Scene, id: number) => Buffer[]][] = [
+    ["WINDOW_UPDATE of 0", (fixture, id) => [fixture.head(id), windowUpdate(id, 0)]],
+    ["window overflow", (fixture, id) => [fixture.head(id), windowUpdate(id, 0x7fff_ffff)]],
     [
       "malformed trailers",
-      (scene, id) => [scene.head(id), scene.peer.headers(id, [[":path", "/"]], EndHeaders | EndStream)],
+      (fixture, id) => [fixture.head(id), fixture.peer.headers(id, [[":path", "/"]], EndHeaders | EndStream)],
     ],
-    ["malformed head", (scene, id) => [scene.peer.headers(id, [["x", "y"]])]],
+    ["malformed head", (fixture, id) => [fixture.peer.headers(id, [["x", "y"]])]],
     [
       "message too large",
-      (scene, id) => [scene.head(id), frame(FrameType.Data, 0, id, Buffer.from([0, 255, 0, 0, 0]))],
+      (fixture, id) => [fixture.head(id), frame(FrameType.Data, 0, id, Buffer.from([0, 255, 0, 0, 0]))],
     ],
   ];
   for (const [trick, frames] of tricks) {
-    const scene = new Scene();
-    for (let id = 1; id < 4000; id += 2) scene.peer.send(...frames(scene, id));
-    assert.equal(scene.peer.verdict().match(/reset/g)?.length, 2000, trick);
-    assert.equal(scene.server.streamCount, 0, trick);
-    assert.equal(scene.end(), "peer", trick);
+    const fixture = new Scene();
+    for (let id = 1; id < 4000; id += 2) fixture.peer.send(...frames(fixture, id));
+    assert.equal(fixture.peer.verdict().match(/reset/g)?.length, 2000, trick);
+    assert.equal(fixture.server.streamCount, 0, trick);
+    assert.equal(fixture.end(), "peer", trick);
   }
-  const atOnce: [string, (scene: Scene) => Buffer[]][] = [
+  const atOnce: [string, (fixture: Scene) => Buffer[]][] = [
     [
       "DATA when half closed",
-      (scene) => [
-        scene.head(1),
+      (fixture) => [
+        fixture.head(1),
         frame(FrameType.Data, EndStream, 1, message("x")),
         frame(FrameType.Data, 0, 1, message("x")),
       ],
     ],
-    ["HEADERS when half closed", (scene) => [scene.head(1, undefined, EndHeaders | EndStream), scene.head(1)]],
-    ["PRIORITY of wrong length", (scene) => [scene.head(1), frame(FrameType.Priority, 0, 1, Buffer.alloc(4))]],
+    ["HEADERS when half closed", (fixture) => [fixture.head(1, undefined, EndHeaders | EndStream), fixture.head(1)]],
+    ["PRIORITY of wrong length", (fixture) => [fixture.head(1), frame(FrameType.Priority, 0, 1, Buffer.alloc(4))]],
     [
       "PRIORITY on itself",
-      (scene) => [scene.head(1), frame(FrameType.Priority, 0, 1, Buffer.concat([uint32(1), Buffer.alloc(1)]))],
+      (fixture) => [fixture.head(1), frame(FrameType.Priority, 0, 1, Buffer.concat([uint32(1), Buffer.alloc(1)]))],
     ],
   ];
   for (const [trick, frames] of atOnce) {
-    const scene = new Scene();
-    scene.peer.send(...frames(scene));
-    assert.match(scene.peer.verdict(), /goaway/, trick);
-    scene.end();
+    const fixture = new Scene();
+    fixture.peer.send(...frames(fixture));
+    assert.match(fixture.peer.verdict(), /goaway/, trick);
+    fixture.end();
   }
 });
 
@@ -215,37 +215,37 @@ test("a header block is limited in frames, in bytes, and in time", () => {
 
   const slow = new Scene();
   slow.peer.send(frame(FrameType.Headers, EndStream, 1, block));
-  slow.world.pass(4000);
+  slow.platform.pass(4000);
   assert.equal(slow.peer.verdict(), "");
-  slow.world.pass(2000);
+  slow.platform.pass(2000);
   assert.equal(slow.peer.verdict(), GONE_CALM);
   assert.equal(slow.end(), "header-timeout");
 });
 
 test("a header list is limited by its decoded size: a byte that stands for four thousand counts as four thousand", () => {
   // covers: H2-04
-  const scene = new Scene();
+  const fixture = new Scene();
   const big = "b".repeat(3900);
   const insert = Buffer.concat([Buffer.from([0x40, 1, 0x62]), Buffer.from([0x7f, 0xbd, 0x1d]), Buffer.from(big)]);
   const normal = literalBlock(requestFields("/t.Test/Echo"));
   const send = (id: number, times: number) =>
-    scene.peer.send(
+    fixture.peer.send(
       frame(FrameType.Headers, EndHeaders | EndStream, id, Buffer.concat([normal, Buffer.alloc(times, 0xbe)])),
     );
-  scene.peer.send(frame(FrameType.Headers, EndHeaders | EndStream, 1, Buffer.concat([normal, insert])));
-  assert.equal(scene.peer.verdict(), "status 1 13", "the table is filled; the request lacks a message");
+  fixture.peer.send(frame(FrameType.Headers, EndHeaders | EndStream, 1, Buffer.concat([normal, insert])));
+  assert.equal(fixture.peer.verdict(), "status 1 13", "the table is filled; the request lacks a message");
   send(3, 16);
-  assert.equal(scene.peer.verdict(), "status 3 13", "62 KiB are fine");
+  assert.equal(fixture.peer.verdict(), "status 3 13", "62 KiB are fine");
   send(5, 17);
-  assert.equal(scene.peer.verdict(), "status 5 8");
+  assert.equal(fixture.peer.verdict(), "status 5 8");
   send(7, 1);
-  assert.equal(scene.peer.verdict(), "status 7 13", "and the table is still right");
+  assert.equal(fixture.peer.verdict(), "status 7 13", "and the table is still right");
   const limitFields = Math.floor(DEFAULT_LIMITS.maxHeaderBlockBytes / (big.length + 33));
   send(9, limitFields);
-  assert.equal(scene.peer.verdict(), "status 9 8");
+  assert.equal(fixture.peer.verdict(), "status 9 8");
   send(11, limitFields + 1);
-  assert.equal(scene.peer.verdict(), GONE_CALM);
-  assert.equal(scene.end(), "header-limit");
+  assert.equal(fixture.peer.verdict(), GONE_CALM);
+  assert.equal(fixture.end(), "header-limit");
 });
 
 test("table size updates must be few, at the beginning of a block, and within the announced size", () => {
@@ -260,22 +260,22 @@ test("table size updates must be few, at the beginning of a block, and within th
     [Buffer.concat([normal, Buffer.from([0xff, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01])]), "goaway 9"],
     [Buffer.concat([normal, Buffer.from([0x00, 0x01, 0x78, 0x82, 0x07, 0xff])]), "goaway 9"],
   ] as const) {
-    const scene = new Scene();
-    scene.peer.send(frame(FrameType.Headers, EndHeaders | EndStream, 1, block));
-    assert.equal(scene.peer.verdict(), verdict);
-    scene.end();
+    const fixture = new Scene();
+    fixture.peer.send(frame(FrameType.Headers, EndHeaders | EndStream, 1, block));
+    assert.equal(fixture.peer.verdict(), verdict);
+    fixture.end();
   }
 });
 
 test("malformed requests are reset, and an empty header name is malformed", () => {
   // covers: H2-07
-  const scene = new Scene();
-  scene.peer.send(scene.peer.headers(1, [...requestFields("/t.Test/Echo"), ["", ""]]));
-  assert.equal(scene.peer.verdict(), "reset 1 1");
+  const fixture = new Scene();
+  fixture.peer.send(fixture.peer.headers(1, [...requestFields("/t.Test/Echo"), ["", ""]]));
+  assert.equal(fixture.peer.verdict(), "reset 1 1");
   // What follows on the stream is dropped, padding included, and the connection goes on.
-  scene.peer.send(frame(FrameType.Data, 0, 1, message("x")), scene.peer.request(3, "/t.Test/Echo", "y"));
-  assert.equal(scene.peer.verdict(), "status 3 0");
-  scene.end();
+  fixture.peer.send(frame(FrameType.Data, 0, 1, message("x")), fixture.peer.request(3, "/t.Test/Echo", "y"));
+  assert.equal(fixture.peer.verdict(), "status 3 0");
+  fixture.end();
 });
 
 test("SETTINGS that come too often or are too long end the connection", () => {
@@ -295,13 +295,13 @@ test("SETTINGS that come too often or are too long end the connection", () => {
 
 test("changing the windows of very many streams again and again ends the connection", () => {
   // covers: H2-08
-  const scene = new Scene({ maxConcurrentStreams: 100_000 });
-  for (let i = 0; i < 60_000; i++) scene.peer.send(scene.head(1 + 2 * i));
-  for (let i = 0; i < 16; i++) scene.peer.send(settings([4, i]));
-  assert.equal(scene.peer.connection.isClosing, false, "as often as clients that measure their line do it, and more");
-  scene.peer.send(settings([4, 16]));
-  assert.ok(scene.peer.verdict().endsWith(GONE_CALM));
-  assert.equal(scene.end(), "settings-flood");
+  const fixture = new Scene({ maxConcurrentStreams: 100_000 });
+  for (let i = 0; i < 60_000; i++) fixture.peer.send(fixture.head(1 + 2 * i));
+  for (let i = 0; i < 16; i++) fixture.peer.send(settings([4, i]));
+  assert.equal(fixture.peer.connection.isClosing, false, "as often as clients that measure their line do it, and more");
+  fixture.peer.send(settings([4, 16]));
+  assert.ok(fixture.peer.verdict().endsWith(GONE_CALM));
+  assert.equal(fixture.end(), "settings-flood");
 });
 
 test("settings that would break the sender are refused", () => {
@@ -313,10 +313,10 @@ test("settings that would break the sender are refused", () => {
     [[4, 0x8000_0000], 3],
     [[2, 2], 1],
   ] as [[number, number], number][]) {
-    const scene = new Scene();
-    scene.peer.send(settings(entry));
-    assert.equal(scene.peer.verdict(), `goaway ${code}`);
-    scene.end();
+    const fixture = new Scene();
+    fixture.peer.send(settings(entry));
+    assert.equal(fixture.peer.verdict(), `goaway ${code}`);
+    fixture.end();
   }
 });
 
@@ -335,19 +335,19 @@ test("pings that come too early are strikes, unless something was sent in betwee
   const patient = new Scene({ idleTimeoutMs: Number.POSITIVE_INFINITY });
   for (let i = 0; i < 5; i++) {
     patient.peer.send(ping);
-    patient.world.pass(10_000);
+    patient.platform.pass(10_000);
   }
   assert.match(patient.peer.verdict(), /goaway 11$/);
   patient.end();
   // ... unless that is allowed, or a stream is open.
-  for (const scene of [new Scene({ keepaliveWithoutStream: true }), new Scene()]) {
-    scene.peer.send(scene.head(1));
+  for (const fixture of [new Scene({ keepaliveWithoutStream: true }), new Scene()]) {
+    fixture.peer.send(fixture.head(1));
     for (let i = 0; i < 20; i++) {
-      scene.peer.send(ping);
-      scene.world.pass(5_100);
+      fixture.peer.send(ping);
+      fixture.platform.pass(5_100);
     }
-    assert.doesNotMatch(scene.peer.verdict(), /goaway/);
-    scene.end();
+    assert.doesNotMatch(fixture.peer.verdict(), /goaway/);
+    fixture.end();
   }
   // A client that measures its bandwidth pings after every answer.
   const measuring = new Scene();
@@ -358,19 +358,19 @@ test("pings that come too early are strikes, unless something was sent in betwee
 
 test("acknowledgements do not pile up for a peer that does not read", () => {
   // covers: H2-10, H2-08
-  const scene = new Scene({ maxPingStrikes: Number.POSITIVE_INFINITY });
+  const fixture = new Scene({ maxPingStrikes: Number.POSITIVE_INFINITY });
   // A peer that reads again may start over.
-  scene.peer.socket.isStalled = true;
-  for (let i = 0; i < 90; i++) scene.peer.send(ping);
-  scene.peer.socket.release();
-  scene.peer.send(ping);
-  scene.peer.socket.isStalled = true;
-  scene.peer.send(ping);
-  for (let i = 0; i < 100; i++) scene.peer.send(ping);
-  assert.equal(scene.peer.connection.isClosing, false);
-  scene.peer.send(ping);
-  assert.equal(scene.peer.connection.isClosing, true);
-  assert.equal(scene.end(), "ack-flood");
+  fixture.peer.socket.isStalled = true;
+  for (let i = 0; i < 90; i++) fixture.peer.send(ping);
+  fixture.peer.socket.release();
+  fixture.peer.send(ping);
+  fixture.peer.socket.isStalled = true;
+  fixture.peer.send(ping);
+  for (let i = 0; i < 100; i++) fixture.peer.send(ping);
+  assert.equal(fixture.peer.connection.isClosing, false);
+  fixture.peer.send(ping);
+  assert.equal(fixture.peer.connection.isClosing, true);
+  assert.equal(fixture.end(), "ack-flood");
 });
 
 test("useless frames have a limit beyond one for each stream", () => {
@@ -382,13 +382,13 @@ test("useless frames have a limit beyond one for each stream", () => {
     ["an unknown type", frame(0xee, 0, 1)],
   ];
   for (const [what, bytes] of useless) {
-    const scene = new Scene({ glitchBurst: 100 });
-    for (let id = 1; id < 1000; id += 2) scene.peer.send(scene.head(id), bytes);
-    for (let i = 0; i < 100; i++) scene.peer.send(bytes);
-    assert.equal(scene.peer.verdict(), "", what);
-    scene.peer.send(bytes);
-    assert.equal(scene.peer.verdict(), GONE_CALM, what);
-    assert.equal(scene.end(), "glitches", what);
+    const fixture = new Scene({ glitchBurst: 100 });
+    for (let id = 1; id < 1000; id += 2) fixture.peer.send(fixture.head(id), bytes);
+    for (let i = 0; i < 100; i++) fixture.peer.send(bytes);
+    assert.equal(fixture.peer.verdict(), "", what);
+    fixture.peer.send(bytes);
+    assert.equal(fixture.peer.verdict(), GONE_CALM, what);
+    assert.equal(fixture.end(), "glitches", what);
   }
 });
 
@@ -397,7 +397,7 @@ test("a client that does not read for an hour keeps its connection and gets ever
   const body = "x".repeat(50_000);
   const shut = new Scene();
   shut.peer.send(settings([4, 0]), shut.peer.request(1, "/t.Test/Echo", body));
-  shut.world.pass(3_600_000);
+  shut.platform.pass(3_600_000);
   assert.doesNotMatch(shut.peer.verdict(), /reset|goaway/);
   shut.peer.send(windowUpdate(1, 100_000));
   assert.match(shut.peer.verdict(), /status 1 0/);
@@ -406,7 +406,7 @@ test("a client that does not read for an hour keeps its connection and gets ever
   const unread = new Scene();
   unread.peer.socket.isStalled = true;
   unread.peer.send(unread.peer.request(1, "/t.Test/Echo", body), unread.peer.request(3, "/t.Test/Hold", "x"));
-  unread.world.pass(3_600_000);
+  unread.platform.pass(3_600_000);
   unread.peer.socket.release();
   assert.match(unread.peer.verdict(), /status 1 0/);
   assert.deepEqual(unread.holding.reasons, []);
@@ -415,25 +415,25 @@ test("a client that does not read for an hour keeps its connection and gets ever
 
 test("a ping finds out that a client has gone, and what was queued for it is dropped", () => {
   // covers: H2-12, H2-24
-  const scene = new Scene({ keepaliveIntervalMs: 60_000, keepaliveTimeoutMs: 20_000 });
-  scene.peer.send(settings([4, 0]), scene.peer.request(1, "/t.Test/Echo", "x".repeat(50_000)));
-  scene.peer.send(scene.peer.request(3, "/t.Test/Hold", "x"));
-  scene.peer.socket.isStalled = true;
-  scene.world.pass(79_000);
-  assert.equal(scene.server.connectionCount, 1);
-  assert.ok(scene.peer.connection.heldBytes > 50_000);
-  scene.world.pass(4_000);
-  assert.equal(scene.server.connectionCount, 0);
-  assert.deepEqual(scene.holding.reasons, ["connection"]);
-  assert.equal(scene.end(), "keepalive");
+  const fixture = new Scene({ keepaliveIntervalMs: 60_000, keepaliveTimeoutMs: 20_000 });
+  fixture.peer.send(settings([4, 0]), fixture.peer.request(1, "/t.Test/Echo", "x".repeat(50_000)));
+  fixture.peer.send(fixture.peer.request(3, "/t.Test/Hold", "x"));
+  fixture.peer.socket.isStalled = true;
+  fixture.platform.pass(79_000);
+  assert.equal(fixture.server.connectionCount, 1);
+  assert.ok(fixture.peer.connection.heldBytes > 50_000);
+  fixture.platform.pass(4_000);
+  assert.equal(fixture.server.connectionCount, 0);
+  assert.deepEqual(fixture.holding.reasons, ["connection"]);
+  assert.equal(fixture.end(), "keepalive");
 });
 
 test("streams are told to wait while their client does not read, and told when it has read", () => {
   // covers: H2-12
-  const scene = new Scene({ unsentHighWaterBytes: 200_000, streamHighWaterBytes: 50_000 });
-  scene.peer.send(settings([4, 0]));
-  scene.peer.send(scene.peer.request(1, "/t.Test/Hold", "x"), scene.peer.request(3, "/t.Test/Hold", "x"));
-  const [first, second] = scene.holding.calls as [ServerCall, ServerCall];
+  const fixture = new Scene({ unsentHighWaterBytes: 200_000, streamHighWaterBytes: 50_000 });
+  fixture.peer.send(settings([4, 0]));
+  fixture.peer.send(fixture.peer.request(1, "/t.Test/Hold", "x"), fixture.peer.request(3, "/t.Test/Hold", "x"));
+  const [first, second] = fixture.holding.calls as [ServerCall, ServerCall];
   const piece = Buffer.alloc(20_000);
   assert.deepEqual(
     [1, 2, 3].map(() => first.send(piece, 0, piece.length)),
@@ -443,53 +443,53 @@ test("streams are told to wait while their client does not read, and told when i
   for (let i = 0; i < 7; i++) second.send(piece, 0, piece.length);
   assert.equal(second.send(piece, 0, 1), false);
   // The connection has reached its high-water mark, so the first stream must wait as well, however little it has queued.
-  scene.peer.send(windowUpdate(1, 60_015));
+  fixture.peer.send(windowUpdate(1, 60_015));
   assert.equal(first.queuedBytes, 0);
-  assert.equal(scene.holding.drains, 1);
-  scene.end();
+  assert.equal(fixture.holding.drains, 1);
+  fixture.end();
 });
 
 test("a large answer that finds no room among answers that wait to be read is refused, and can be asked for again", () => {
   // covers: H2-12
-  const scene = new Scene({ maxUnsentBytes: 1_000_000 });
+  const fixture = new Scene({ maxUnsentBytes: 1_000_000 });
   const answers = (peer: WirePeer, ids: readonly number[]) => {
     for (const id of ids) peer.send(peer.request(id, "/t.Test/Echo", "x".repeat(90_000)));
     return peer.verdict();
   };
   const ids = Array.from({ length: 20 }, (_, i) => 3 + 2 * i);
-  scene.peer.send(settings([4, 0]), scene.peer.request(1, "/t.Test/Hold", "x"));
-  const refused = answers(scene.peer, ids).match(/status \d+ 14/g);
+  fixture.peer.send(settings([4, 0]), fixture.peer.request(1, "/t.Test/Hold", "x"));
+  const refused = answers(fixture.peer, ids).match(/status \d+ 14/g);
   assert.equal(refused?.length, 14, "six of them are half of the room");
   // Other connections have a share as well, and clients that read do not notice anything.
-  const second = new WirePeer(scene.server, scene.world);
+  const second = new WirePeer(fixture.server, fixture.platform);
   second.send(settings([4, 0]));
   assert.equal(answers(second, ids).match(/status \d+ 14/g)?.length, 17);
-  const reading = new WirePeer(scene.server, scene.world);
+  const reading = new WirePeer(fixture.server, fixture.platform);
   reading.send(windowUpdate(0, 10_000_000), settings([4, 10_000_000]));
   assert.match(answers(reading, [1, 3]), /status 1 0, status 3 0/);
   // The queued answers are delivered: the connection was never about to be closed.
-  scene.holding.calls[0]!.respond(Buffer.from("small"), 0, 5);
-  scene.peer.send(windowUpdate(0, 10_000_000), settings([4, 10_000_000]));
-  assert.equal(scene.peer.verdict().match(/status \d+ 0/g)?.length, 7);
+  fixture.holding.calls[0]!.respond(Buffer.from("small"), 0, 5);
+  fixture.peer.send(windowUpdate(0, 10_000_000), settings([4, 10_000_000]));
+  assert.equal(fixture.peer.verdict().match(/status \d+ 0/g)?.length, 7);
   second.socket.destroy();
   reading.socket.destroy();
-  scene.end();
+  fixture.end();
 });
 
 test("a client that goes on asking without reading is not read from until it reads", () => {
   // covers: H2-12
-  const scene = new Scene({ turnBytes: 50_000 });
-  scene.peer.socket.isStalled = true;
+  const fixture = new Scene({ turnBytes: 50_000 });
+  fixture.peer.socket.isStalled = true;
   let id = 1;
   // Errors are written at once, so nothing else limits them.
-  for (; !scene.peer.socket.isPaused(); id += 2) {
-    scene.peer.send(scene.peer.request(id, "/t.Test/Fail", `3 ${"x".repeat(500)}`));
-    assert.ok(scene.peer.connection.heldBytes < 60_000);
+  for (; !fixture.peer.socket.isPaused(); id += 2) {
+    fixture.peer.send(fixture.peer.request(id, "/t.Test/Fail", `3 ${"x".repeat(500)}`));
+    assert.ok(fixture.peer.connection.heldBytes < 60_000);
   }
-  scene.peer.socket.release();
-  assert.equal(scene.peer.socket.isPaused(), false);
-  assert.equal(scene.peer.verdict().match(/status \d+ 3/g)?.length, (id - 1) / 2);
-  scene.end();
+  fixture.peer.socket.release();
+  assert.equal(fixture.peer.socket.isPaused(), false);
+  assert.equal(fixture.peer.verdict().match(/status \d+ 3/g)?.length, (id - 1) / 2);
+  fixture.end();
 });
 
 describe("clients that ask for much at once", () => {
@@ -509,10 +509,10 @@ describe("clients that ask for much at once", () => {
 
   /** A server for which each request takes some time. */
   function slowScene(): Scene {
-    const scene = new Scene({}, [["/t.Test/Slow", slow]]);
-    const standing = scene.world.monotonicMs.bind(scene.world);
-    scene.world.monotonicMs = () => standing() + spentMs;
-    return scene;
+    const fixture = new Scene({}, [["/t.Test/Slow", slow]]);
+    const standing = fixture.platform.monotonicMs.bind(fixture.platform);
+    fixture.platform.monotonicMs = () => standing() + spentMs;
+    return fixture;
   }
 
   /** Ten requests, which take 5 ms. */
@@ -524,145 +524,149 @@ describe("clients that ask for much at once", () => {
   }
 
   test("one of them lets others have a turn", () => {
-    const scene = slowScene();
-    const { socket } = scene.peer;
-    socket.emit("data", chunk(scene.peer, 1));
+    const fixture = slowScene();
+    const { socket } = fixture.peer;
+    socket.emit("data", chunk(fixture.peer, 1));
     assert.equal(socket.isPaused(), false, "5 ms");
-    socket.emit("data", chunk(scene.peer, 101));
+    socket.emit("data", chunk(fixture.peer, 101));
     assert.equal(socket.isPaused(), true, "10 ms");
-    scene.world.runTurn();
+    fixture.platform.runTurn();
     assert.equal(socket.isPaused(), false);
-    scene.end();
+    fixture.end();
   });
 
   test("many of them are read in turns, in the order they came, and a client that asks for little does not wait", () => {
-    const scene = slowScene();
-    const peers = Array.from({ length: 6 }, () => new WirePeer(scene.server, scene.world));
+    const fixture = slowScene();
+    const peers = Array.from({ length: 6 }, () => new WirePeer(fixture.server, fixture.platform));
     const chunks = peers.map((peer, i) => chunk(peer, 1, "abcdef"[i]));
-    const small = scene.peer.request(1, "/t.Test/Slow", "small");
+    const small = fixture.peer.request(1, "/t.Test/Slow", "small");
     read = "";
     for (const [i, { socket }] of peers.entries()) socket.emit("data", chunks[i]);
     assert.equal(read, "ab");
-    scene.peer.socket.emit("data", small);
+    fixture.peer.socket.emit("data", small);
     assert.equal(read, "abs", "at once");
-    scene.world.runTurn();
+    fixture.platform.runTurn();
     assert.equal(read, "abscd");
-    scene.world.runTurn();
+    fixture.platform.runTurn();
     assert.equal(read, "abscdef");
     for (const { socket } of peers) socket.destroy();
-    scene.end();
+    fixture.end();
   });
 
   test("a chunk that asks for more than a turn has time for is read in several", () => {
-    const scene = slowScene();
+    const fixture = slowScene();
     const letters = "abcdefghij".repeat(20);
-    const requests = [...letters].map((letter, i) => scene.peer.request(1 + 2 * i, "/t.Test/Slow", letter.repeat(200)));
+    const requests = [...letters].map((letter, i) =>
+      fixture.peer.request(1 + 2 * i, "/t.Test/Slow", letter.repeat(200)),
+    );
     const perTurn: number[] = [];
     read = "";
-    scene.peer.socket.emit("data", Buffer.concat(requests));
-    for (let before = 0; read.length > before; scene.world.runTurn()) {
+    fixture.peer.socket.emit("data", Buffer.concat(requests));
+    for (let before = 0; read.length > before; fixture.platform.runTurn()) {
       perTurn.push(read.length - before);
       before = read.length;
     }
     assert.ok(perTurn.length > 5 && Math.max(...perTurn) < 40, `requests in each turn: ${perTurn}`);
     assert.equal(read, letters, "in order");
-    scene.end();
+    fixture.end();
   });
 
   test("very many small chunks share the time of a turn as well, and wait before large ones", () => {
-    const scene = slowScene();
-    const peers = Array.from({ length: 60 }, () => new WirePeer(scene.server, scene.world));
-    const large = chunk(scene.peer, 1, "L");
+    const fixture = slowScene();
+    const peers = Array.from({ length: 60 }, () => new WirePeer(fixture.server, fixture.platform));
+    const large = chunk(fixture.peer, 1, "L");
     const small = peers.map((peer, i) => peer.request(1, "/t.Test/Slow", String.fromCharCode(33 + i)));
     read = "";
     for (const [i, { socket }] of peers.entries()) socket.emit("data", small[i]);
     assert.ok(read.length >= 40 && read.length <= 42, `${read.length} in about 20 ms`);
-    scene.peer.socket.emit("data", large);
-    scene.world.runTurn();
+    fixture.peer.socket.emit("data", large);
+    fixture.platform.runTurn();
     assert.equal(read.length, 61);
     assert.equal(read.at(-1), "L");
     for (const { socket } of peers) socket.destroy();
-    scene.end();
+    fixture.end();
   });
 });
 
 for (const mark of ["streamHighWaterBytes", "unsentHighWaterBytes"] as const) {
   test(`a stream's client that does not read answers gets no window to ask for more (${mark})`, () => {
     // covers: H2-12
-    const scene = new Scene({ [mark]: 100_000 });
-    scene.peer.send(settings([4, 0]), scene.head(1, "/t.Test/Chat"));
+    const fixture = new Scene({ [mark]: 100_000 });
+    fixture.peer.send(settings([4, 0]), fixture.head(1, "/t.Test/Chat"));
     const piece = frame(FrameType.Data, 0, 1, message("x".repeat(9_995)));
     let granted = 65_535;
     let sent = 0;
     while (granted - sent >= 10_000) {
-      scene.peer.send(piece);
+      fixture.peer.send(piece);
       sent += 10_000;
-      for (const { type, streamId, payload } of scene.peer.frames()) {
+      for (const { type, streamId, payload } of fixture.peer.frames()) {
         if (type === FrameType.WindowUpdate && streamId === 1) granted += payload.readUInt32BE(0);
       }
     }
     assert.ok(sent < 200_000, `${sent} bytes were taken`);
-    scene.peer.send(windowUpdate(1, 1_000_000), windowUpdate(0, 1_000_000));
-    const more = scene.peer.frames().filter(({ type, streamId }) => type === FrameType.WindowUpdate && streamId === 1);
+    fixture.peer.send(windowUpdate(1, 1_000_000), windowUpdate(0, 1_000_000));
+    const more = fixture.peer
+      .frames()
+      .filter(({ type, streamId }) => type === FrameType.WindowUpdate && streamId === 1);
     assert.equal(more.length, 1, "and gets it when it has read");
-    scene.end();
+    fixture.end();
   });
 }
 
 test("a connection with very many streams ends in slices, and its calls all hear of it", () => {
-  const scene = new Scene({ maxConcurrentStreams: 100_000 });
+  const fixture = new Scene({ maxConcurrentStreams: 100_000 });
   const count = 10_500;
-  for (let i = 0; i < count; i++) scene.peer.send(scene.peer.request(1 + 2 * i, "/t.Test/Hold", "x"));
-  const heard = (): number => scene.holding.reasons.length;
+  for (let i = 0; i < count; i++) fixture.peer.send(fixture.peer.request(1 + 2 * i, "/t.Test/Hold", "x"));
+  const heard = (): number => fixture.holding.reasons.length;
   const turns: number[] = [];
-  scene.peer.socket.destroy();
-  for (let before = 0; heard() > before; scene.world.runTurn()) {
+  fixture.peer.socket.destroy();
+  for (let before = 0; heard() > before; fixture.platform.runTurn()) {
     turns.push(heard() - before);
     before = heard();
   }
   assert.deepEqual(turns, [...new Array<number>(10).fill(1000), 500]);
-  assert.equal(scene.end(), "peer");
+  assert.equal(fixture.end(), "peer");
 });
 
 test("a drain waits for the streams of what it cuts", () => {
-  const scene = new Scene({ maxConcurrentStreams: 100_000 });
-  for (let i = 0; i < 2500; i++) scene.peer.send(scene.peer.request(1 + 2 * i, "/t.Test/Hold", "x"));
+  const fixture = new Scene({ maxConcurrentStreams: 100_000 });
+  for (let i = 0; i < 2500; i++) fixture.peer.send(fixture.peer.request(1 + 2 * i, "/t.Test/Hold", "x"));
   let heard = -1;
-  scene.server.drain(10, () => {
-    heard = scene.holding.reasons.length;
+  fixture.server.drain(10, () => {
+    heard = fixture.holding.reasons.length;
   });
-  scene.world.pass(20);
+  fixture.platform.pass(20);
   assert.equal(heard, 2500);
-  scene.end();
+  fixture.end();
 });
 
 test("a window opened byte by byte gets a frame a second, not a frame a byte", () => {
   // covers: H2-13
-  const scene = new Scene({ windowUpdateBase: 1_000_000 });
-  scene.peer.send(settings([4, 0]), scene.peer.request(1, "/t.Test/Echo", "x".repeat(30_000)));
-  scene.peer.frames();
-  for (let i = 0; i < 500; i++) scene.peer.send(windowUpdate(1, 1));
-  const dribbled = scene.peer.frames().filter(({ type }) => type === FrameType.Data);
+  const fixture = new Scene({ windowUpdateBase: 1_000_000 });
+  fixture.peer.send(settings([4, 0]), fixture.peer.request(1, "/t.Test/Echo", "x".repeat(30_000)));
+  fixture.peer.frames();
+  for (let i = 0; i < 500; i++) fixture.peer.send(windowUpdate(1, 1));
+  const dribbled = fixture.peer.frames().filter(({ type }) => type === FrameType.Data);
   // The allowance of small frames, then whatever 64 bytes have come together, and one more for each of those.
   assert.ok(dribbled.length <= 32 + 2 * 8, `${dribbled.length} frames`);
-  scene.world.pass(2500);
-  const later = scene.peer.frames().filter(({ type }) => type === FrameType.Data);
+  fixture.platform.pass(2500);
+  const later = fixture.peer.frames().filter(({ type }) => type === FrameType.Data);
   assert.ok(later.length >= 1 && later.length <= 3, "what is there goes out after a while");
-  scene.peer.send(windowUpdate(1, 40_000));
-  assert.match(scene.peer.verdict(), /status 1 0/);
-  scene.end();
+  fixture.peer.send(windowUpdate(1, 40_000));
+  assert.match(fixture.peer.verdict(), /status 1 0/);
+  fixture.end();
 });
 
 test("window overflows end the stream or the connection, and ten thousand such connections leave nothing", () => {
   // covers: H2-14
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const hooks = new CountingObserver();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform, hooks });
   const attack = (times: number) => {
     for (let i = 0; i < times; i++) {
-      const peer = new WirePeer(server, world);
+      const peer = new WirePeer(server, platform);
       peer.send(peer.headers(1, requestFields("/t.Test/Chat")), windowUpdate(0, 0x7fff_ffff));
       assert.equal(peer.connection.isClosing, true);
       peer.socket.destroy();
@@ -682,12 +686,12 @@ test("window overflows end the stream or the connection, and ten thousand such c
 
 test("WINDOW_UPDATEs are allowed in proportion to what we send", () => {
   // covers: H2-15
-  const scene = new Scene();
-  for (let i = 0; i < 1000; i++) scene.peer.send(windowUpdate(0, 1));
-  assert.equal(scene.peer.verdict(), "");
-  scene.peer.send(windowUpdate(0, 1));
-  assert.equal(scene.peer.verdict(), GONE_CALM);
-  assert.equal(scene.end(), "window-updates");
+  const fixture = new Scene();
+  for (let i = 0; i < 1000; i++) fixture.peer.send(windowUpdate(0, 1));
+  assert.equal(fixture.peer.verdict(), "");
+  fixture.peer.send(windowUpdate(0, 1));
+  assert.equal(fixture.peer.verdict(), GONE_CALM);
+  assert.equal(fixture.end(), "window-updates");
   const fair = new Scene();
   for (let id = 1; id < 400; id += 2) {
     fair.peer.send(fair.peer.request(id, "/t.Test/Echo", "x".repeat(200)), windowUpdate(0, 205), windowUpdate(id, 205));
@@ -698,14 +702,14 @@ test("WINDOW_UPDATEs are allowed in proportion to what we send", () => {
 
 test("PRIORITY is ignored, and too much of it ends the connection", () => {
   // covers: H2-16
-  const scene = new Scene();
+  const fixture = new Scene();
   const cycle = (a: number, b: number) =>
     frame(FrameType.Priority, 0, a, Buffer.concat([uint32(b), Buffer.from([200])]));
-  for (let i = 0; i < 5000; i++) scene.peer.send(cycle(1, 3), cycle(3, 1));
-  assert.equal(scene.peer.verdict(), "");
-  scene.peer.send(cycle(5, 7));
-  assert.equal(scene.peer.verdict(), GONE_CALM);
-  assert.equal(scene.end(), "glitches");
+  for (let i = 0; i < 5000; i++) fixture.peer.send(cycle(1, 3), cycle(3, 1));
+  assert.equal(fixture.peer.verdict(), "");
+  fixture.peer.send(cycle(5, 7));
+  assert.equal(fixture.peer.verdict(), GONE_CALM);
+  assert.equal(fixture.end(), "glitches");
 });
 
 test("every frame type, with every sort of flags and stream, is survived", () => {
@@ -713,12 +717,12 @@ test("every frame type, with every sort of flags and stream, is survived", () =>
   for (let type = 0; type < 256; type++) {
     for (const flags of [0, 0xff, EndHeaders]) {
       for (const id of [0, 1, 2, 3, 0x7fff_ffff]) {
-        const scene = new Scene();
-        scene.peer.send(scene.head(1));
-        scene.peer.send(frame(type, flags, id, Buffer.from([2, 0, 0, 0, 1, 0, 0, 9])));
-        scene.peer.send(ping);
-        if (type > FrameType.Continuation) assert.equal(scene.peer.verdict(), "pong", "unknown: ignored");
-        scene.end();
+        const fixture = new Scene();
+        fixture.peer.send(fixture.head(1));
+        fixture.peer.send(frame(type, flags, id, Buffer.from([2, 0, 0, 0, 1, 0, 0, 9])));
+        fixture.peer.send(ping);
+        if (type > FrameType.Continuation) assert.equal(fixture.peer.verdict(), "pong", "unknown: ignored");
+        fixture.end();
       }
     }
   }
@@ -726,12 +730,12 @@ test("every frame type, with every sort of flags and stream, is survived", () =>
 
 test("unknown frames by the thousand are too many", () => {
   // covers: H2-20
-  const scene = new Scene();
-  for (let i = 0; i < 10_000; i++) scene.peer.send(frame(0xf0, 0, 0));
-  assert.equal(scene.peer.verdict(), "");
-  scene.peer.send(frame(0xf0, 0, 0));
-  assert.equal(scene.peer.verdict(), GONE_CALM);
-  assert.equal(scene.end(), "glitches");
+  const fixture = new Scene();
+  for (let i = 0; i < 10_000; i++) fixture.peer.send(frame(0xf0, 0, 0));
+  assert.equal(fixture.peer.verdict(), "");
+  fixture.peer.send(frame(0xf0, 0, 0));
+  assert.equal(fixture.peer.verdict(), GONE_CALM);
+  assert.equal(fixture.end(), "glitches");
 });
 
 test("PUSH_PROMISE of a client is an error, and so are too many GOAWAYs", () => {
@@ -753,72 +757,72 @@ test("PUSH_PROMISE of a client is an error, and so are too many GOAWAYs", () => 
 
 test("streams above the limit are refused, however many they are, and the client goes on", () => {
   // covers: H2-22
-  const scene = new Scene({ maxConcurrentStreams: 5 });
-  for (let id = 1; id <= 9; id += 2) scene.peer.send(scene.peer.request(id, "/t.Test/Hold", "x"));
-  assert.equal(scene.peer.verdict(), "");
+  const fixture = new Scene({ maxConcurrentStreams: 5 });
+  for (let id = 1; id <= 9; id += 2) fixture.peer.send(fixture.peer.request(id, "/t.Test/Hold", "x"));
+  assert.equal(fixture.peer.verdict(), "");
   let id = 11;
   for (; id < 11 + 6000; id += 2) {
-    scene.peer.send(scene.head(id), frame(FrameType.Data, EndStream, id, message("x")));
-    assert.equal(scene.peer.verdict(), `reset ${id} ${ErrorCode.RefusedStream}`);
+    fixture.peer.send(fixture.head(id), frame(FrameType.Data, EndStream, id, message("x")));
+    assert.equal(fixture.peer.verdict(), `reset ${id} ${ErrorCode.RefusedStream}`);
   }
-  assert.equal(scene.holding.calls.length, 5);
-  scene.holding.calls[0]!.respond(Buffer.alloc(0), 0, 0);
-  scene.peer.send(scene.peer.request(id, "/t.Test/Echo", "x"));
-  assert.match(scene.peer.verdict(), new RegExp(`status 1 0, status ${id} 0`), "and there is room again");
-  assert.equal(scene.end(), "peer");
+  assert.equal(fixture.holding.calls.length, 5);
+  fixture.holding.calls[0]!.respond(Buffer.alloc(0), 0, 0);
+  fixture.peer.send(fixture.peer.request(id, "/t.Test/Echo", "x"));
+  assert.match(fixture.peer.verdict(), new RegExp(`status 1 0, status ${id} 0`), "and there is room again");
+  assert.equal(fixture.end(), "peer");
 });
 
 test("the limit of streams is announced", () => {
   // covers: H2-22
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-  const [greeting] = new WirePeer(server, world, false).frames();
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+  const [greeting] = new WirePeer(server, platform, false).frames();
   assert.deepEqual([...greeting!.payload.subarray(0, 6)], [0, 3, ...uint32(100_000)]);
 });
 
 test("a connection that never greets is closed", () => {
   // covers: H2-23
   for (const greeting of [Buffer.alloc(0), Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Buffer.from("PRI")]) {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const hooks = new CountingObserver();
-    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
-    const peer = new WirePeer(server, world, false);
+    const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform, hooks });
+    const peer = new WirePeer(server, platform, false);
     peer.send(greeting);
-    world.pass(9_000);
+    platform.pass(9_000);
     assert.equal(peer.verdict(), "");
-    world.pass(4_000);
+    platform.pass(4_000);
     assert.equal(peer.verdict(), "goaway 1");
     assert.equal(server.connectionCount, 0, "and cut if it does not close");
     assert.deepEqual(hooks.closed, ["preface"]);
-    assert.equal(world.timerCount, 0);
+    assert.equal(platform.timerCount, 0);
   }
 });
 
 test("an idle connection stays unless there is a limit, a silent one is sent a ping and then closed", () => {
   // covers: H2-24
   const pooled = new Scene();
-  pooled.world.pass(7_199_000);
+  pooled.platform.pass(7_199_000);
   assert.equal(pooled.peer.verdict(), "");
   pooled.end();
 
   const idle = new Scene({ idleTimeoutMs: 300_000 });
-  idle.world.pass(299_000);
+  idle.platform.pass(299_000);
   assert.equal(idle.peer.verdict(), "");
-  idle.world.pass(5_000);
+  idle.platform.pass(5_000);
   assert.equal(idle.peer.verdict(), "goaway 0, goaway 0");
   assert.equal(idle.end(), "drained");
 
   const silent = new Scene();
   silent.peer.send(silent.peer.request(1, "/t.Test/Hold", "x"));
-  silent.world.pass(7_199_000);
+  silent.platform.pass(7_199_000);
   assert.equal(silent.peer.frames().length, 0);
-  silent.world.pass(2_000);
+  silent.platform.pass(2_000);
   const [asked] = silent.peer.frames();
   assert.equal(asked!.type, FrameType.Ping);
   silent.peer.send(frame(FrameType.Ping, 1, 0, asked!.payload));
-  silent.world.pass(7_202_000);
+  silent.platform.pass(7_202_000);
   assert.equal(silent.peer.frames()[0]!.type, FrameType.Ping);
-  silent.world.pass(22_000);
+  silent.platform.pass(22_000);
   assert.equal(silent.peer.socket.destroyed, true);
   assert.deepEqual(silent.holding.reasons, ["connection"]);
   assert.equal(silent.end(), "keepalive");
@@ -826,102 +830,105 @@ test("an idle connection stays unless there is a limit, a silent one is sent a p
 
 test("content-length that lies is a malformed request", () => {
   // covers: H2-25
-  const scene = new Scene();
-  scene.peer.send(
-    scene.peer.headers(1, [...requestFields("/t.Test/Echo"), ["content-length", "100"]]),
+  const fixture = new Scene();
+  fixture.peer.send(
+    fixture.peer.headers(1, [...requestFields("/t.Test/Echo"), ["content-length", "100"]]),
     frame(FrameType.Data, EndStream, 1, message("x")),
   );
-  assert.equal(scene.peer.verdict(), "reset 1 1");
-  scene.end();
+  assert.equal(fixture.peer.verdict(), "reset 1 1");
+  fixture.end();
 });
 
 test("a drain takes two steps: it accepts no new calls, lets running ones finish, and cuts those that do not", () => {
   // covers: H2-26
-  const scene = new Scene();
-  scene.peer.send(scene.peer.request(1, "/t.Test/Hold", "x"), scene.peer.request(3, "/t.Test/Hold", "x"));
+  const fixture = new Scene();
+  fixture.peer.send(fixture.peer.request(1, "/t.Test/Hold", "x"), fixture.peer.request(3, "/t.Test/Hold", "x"));
   let done = 0;
-  scene.server.drain(10_000, () => done++);
-  const [goaway, asked] = scene.peer.frames();
+  fixture.server.drain(10_000, () => done++);
+  const [goaway, asked] = fixture.peer.frames();
   assert.equal(goaway!.payload.readUInt32BE(0), 0x7fff_ffff);
   // A stream that crossed the first GOAWAY is still served.
-  scene.peer.send(scene.peer.request(5, "/t.Test/Echo", "x"), frame(FrameType.Ping, 1, 0, asked!.payload));
-  const answered = scene.peer.frames();
+  fixture.peer.send(fixture.peer.request(5, "/t.Test/Echo", "x"), frame(FrameType.Ping, 1, 0, asked!.payload));
+  const answered = fixture.peer.frames();
   assert.equal(answered.find(({ type }) => type === FrameType.GoAway)!.payload.readUInt32BE(0), 5);
-  scene.peer.send(scene.peer.request(7, "/t.Test/Echo", "x"));
-  assert.equal(scene.peer.verdict(), `reset 7 ${ErrorCode.RefusedStream}`);
-  scene.holding.calls[0]!.respond(Buffer.from("done"), 0, 4);
-  assert.equal(scene.peer.verdict(), "status 1 0");
-  assert.equal(scene.peer.socket.isEnded, false);
-  scene.world.pass(9_000);
+  fixture.peer.send(fixture.peer.request(7, "/t.Test/Echo", "x"));
+  assert.equal(fixture.peer.verdict(), `reset 7 ${ErrorCode.RefusedStream}`);
+  fixture.holding.calls[0]!.respond(Buffer.from("done"), 0, 4);
+  assert.equal(fixture.peer.verdict(), "status 1 0");
+  assert.equal(fixture.peer.socket.isEnded, false);
+  fixture.platform.pass(9_000);
   assert.equal(done, 0);
-  scene.world.pass(1_100);
+  fixture.platform.pass(1_100);
   assert.equal(done, 1);
-  assert.deepEqual(scene.holding.reasons, ["connection"]);
-  assert.equal(scene.server.connectionCount, 0);
+  assert.deepEqual(fixture.holding.reasons, ["connection"]);
+  assert.equal(fixture.server.connectionCount, 0);
 
   // Without running calls it takes no time, and neither without connections.
   const quiet = new Scene();
   quiet.server.drain(10_000, () => done++);
-  quiet.world.pass(1_500);
+  quiet.platform.pass(1_500);
   assert.equal(quiet.peer.verdict(), "goaway 0, goaway 0");
   assert.equal(quiet.peer.socket.isEnded, true);
   quiet.peer.socket.destroy();
   assert.equal(done, 2);
   quiet.server.drain(10, () => done++);
   assert.equal(done, 2, "never at once");
-  quiet.world.turn();
+  quiet.platform.turn();
   assert.equal(done, 3);
 });
 
 test("a message above the limit is refused by its length prefix, and an announced length takes no memory", () => {
   // covers: GR-01
-  const scene = new Scene();
+  const fixture = new Scene();
   const prefix = Buffer.from([0, 0, 0x20, 0, 1]);
-  scene.peer.send(scene.head(1, "/t.Test/Echo"), frame(FrameType.Data, 0, 1, prefix));
-  const said = scene.peer.frames();
+  fixture.peer.send(fixture.head(1, "/t.Test/Echo"), frame(FrameType.Data, 0, 1, prefix));
+  const said = fixture.peer.frames();
   assert.equal(said[0]!.fields.get("grpc-status"), "8");
   assert.equal(said[0]!.fields.get("grpc-message"), "grpc: received message larger than max (2097153 vs. 2097152)");
   assert.equal(said[1]!.type, FrameType.RstStream);
   const before = process.memoryUsage().arrayBuffers;
   for (let id = 3; id < 1003; id += 2) {
-    scene.peer.send(scene.head(id, "/t.Test/Echo"), frame(FrameType.Data, 0, id, Buffer.from([0, 0, 0x1f, 0, 0, 1])));
+    fixture.peer.send(
+      fixture.head(id, "/t.Test/Echo"),
+      frame(FrameType.Data, 0, id, Buffer.from([0, 0, 0x1f, 0, 0, 1])),
+    );
   }
   assert.ok(process.memoryUsage().arrayBuffers - before < 4_000_000);
-  assert.equal(scene.server.streamCount, 500);
-  assert.ok(scene.peer.connection.admittedBytes <= 16 * 1024 * 1024);
-  scene.end();
+  assert.equal(fixture.server.streamCount, 500);
+  assert.ok(fixture.peer.connection.admittedBytes <= 16 * 1024 * 1024);
+  fixture.end();
 });
 
 test("messages whose end never comes may only hold so many bytes", () => {
   // covers: GR-01
-  const scene = new Scene({ maxMessageBytes: 100_000, maxTornBytes: 1_000_000 });
+  const fixture = new Scene({ maxMessageBytes: 100_000, maxTornBytes: 1_000_000 });
   const begun = frame(FrameType.Data, 0, 0, Buffer.concat([Buffer.from([0, 0, 1, 0x80, 0]), Buffer.alloc(16_000)]));
   const begin = (peer: WirePeer, id: number) => {
     begun.writeUInt32BE(id, 5);
     peer.send(peer.headers(id, requestFields("/t.Test/Echo")), begun);
   };
-  for (let id = 1; id < 100; id += 2) begin(scene.peer, id);
-  const refused = scene.peer.verdict().match(/status \d+ 14/g)?.length ?? 0;
+  for (let id = 1; id < 100; id += 2) begin(fixture.peer, id);
+  const refused = fixture.peer.verdict().match(/status \d+ 14/g)?.length ?? 0;
   assert.ok(refused > 25 && refused < 40, `${refused} of 50 were refused`);
-  const other = new WirePeer(scene.server, scene.world);
+  const other = new WirePeer(fixture.server, fixture.platform);
   begin(other, 1);
   assert.equal(other.verdict(), "", "there is room for others");
   // Messages that are cut off make room again.
-  for (let id = 1; id < 100; id += 2) scene.peer.send(reset(id));
-  assert.equal(scene.peer.connection.torn.heldBytes, 0);
+  for (let id = 1; id < 100; id += 2) fixture.peer.send(reset(id));
+  assert.equal(fixture.peer.connection.torn.heldBytes, 0);
   other.socket.destroy();
-  scene.end();
+  fixture.end();
 });
 
 test("a compressed bomb is stopped at the limit, broken gzip and unknown encodings are refused", () => {
   // covers: GR-01
-  const scene = new Scene();
+  const fixture = new Scene();
   const send = (id: number, encoding: string, body: Uint8Array) => {
-    scene.peer.send(
-      scene.peer.headers(id, [...requestFields("/t.Test/Echo"), ["grpc-encoding", encoding]]),
+    fixture.peer.send(
+      fixture.peer.headers(id, [...requestFields("/t.Test/Echo"), ["grpc-encoding", encoding]]),
       frame(FrameType.Data, EndStream, id, message(body, 1)),
     );
-    return scene.peer.frames();
+    return fixture.peer.frames();
   };
   assert.equal(send(1, "gzip", gzipSync(Buffer.alloc(9_000_000)))[0]!.fields.get("grpc-status"), "8");
   assert.equal(send(3, "gzip", Buffer.from("no gzip"))[0]!.fields.get("grpc-status"), "13");
@@ -936,7 +943,7 @@ test("a compressed bomb is stopped at the limit, broken gzip and unknown encodin
     [false, FrameType.Data],
     "exactly the limit is fine",
   );
-  scene.end();
+  fixture.end();
 });
 
 test("methods are found by their exact path only", () => {
@@ -951,11 +958,11 @@ test("methods are found by their exact path only", () => {
     "/t.Test/Echo?x",
     "*",
   ]) {
-    const scene = new Scene();
-    scene.peer.send(scene.peer.request(1, path, "x"));
-    assert.match(scene.peer.verdict(), /^status 1 12/, path);
-    assert.equal(scene.hooks.started, 0);
-    scene.end();
+    const fixture = new Scene();
+    fixture.peer.send(fixture.peer.request(1, path, "x"));
+    assert.match(fixture.peer.verdict(), /^status 1 12/, path);
+    assert.equal(fixture.hooks.started, 0);
+    fixture.end();
   }
 });
 
@@ -970,11 +977,11 @@ test("timeouts and binary metadata are parsed strictly, and a huge timeout is no
     ["x-bin", "AAEC", "status 1 0"],
     ["x-bin", "!!", "status 1 13"],
   ] as const) {
-    const scene = new Scene();
-    scene.peer.send(scene.peer.request(1, "/t.Test/Echo", "x", [[name, value]]));
-    assert.equal(scene.peer.verdict().split(",")[0], verdict, `${name}: ${value}`);
+    const fixture = new Scene();
+    fixture.peer.send(fixture.peer.request(1, "/t.Test/Echo", "x", [[name, value]]));
+    assert.equal(fixture.peer.verdict().split(",")[0], verdict, `${name}: ${value}`);
     // The wheel's timer fires once more and finds nothing.
-    scene.world.pass(10_000);
-    scene.end();
+    fixture.platform.pass(10_000);
+    fixture.end();
   }
 });

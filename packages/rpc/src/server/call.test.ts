@@ -4,7 +4,7 @@ import { serverCallSuite } from "../testing/server-call-suite.ts";
 import type { Method, ServerCall } from "./method.ts";
 
 serverCallSuite("a call over gRPC", (kind) => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const calls: ServerCall[] = [];
   const keep = (call: ServerCall): void => {
     calls.push(call);
@@ -19,7 +19,7 @@ serverCallSuite("a call over gRPC", (kind) => {
             return { message: () => {}, halfClosed: () => {} };
           },
         };
-  const { client, server, wires } = joined(world, new Map([["/t.Test/Any", method]]));
+  const { client, server, wires } = joined(platform, new Map([["/t.Test/Any", method]]));
   const messages: string[] = [];
   let ending: string | null = null;
   const asked = client.stream(
@@ -34,7 +34,7 @@ serverCallSuite("a call over gRPC", (kind) => {
   );
   const settle = (): void => {
     server.flush();
-    world.turn();
+    platform.turn();
   };
   if (kind === "unary") {
     asked.send(new Uint8Array(1), 0, 1);

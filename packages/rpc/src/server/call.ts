@@ -53,7 +53,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   #held: Buffer | null = null;
   #messages = 0;
   #headersSent = false;
-  #isAnswered = false;
+  #hasResponded = false;
   #holdsSlot = false;
 
   constructor(
@@ -79,7 +79,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     return this.connection.peerCommonName;
   }
   get isOpen(): boolean {
-    return !this.isGone && !this.#isAnswered;
+    return !this.isGone && !this.#hasResponded;
   }
   get queuedBytes(): number {
     return this.sending === null ? 0 : this.sending.bytes;
@@ -114,7 +114,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     this.connection.hooks?.messageReceived?.(this.path, end - start, this, buffer, start);
     this.#messages++;
     // The service is not interested in messages that come after its answer.
-    if (this.#isAnswered) return;
+    if (this.#hasResponded) return;
     const method = this.#method;
     if (method.kind === "stream") this.#inbox!.message(this, buffer, start, end);
     else if (this.#messages > 1) {
@@ -127,19 +127,19 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   /** A stream's service has to hear of it: it may have much to give up, watchers for instance. */
-  protected override messageRefused(code: StatusCode, text: string): void {
+  protected override messageRejected(code: StatusCode, text: string): void {
     if (!this.isOpen) return;
     if (code === StatusCode.Unimplemented && !this.#headersSent && this.sending === null) {
-      this.#answerWith(unknownEncoding(text), code, text);
+      this.#respondWith(unknownEncoding(text), code, text);
     } else this.fail(code, text);
     this.owner?.cancelled(this, "cancelled");
   }
 
   remoteEnded(): void {
-    if (this.#isAnswered) return;
-    if (this.isMessageTorn) {
+    if (this.#hasResponded) return;
+    if (this.hasPartialMessage) {
       this.dropPartial();
-      this.messageRefused(StatusCode.Internal, "unexpected EOF");
+      this.messageRejected(StatusCode.Internal, "unexpected EOF");
       return;
     }
     const method = this.#method;
@@ -159,7 +159,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   aborted(reason: AbortReason): void {
     this.dropPartial();
     this.#held = null;
-    if (this.#isAnswered) return;
+    if (this.#hasResponded) return;
     this.#answered(StatusCode.Canceled);
     this.owner?.cancelled(this, reason);
   }
@@ -176,7 +176,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   queueDrained(): void {
-    if (!this.#isAnswered) this.owner?.drained?.(this);
+    if (!this.#hasResponded) this.owner?.drained?.(this);
   }
 
   sendHeader(name: string, value: string): void {
@@ -191,7 +191,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     const framed = MESSAGE_PREFIX_BYTES + length;
     const connection = this.connection;
     const isSentNow = this.canSendNow(framed);
-    if (!isSentNow && framed > SMALL_MESSAGE_BYTES && !connection.scheduler.findsRoom(framed)) {
+    if (!isSentNow && framed > SMALL_MESSAGE_BYTES && !connection.scheduler.ensureCapacity(framed)) {
       this.fail(StatusCode.Unavailable, TOO_MANY_UNREAD);
       return;
     }
@@ -199,7 +199,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     if (!this.#headersSent && isSentNow) {
       // The common answer: three frames in one go. bench/echo.ts
       const output = connection.output;
-      output.reserve(WHOLE_ANSWER_BYTES + framed);
+      output.reserve(RESPONSE_OVERHEAD_BYTES + framed);
       const slab = output.slab;
       let at = putFrame(responseHeadersFrame, this.id, slab, output.used);
       at = writeFrameHeader(slab, at, framed, FrameType.Data, 0, this.id);
@@ -226,7 +226,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
       source.released?.();
       return;
     }
-    if (!this.connection.scheduler.findsRoom(source.heldBytes ?? 0)) {
+    if (!this.connection.scheduler.ensureCapacity(source.heldBytes ?? 0)) {
       source.released?.();
       this.fail(StatusCode.Unavailable, TOO_MANY_UNREAD);
       return;
@@ -292,8 +292,8 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
 
   inboxGrows(bytes: number, oldBytes: number): boolean {
     const { torn } = this.connection;
-    if (!torn.findsRoom(bytes - oldBytes)) {
-      this.messageRefused(StatusCode.Unavailable, "grpc: too many messages are waiting to be handled");
+    if (!torn.ensureCapacity(bytes - oldBytes)) {
+      this.messageRejected(StatusCode.Unavailable, "grpc: too many messages are waiting to be handled");
       return false;
     }
     torn.change(bytes - oldBytes);
@@ -319,7 +319,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     if (this.#headersSent) {
       this.#answered(code, message);
       this.#finishWith(failureTrailers(code, message));
-    } else this.#answerWith(failureOnly(code, message), code, message);
+    } else this.#respondWith(failureOnly(code, message), code, message);
   }
 
   holdSlot(): void {
@@ -349,7 +349,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   /** Answers with `block` alone; nothing was sent before. */
-  #answerWith(block: Buffer, code: number, message: string): void {
+  #respondWith(block: Buffer, code: number, message: string): void {
     this.#headersSent = true;
     this.#answered(code, message);
     this.connection.writeHeaders(this.id, block, true);
@@ -369,7 +369,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   #answered(code: number, message = ""): void {
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.#held = null;
     this.#inbox?.close();
     this.connection.deadlines.remove(this);
@@ -390,4 +390,4 @@ const TOO_MANY_UNREAD = "grpc: too many answers are waiting to be read";
 /** Messages up to this size are queued without asking for memory: an error would hardly be shorter. */
 const SMALL_MESSAGE_BYTES = 1024;
 /** Everything around the message in an answer that is written at once. */
-const WHOLE_ANSWER_BYTES = responseHeadersFrame.length + FRAME_HEADER_BYTES + okTrailersFrame.length;
+const RESPONSE_OVERHEAD_BYTES = responseHeadersFrame.length + FRAME_HEADER_BYTES + okTrailersFrame.length;

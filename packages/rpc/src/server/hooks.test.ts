@@ -9,11 +9,11 @@ import type { ObservedCall, RpcHooks } from "./method.ts";
 /** Keeps a span in each call's slot. */
 class Tracer implements RpcHooks {
   readonly ended: string[] = [];
-  readonly #world: ManualPlatform;
+  readonly #platform: ManualPlatform;
   #count = 0;
 
-  constructor(world: ManualPlatform) {
-    this.#world = world;
+  constructor(platform: ManualPlatform) {
+    this.#platform = platform;
   }
 
   callStarted(call: ObservedCall): void {
@@ -23,29 +23,29 @@ class Tracer implements RpcHooks {
 
   callEnded({ path, trace, receivedBytes, sentBytes, openedMs, connection }: ObservedCall, code: number): void {
     assert.equal(connection.isClosed, false);
-    const tookMs = Math.round(this.#world.monotonicMs() - openedMs);
+    const tookMs = Math.round(this.#platform.monotonicMs() - openedMs);
     this.ended.push(`${trace}: ${path} ${code} ${receivedBytes} in, ${sentBytes} out, ${tookMs} ms`);
   }
 }
 
 test("hooks hear of every call once: its slot, path, status, sizes and time", () => {
-  const world = new ManualPlatform();
-  const tracer = new Tracer(world);
+  const platform = new ManualPlatform();
+  const tracer = new Tracer(platform);
   const holding = new Holding();
-  const { client } = joined(world, testMethods(holding), { hooks: tracer });
+  const { client } = joined(platform, testMethods(holding), { hooks: tracer });
   const options = { metadata: [["traceparent", "00-ab-cd-01"]] } as const;
   client.unary("/t.Test/Echo", Buffer.alloc(300), options, () => {});
-  world.pass(10);
+  platform.pass(10);
   client.unary("/t.Test/Fail", Buffer.from("9 no"), {}, () => {});
-  world.pass(10);
+  platform.pass(10);
   client.unary("/t.Test/Hold", Buffer.alloc(5), {}, () => {});
-  world.pass(70);
+  platform.pass(70);
   holding.calls[0]!.respond(Buffer.alloc(7), 0, 7);
-  world.pass(10);
+  platform.pass(10);
   const cancelled = client.unary("/t.Test/Hold", Buffer.alloc(5), {}, () => {});
-  world.pass(10);
+  platform.pass(10);
   cancelled.cancel();
-  world.pass(10);
+  platform.pass(10);
   assert.deepEqual(
     tracer.ended.map((each) => each.replace(/(\d+) ms$/, (_, ms: string) => `${Math.floor(Number(ms) / 10)}`)),
     [

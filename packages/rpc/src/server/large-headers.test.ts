@@ -28,7 +28,7 @@ const filling = (path: string, listBytes: number): Fields => [
 
 /** A server whose method /t.Test/Size answers with the length of the headers that it is asked about, and an open stream. */
 class Scene {
-  readonly world: ManualPlatform = new ManualPlatform();
+  readonly platform: ManualPlatform = new ManualPlatform();
   readonly peer: WirePeer;
   #watched = 0;
 
@@ -44,12 +44,12 @@ class Scene {
     };
     const server = new RpcServer({
       methods: new Map([...testMethods(), ["/t.Test/Size", size]]),
-      clock: this.world,
-      timers: this.world,
+      clock: this.platform,
+      timers: this.platform,
       limits,
       ...(plainHandler === undefined ? {} : { plainHandler }),
     });
-    this.peer = new WirePeer(server, this.world);
+    this.peer = new WirePeer(server, this.platform);
     this.peer.send(this.peer.headers(1, requestFields("/t.Test/Chat")));
   }
 
@@ -88,7 +88,7 @@ class Scene {
 }
 
 test("metadata as real clients send it is served, beside a watch on the same connection", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const kinds: [what: string, fields: Fields][] = [
     ["a token of 40 KB", [["authorization", `Bearer ${"ey".repeat(20_000)}`]]],
     ["95 small headers of a service mesh", many(95)],
@@ -105,38 +105,38 @@ test("metadata as real clients send it is served, beside a watch on the same con
   ];
   for (const [i, [what, fields]] of kinds.entries()) {
     const bytes = fields.reduce((sum, [, value]) => sum + value.length, 0);
-    assert.equal(scene.size(3 + 2 * i, fields), `200 ${bytes} 0`, what);
-    scene.assertWatchLives();
+    assert.equal(fixture.size(3 + 2 * i, fields), `200 ${bytes} 0`, what);
+    fixture.assertWatchLives();
   }
 });
 
 test("a request is served up to the very size that was announced, and refused alone beyond it", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const exact = filling("/t.Test/Size", ANNOUNCED);
   assert.equal(sizeOf([...requestFields("/t.Test/Size"), ...exact]), ANNOUNCED);
-  assert.equal(scene.size(3, exact), `200 ${exact[0]![1].length} 0`);
-  scene.assertWatchLives();
+  assert.equal(fixture.size(3, exact), `200 ${exact[0]![1].length} 0`);
+  fixture.assertWatchLives();
 
   const [[name, value]] = exact as [[string, string]];
-  scene.block(5, literalBlock([...requestFields("/t.Test/Size"), [name, `${value}+`]]));
-  const [refusal] = scene.peer.frames();
+  fixture.block(5, literalBlock([...requestFields("/t.Test/Size"), [name, `${value}+`]]));
+  const [refusal] = fixture.peer.frames();
   assert.equal(refusal!.fields.get(":status"), "200");
   assert.equal(refusal!.fields.get("grpc-status"), "8");
   assert.equal(
     refusal!.fields.get("grpc-message"),
     `grpc: received header list larger than max (${ANNOUNCED + 1} vs. ${ANNOUNCED})`,
   );
-  scene.peer.send(frame(FrameType.Data, EndStream, 5, message("x")));
-  scene.assertWatchLives();
+  fixture.peer.send(frame(FrameType.Data, EndStream, 5, message("x")));
+  fixture.assertWatchLives();
 
-  scene.block(7, literalBlock([...requestFields("/t.Test/Size"), ...many(6000, "")]), EndStream);
-  assert.equal(scene.peer.verdict(), "status 7 8", "four times as much is still a mistake");
-  assert.equal(scene.size(9, many(3)), "200 3 0");
-  scene.assertWatchLives();
+  fixture.block(7, literalBlock([...requestFields("/t.Test/Size"), ...many(6000, "")]), EndStream);
+  assert.equal(fixture.peer.verdict(), "status 7 8", "four times as much is still a mistake");
+  assert.equal(fixture.size(9, many(3)), "200 3 0");
+  fixture.assertWatchLives();
 });
 
 test("however much too large a request is, and in however many frames, it is refused alone", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const fields = requestFields("/t.Test/Size");
   const kinds: [what: string, block: Buffer, frameBytes?: number][] = [
     ["a token of 300 KB", literalBlock([...fields, ["authorization", "j".repeat(300_000)]])],
@@ -154,36 +154,36 @@ test("however much too large a request is, and in however many frames, it is ref
   ];
   for (const [i, [what, block, frameBytes]] of kinds.entries()) {
     const id = 3 + 4 * i;
-    scene.block(id, block, EndStream, frameBytes);
-    assert.equal(scene.peer.verdict(), `status ${id} 8`, what);
-    assert.equal(scene.size(id + 2, many(3)), "200 3 0");
-    scene.assertWatchLives();
+    fixture.block(id, block, EndStream, frameBytes);
+    assert.equal(fixture.peer.verdict(), `status ${id} 8`, what);
+    assert.equal(fixture.size(id + 2, many(3)), "200 3 0");
+    fixture.assertWatchLives();
   }
-  assert.equal(scene.peer.connection.heldBytes, 0);
+  assert.equal(fixture.peer.connection.heldBytes, 0);
 });
 
 test("metadata within what was announced is served in however many frames it comes", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const fields = [...requestFields("/t.Test/Size"), ...many(10, "v".repeat(50))] as Fields;
-  scene.block(3, literalBlock(fields), 0, 1);
-  scene.peer.send(frame(FrameType.Data, EndStream, 3, message("x-mesh-0,x-mesh-9")));
-  assert.equal(scene.peer.frames()[1]!.payload.toString("latin1", 5), "100");
-  scene.assertWatchLives();
+  fixture.block(3, literalBlock(fields), 0, 1);
+  fixture.peer.send(frame(FrameType.Data, EndStream, 3, message("x-mesh-0,x-mesh-9")));
+  assert.equal(fixture.peer.frames()[1]!.payload.toString("latin1", 5), "100");
+  fixture.assertWatchLives();
 });
 
 test("a client whose every request is too large keeps its connection", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const block = literalBlock([...requestFields("/t.Test/Size"), ...many(1700, "")]);
   for (let id = 3; id < 5000; id += 2) {
-    scene.block(id, block);
-    scene.peer.send(frame(FrameType.Data, EndStream, id, message("x")));
-    assert.equal(scene.peer.verdict(), `status ${id} 8`);
+    fixture.block(id, block);
+    fixture.peer.send(frame(FrameType.Data, EndStream, id, message("x")));
+    assert.equal(fixture.peer.verdict(), `status ${id} 8`);
   }
-  scene.assertWatchLives();
+  fixture.assertWatchLives();
 });
 
 test("a request that is refused for its size leaves the table as the client believes it to be", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const encoder = new HpackEncoder();
   const into = Buffer.alloc(400_000);
   const encoded = (fields: Fields): Buffer =>
@@ -202,34 +202,34 @@ test("a request that is refused for its size leaves the table as the client beli
   const tooLarge: Fields[] = [many(1900), [["x-long", "v".repeat(280_000)], ...many(1900)]];
   for (const [i, more] of tooLarge.entries()) {
     const id = 3 + 4 * i;
-    scene.block(id, encoded([...fields, ...more, ["x-last", "1"]]), EndStream);
-    assert.equal(scene.peer.verdict(), `status ${id} 8`);
+    fixture.block(id, encoded([...fields, ...more, ["x-last", "1"]]), EndStream);
+    assert.equal(fixture.peer.verdict(), `status ${id} 8`);
     const next = encoded([...fields, ["x-mesh-1899", "v"], ["x-last", "1"]]);
     assert.ok(next.length < 120, "it does refer to them");
-    scene.block(id + 2, next);
-    scene.peer.send(frame(FrameType.Data, EndStream, id + 2, message("x")));
-    assert.equal(scene.peer.verdict(), `status ${id + 2} 0`);
+    fixture.block(id + 2, next);
+    fixture.peer.send(frame(FrameType.Data, EndStream, id + 2, message("x")));
+    assert.equal(fixture.peer.verdict(), `status ${id + 2} 0`);
   }
 });
 
 test("what open calls keep of their metadata has a limit, and makes room again", () => {
-  const scene = new Scene(undefined, { maxTornBytes: 1_000_000, maxMessageBytes: 1000 });
+  const fixture = new Scene(undefined, { maxTornBytes: 1_000_000, maxMessageBytes: 1000 });
   const open = (streamId: number): string => {
-    scene.block(streamId, literalBlock([...requestFields("/t.Test/Hold"), ...filling("/t.Test/Hold", 50_000)]));
-    return scene.peer.verdict();
+    fixture.block(streamId, literalBlock([...requestFields("/t.Test/Hold"), ...filling("/t.Test/Hold", 50_000)]));
+    return fixture.peer.verdict();
   };
   const ids = Array.from({ length: 20 }, (_, i) => 3 + 2 * i);
   const refused = ids.filter((id) => open(id).startsWith(`status ${id} 14`));
   assert.equal(refused.length, 10, "one connection has half of it");
-  assert.equal(scene.size(101, many(3)), "200 3 0");
-  scene.peer.send(frame(FrameType.RstStream, 0, 3, uint32(8)));
+  assert.equal(fixture.size(101, many(3)), "200 3 0");
+  fixture.peer.send(frame(FrameType.RstStream, 0, 3, uint32(8)));
   assert.equal(open(103), "");
-  scene.assertWatchLives();
+  fixture.assertWatchLives();
 });
 
 test("a plain request that is too large is answered 431 and told the limit", () => {
   let asked = 0;
-  const scene = new Scene((exchange) => {
+  const fixture = new Scene((exchange) => {
     asked++;
     exchange.respond(200, {}, "");
   });
@@ -243,18 +243,18 @@ test("a plain request that is too large is answered 431 and told the limit", () 
       [":scheme", "http"],
       [":path", "/health"],
     ];
-    scene.block(id, literalBlock([...head, ["cookie", "c".repeat(ANNOUNCED)]]), flags);
-    const [headers, body] = scene.peer.frames();
+    fixture.block(id, literalBlock([...head, ["cookie", "c".repeat(ANNOUNCED)]]), flags);
+    const [headers, body] = fixture.peer.frames();
     assert.equal(headers!.fields.get(":status"), "431");
     assert.match(body!.payload.toString(), /^received header list larger than max \(65\d\d\d vs\. 65536\)\n$/);
-    scene.assertWatchLives();
+    fixture.assertWatchLives();
   }
   const head: Fields = [
     [":method", "HEAD"],
     [":scheme", "http"],
     [":path", "/health"],
   ];
-  scene.block(9, literalBlock([...head, ["cookie", "c".repeat(ANNOUNCED)]]), EndStream);
-  assert.equal(scene.peer.verdict(), "http 9 431", "a HEAD gets no body");
+  fixture.block(9, literalBlock([...head, ["cookie", "c".repeat(ANNOUNCED)]]), EndStream);
+  assert.equal(fixture.peer.verdict(), "http 9 431", "a HEAD gets no body");
   assert.equal(asked, 0);
 });

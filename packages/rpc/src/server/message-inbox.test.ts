@@ -11,7 +11,7 @@ const HALF_CLOSED = -1;
 
 /** A stream that its method pauses at once. Messages are numbers, and `got` is called with each that the handler gets. */
 function pausedStream(got: (call: ServerCall, number: number) => void = () => {}) {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const calls: ServerCall[] = [];
   const heard: number[] = [];
   const method: Method = {
@@ -28,12 +28,12 @@ function pausedStream(got: (call: ServerCall, number: number) => void = () => {}
       };
     },
   };
-  const { client, server } = joined(world, new Map([["/t.Test/Any", method]]));
+  const { client, server } = joined(platform, new Map([["/t.Test/Any", method]]));
   const asked = client.stream("/t.Test/Any", {}, { message: () => {}, ended: () => {} });
   const settle = (): void => {
     for (let i = 0; i < 100; i++) {
       server.flush();
-      world.turn();
+      platform.turn();
     }
   };
   const send = (count: number): number[] => {

@@ -10,8 +10,8 @@ import { RpcServer } from "./server.ts";
 
 /** What a stream that sends each message back answers, when each piece is a DATA frame. */
 function echoOf(pieces: readonly Buffer[]): { data: Buffer; status: string | undefined } {
-  const world = new ManualPlatform();
-  const peer = new WirePeer(new RpcServer({ methods: testMethods(), clock: world, timers: world }), world);
+  const platform = new ManualPlatform();
+  const peer = new WirePeer(new RpcServer({ methods: testMethods(), clock: platform, timers: platform }), platform);
   peer.send(peer.headers(1, requestFields("/t.Test/Chat", [["grpc-encoding", "gzip"]])));
   for (const piece of pieces) peer.send(frame(FrameType.Data, 0, 1, piece));
   peer.send(frame(FrameType.Data, FrameFlag.EndStream, 1));

@@ -19,11 +19,11 @@ class Scene {
   readonly heard: string[] = [];
 
   constructor(handler: HttpHandler = () => {}, limits: Partial<RpcLimits> = {}, accepted?: AcceptedSocket) {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     this.server = new RpcServer({
       methods: new Map(),
-      clock: world,
-      timers: world,
+      clock: platform,
+      timers: platform,
       limits,
       plainHandler: (exchange) => {
         this.exchanges.push(exchange);
@@ -31,7 +31,7 @@ class Scene {
         handler(exchange);
       },
     });
-    this.peer = new WirePeer(this.server, world, true, accepted);
+    this.peer = new WirePeer(this.server, platform, true, accepted);
   }
 
   ask(id: number, method = "GET", more: [string, string][] = []): void {
@@ -65,11 +65,11 @@ function sizeOf(frames: readonly WireFrame[]): number {
 }
 
 test("a body waits for its reader, and the client with the rest of it", () => {
-  const scene = new Scene();
-  scene.ask(1, "PUT");
-  scene.upload(1, WINDOW);
-  assert.equal(scene.granted(1), 0);
-  const [exchange] = scene.exchanges;
+  const fixture = new Scene();
+  fixture.ask(1, "PUT");
+  fixture.upload(1, WINDOW);
+  assert.equal(fixture.granted(1), 0);
+  const [exchange] = fixture.exchanges;
   let received = 0;
   exchange!.readBody({
     received: (piece) => {
@@ -78,147 +78,147 @@ test("a body waits for its reader, and the client with the rest of it", () => {
     ended: () => exchange!.respond(200, {}, String(received)),
   });
   assert.equal(received, WINDOW);
-  assert.equal(scene.granted(1), WINDOW);
+  assert.equal(fixture.granted(1), WINDOW);
   exchange!.pauseBody();
-  scene.upload(1, 40_000);
-  assert.equal(scene.granted(1), 0, "nobody reads");
+  fixture.upload(1, 40_000);
+  assert.equal(fixture.granted(1), 0, "nobody reads");
   exchange!.resumeBody();
-  assert.equal(scene.granted(1), 40_000);
-  scene.upload(1, 10, true);
-  const [head, body] = scene.peer.frames();
+  assert.equal(fixture.granted(1), 40_000);
+  fixture.upload(1, 10, true);
+  const [head, body] = fixture.peer.frames();
   assert.equal(head!.fields.get("content-length"), "6");
   assert.equal(body!.payload.toString(), String(WINDOW + 40_010));
-  assert.equal(scene.server.streamCount, 0);
-  scene.peer.socket.destroy();
+  assert.equal(fixture.server.streamCount, 0);
+  fixture.peer.socket.destroy();
 });
 
 test("a body that is complete before its reader comes ends at once", () => {
-  const scene = new Scene();
-  scene.ask(1, "PUT");
-  scene.upload(1, 10, true);
+  const fixture = new Scene();
+  fixture.ask(1, "PUT");
+  fixture.upload(1, 10, true);
   const heard: string[] = [];
-  scene.exchanges[0]!.readBody({ received: (piece) => heard.push(String(piece)), ended: () => heard.push("end") });
+  fixture.exchanges[0]!.readBody({ received: (piece) => heard.push(String(piece)), ended: () => heard.push("end") });
   assert.deepEqual(heard, ["u".repeat(10), "end"]);
-  scene.peer.socket.destroy();
+  fixture.peer.socket.destroy();
 });
 
 test("bodies that wait for a reader share the memory for what has not ended", () => {
-  const scene = new Scene(undefined, { maxTornBytes: 300_000, maxMessageBytes: 1000 });
+  const fixture = new Scene(undefined, { maxTornBytes: 300_000, maxMessageBytes: 1000 });
   for (let id = 1; id < 11; id += 2) {
-    scene.ask(id, "PUT");
-    scene.upload(id, 50_000);
+    fixture.ask(id, "PUT");
+    fixture.upload(id, 50_000);
   }
-  const refused = scene.peer.frames().filter(({ fields }) => fields.get(":status") === "503");
+  const refused = fixture.peer.frames().filter(({ fields }) => fields.get(":status") === "503");
   assert.ok(refused.length > 0);
-  assert.equal(scene.heard.length, refused.length);
-  assert.equal(scene.exchanges.filter(({ isOpen }) => isOpen).length, 5 - refused.length);
-  scene.peer.socket.destroy();
+  assert.equal(fixture.heard.length, refused.length);
+  assert.equal(fixture.exchanges.filter(({ isOpen }) => isOpen).length, 5 - refused.length);
+  fixture.peer.socket.destroy();
 });
 
 test("a client may finish what it sends after its answer, unless that is long", () => {
-  const scene = new Scene((exchange) => exchange.respond(403, {}, "no"));
-  scene.ask(1, "PUT");
-  scene.upload(1, 40_000, true);
-  assert.equal(scene.peer.verdict(), "http 1 403");
-  scene.ask(3, "PUT");
-  scene.upload(3, 60_000);
-  assert.equal(scene.peer.verdict(), "http 3 403");
-  scene.upload(3, 10_000);
-  assert.equal(scene.peer.verdict(), "reset 3 0");
-  assert.equal(scene.server.streamCount, 0);
-  scene.peer.socket.destroy();
+  const fixture = new Scene((exchange) => exchange.respond(403, {}, "no"));
+  fixture.ask(1, "PUT");
+  fixture.upload(1, 40_000, true);
+  assert.equal(fixture.peer.verdict(), "http 1 403");
+  fixture.ask(3, "PUT");
+  fixture.upload(3, 60_000);
+  assert.equal(fixture.peer.verdict(), "http 3 403");
+  fixture.upload(3, 10_000);
+  assert.equal(fixture.peer.verdict(), "reset 3 0");
+  assert.equal(fixture.server.streamCount, 0);
+  fixture.peer.socket.destroy();
 });
 
 test("an answer in pieces goes no faster than its client reads", () => {
-  const scene = new Scene(undefined, { streamHighWaterBytes: 50_000 });
-  scene.peer.send(settings([4, 0]));
-  scene.ask(1);
-  const [exchange] = scene.exchanges;
+  const fixture = new Scene(undefined, { streamHighWaterBytes: 50_000 });
+  fixture.peer.send(settings([4, 0]));
+  fixture.ask(1);
+  const [exchange] = fixture.exchanges;
   exchange!.begin(200, { "x-text": "a\r\nb: ü€" });
   assert.equal(exchange!.send("x".repeat(40_000)), true);
   assert.equal(exchange!.send(Buffer.alloc(20_000)), false);
   assert.equal(exchange!.queuedBytes, 60_000);
   assert.equal(
-    scene.peer
+    fixture.peer
       .frames()
       .find(({ streamId }) => streamId === 1)!
       .fields.get("x-text"),
     "a??b: ü?",
   );
-  scene.peer.send(settings([4, 20_000]));
-  assert.deepEqual(scene.heard, []);
-  scene.peer.send(settings([4, 60_000]));
-  assert.deepEqual(scene.heard, ["drained"]);
+  fixture.peer.send(settings([4, 20_000]));
+  assert.deepEqual(fixture.heard, []);
+  fixture.peer.send(settings([4, 60_000]));
+  assert.deepEqual(fixture.heard, ["drained"]);
   exchange!.send("last");
   exchange!.end();
   assert.equal(exchange!.isOpen, false);
-  scene.peer.send(frame(FrameType.WindowUpdate, 0, 1, uint32(100)));
-  const frames = scene.peer.frames();
+  fixture.peer.send(frame(FrameType.WindowUpdate, 0, 1, uint32(100)));
+  const frames = fixture.peer.frames();
   assert.equal(sizeOf(frames), 60_004);
   assert.equal(frames.at(-1)!.flags, EndStream);
-  assert.equal(scene.server.streamCount, 0);
-  scene.peer.socket.destroy();
+  assert.equal(fixture.server.streamCount, 0);
+  fixture.peer.socket.destroy();
 });
 
 test("answers in pieces that are not read keep others waiting only when they are many", () => {
-  const scene = new Scene(
+  const fixture = new Scene(
     (exchange) => {
       exchange.begin(200, {});
       exchange.send("x".repeat(2000));
     },
     { streamHighWaterBytes: 1000 },
   );
-  scene.peer.send(settings([4, 0]));
-  for (let i = 0; i < 100; i++) scene.ask(1 + 2 * i);
-  assert.equal(scene.exchanges.length, 16);
-  scene.peer.send(frame(FrameType.RstStream, 0, 1, uint32(8)));
-  assert.equal(scene.exchanges.length, 17);
-  scene.peer.send(frame(FrameType.WindowUpdate, 0, 0, uint32(1_000_000)), settings([4, 10_000]));
-  assert.equal(scene.exchanges.length, 100);
-  scene.peer.socket.destroy();
+  fixture.peer.send(settings([4, 0]));
+  for (let i = 0; i < 100; i++) fixture.ask(1 + 2 * i);
+  assert.equal(fixture.exchanges.length, 16);
+  fixture.peer.send(frame(FrameType.RstStream, 0, 1, uint32(8)));
+  assert.equal(fixture.exchanges.length, 17);
+  fixture.peer.send(frame(FrameType.WindowUpdate, 0, 0, uint32(1_000_000)), settings([4, 10_000]));
+  assert.equal(fixture.exchanges.length, 100);
+  fixture.peer.socket.destroy();
 });
 
 test("a client that leaves is told of, and one whose answer is cut off notices", () => {
-  const scene = new Scene((exchange) => exchange.begin(200, {}));
-  scene.ask(1);
-  scene.peer.send(frame(FrameType.RstStream, 0, 1, uint32(8)));
-  assert.deepEqual(scene.heard, ["cancelled"]);
-  assert.equal(scene.exchanges[0]!.send("x"), false);
-  scene.ask(3);
-  scene.exchanges[1]!.cutOff();
-  assert.equal(scene.peer.verdict(), "reset 3 2");
-  scene.ask(5);
-  scene.exchanges[2]!.respond(500, {}, "too late for another status");
-  assert.equal(scene.peer.verdict(), "reset 5 2");
-  assert.deepEqual(scene.heard, ["cancelled"]);
-  scene.peer.socket.destroy();
+  const fixture = new Scene((exchange) => exchange.begin(200, {}));
+  fixture.ask(1);
+  fixture.peer.send(frame(FrameType.RstStream, 0, 1, uint32(8)));
+  assert.deepEqual(fixture.heard, ["cancelled"]);
+  assert.equal(fixture.exchanges[0]!.send("x"), false);
+  fixture.ask(3);
+  fixture.exchanges[1]!.cutOff();
+  assert.equal(fixture.peer.verdict(), "reset 3 2");
+  fixture.ask(5);
+  fixture.exchanges[2]!.respond(500, {}, "too late for another status");
+  assert.equal(fixture.peer.verdict(), "reset 5 2");
+  assert.deepEqual(fixture.heard, ["cancelled"]);
+  fixture.peer.socket.destroy();
 });
 
 test("an answer has its own headers and those common to all, even of one name", () => {
-  const scene = new Scene((exchange) => {
+  const fixture = new Scene((exchange) => {
     exchange.commonHeaders = { vary: "origin" };
     exchange.respond(200, { vary: "accept-encoding" }, "");
   });
-  scene.ask(1);
-  const [head] = scene.peer.frames().filter(({ type }) => type === FrameType.Headers);
+  fixture.ask(1);
+  const [head] = fixture.peer.frames().filter(({ type }) => type === FrameType.Headers);
   assert.equal(head!.fields.get("vary"), "origin, accept-encoding");
-  scene.peer.socket.destroy();
+  fixture.peer.socket.destroy();
 });
 
 test("answers without a body have none, and no length but that of a HEAD", () => {
-  const scene = new Scene((exchange) => exchange.respond(Number(exchange.request.header("x-status")), {}, "body"));
+  const fixture = new Scene((exchange) => exchange.respond(Number(exchange.request.header("x-status")), {}, "body"));
   const said: string[] = [];
   for (const [i, [method, status]] of [
     ["HEAD", "200"],
     ["GET", "204"],
     ["GET", "304"],
   ].entries()) {
-    scene.ask(1 + 2 * i, method, [["x-status", status!]]);
-    const frames = scene.peer.frames();
+    fixture.ask(1 + 2 * i, method, [["x-status", status!]]);
+    const frames = fixture.peer.frames();
     said.push(`${status} ${frames[0]!.fields.get("content-length")} ${sizeOf(frames)}`);
   }
   assert.deepEqual(said, ["200 4 0", "204 undefined 0", "304 undefined 0"]);
-  scene.peer.socket.destroy();
+  fixture.peer.socket.destroy();
 });
 
 test("a port for gRPC alone refuses other requests, and one for HTTP alone knows no gRPC", () => {
@@ -236,7 +236,7 @@ test("a port for gRPC alone refuses other requests, and one for HTTP alone knows
 });
 
 test("several headers of a name are one, and Host stands in for :authority", () => {
-  const scene = new Scene();
+  const fixture = new Scene();
   const head: [string, string][] = [
     [":method", "PUT"],
     [":scheme", "http"],
@@ -246,9 +246,9 @@ test("several headers of a name are one, and Host stands in for :authority", () 
     ["content-length", "0"],
     ["if-match", '"2"'],
   ];
-  scene.peer.send(scene.peer.headers(1, head, EndHeaders | EndStream));
-  const { request } = scene.exchanges[0]!;
+  fixture.peer.send(fixture.peer.headers(1, head, EndHeaders | EndStream));
+  const { request } = fixture.exchanges[0]!;
   assert.deepEqual([request.host, request.header("if-match")], ["a:1", '"1", "2"']);
   assert.deepEqual([request.header("content-length"), request.header("range")], ["0", undefined]);
-  scene.peer.socket.destroy();
+  fixture.peer.socket.destroy();
 });

@@ -91,9 +91,9 @@ test("a HEAD has no body, and a POST is gRPC only by its content type", async ()
 });
 
 test("what is left of a refused request is read, up to a window", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: new Map(), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: new Map(), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   const post = requestFields("/upload").filter(([name]) => name !== "content-type");
   const piece = frame(FrameType.Data, 0, 1, Buffer.alloc(16_000));
   peer.send(peer.headers(1, post));
@@ -148,21 +148,21 @@ test("answers on a TCP socket are right whether or not the peer keeps up", async
 });
 
 test("plain requests share the time of a turn, and those cancelled meanwhile are not answered", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   let handled = 0;
-  const standing = world.monotonicMs.bind(world);
+  const standing = platform.monotonicMs.bind(platform);
   // Each takes 4 ms.
-  world.monotonicMs = () => standing() + 4 * handled;
+  platform.monotonicMs = () => standing() + 4 * handled;
   const server = new RpcServer({
     methods: new Map(),
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     plainHandler: (exchange) => {
       handled++;
       exchange.respond(200, {}, "x");
     },
   });
-  const peer = new WirePeer(server, world);
+  const peer = new WirePeer(server, platform);
   const get = [
     [":method", "GET"],
     [":scheme", "http"],
@@ -175,7 +175,7 @@ test("plain requests share the time of a turn, and those cancelled meanwhile are
   assert.equal(handled, 3);
   const resets = ids.slice(0, 99).map((id) => frame(FrameType.RstStream, 0, id, Buffer.alloc(4)));
   peer.socket.emit("data", Buffer.concat(resets));
-  world.runTurn();
+  platform.runTurn();
   assert.equal(handled, 4);
   assert.equal(server.streamCount, 0);
   peer.socket.destroy();
@@ -189,19 +189,19 @@ const getMetrics: readonly [string, string][] = [
 ];
 
 test("no more bodies are made for a client than it reads, and all when it reads", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   let made = 0;
   const server = new RpcServer({
     methods: new Map(),
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     limits: { streamHighWaterBytes: 50_000 },
     plainHandler: (exchange) => {
       made++;
       exchange.respond(200, {}, "x".repeat(20_000));
     },
   });
-  const peer = new WirePeer(server, world);
+  const peer = new WirePeer(server, platform);
   const ids = Array.from({ length: 100 }, (_, i) => 1 + 2 * i);
   const flags = FrameFlag.EndHeaders | FrameFlag.EndStream;
   peer.send(settings([4, 0]), ...ids.map((id) => peer.headers(id, getMetrics, flags)));
@@ -215,7 +215,7 @@ test("no more bodies are made for a client than it reads, and all when it reads"
 });
 
 test("a client that holds most of the memory for answers loses it to one that finds none", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const echo: Method = {
     kind: "unary",
     handle: (call, buffer, start, end) => call.respond(buffer, start, end),
@@ -223,18 +223,18 @@ test("a client that holds most of the memory for answers loses it to one that fi
   const reasons: string[] = [];
   const server = new RpcServer({
     methods: new Map([["/t.T/Echo", echo]]),
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     limits: { maxUnsentBytes: 400_000 },
     hooks: { connectionClosed: (reason) => reasons.push(reason) },
     plainHandler: (exchange) => exchange.respond(200, {}, "x".repeat(20_000)),
   });
   // Small answers are queued without asking for memory.
-  const greedy = new WirePeer(server, world);
+  const greedy = new WirePeer(server, platform);
   greedy.send(settings([4, 0]));
   for (let i = 0; i < 500; i++) greedy.send(greedy.request(1 + 2 * i, "/t.T/Echo", "x".repeat(1000)));
   greedy.frames();
-  const other = new WirePeer(server, world);
+  const other = new WirePeer(server, platform);
   other.send(other.headers(1, getMetrics, FrameFlag.EndHeaders | FrameFlag.EndStream));
   const bodyBytes = other.frames().reduce((sum, { type, payload }) => sum + (type === 0 ? payload.length : 0), 0);
   assert.equal(bodyBytes, 20_000);

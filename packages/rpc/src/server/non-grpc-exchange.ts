@@ -40,7 +40,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   #earlyBytes = 0;
   #unwantedBytes = 0;
   #hasBegun = false;
-  #isAnswered = false;
+  #hasResponded = false;
   /** Size of an answer's body that was given as a whole; 0 until it is queued. */
   #bodyBytes = 0;
   /** `send` has returned false, and much is still queued. */
@@ -75,16 +75,16 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   }
 
   readOn(): void {
-    const { plainLine } = this.connection;
+    const { plainQueue } = this.connection;
     if (this.isOpen) {
-      if (!plainLine.hasRoom) return plainLine.wait(this);
+      if (!plainQueue.hasCapacity) return plainQueue.wait(this);
       this.#handler(this);
     }
-    plainLine.goOn();
+    plainQueue.dispatchNext();
   }
 
   get isOpen(): boolean {
-    return !this.isGone && !this.#isAnswered;
+    return !this.isGone && !this.#hasResponded;
   }
 
   readBody(reader: BodyReader): void {
@@ -111,7 +111,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   }
 
   receive(buffer: Buffer, start: number, end: number): void {
-    if (this.#isAnswered) this.#drop(end - start);
+    if (this.#hasResponded) this.#drop(end - start);
     else if (this.#reader !== null) this.#reader.received(buffer.subarray(start, end));
     else this.#keep(buffer, start, end);
   }
@@ -126,9 +126,9 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     if (length > room) {
       const grown = Math.max(2 * room, length);
       const { torn } = this.connection;
-      if (!torn.findsRoom(grown - room)) {
+      if (!torn.ensureCapacity(grown - room)) {
         const { owner } = this;
-        this.#refuse();
+        this.#reject();
         owner?.cancelled();
         return;
       }
@@ -162,16 +162,16 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   }
 
   override gone(): void {
-    const { plainLine, torn } = this.connection;
+    const { plainQueue, torn } = this.connection;
     torn.change(-this.#keptBytes);
     this.#early = null;
-    if (this.#isFull) plainLine.keepsUp();
-    plainLine.left(this.#bodyBytes);
+    if (this.#isFull) plainQueue.keepsUp();
+    plainQueue.left(this.#bodyBytes);
   }
 
   aborted(): void {
-    if (this.#isAnswered) return;
-    this.#isAnswered = true;
+    if (this.#hasResponded) return;
+    this.#hasResponded = true;
     this.owner?.cancelled();
   }
 
@@ -187,7 +187,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     const { scheduler } = connection;
     const bytes = bytesOf(body);
     const isEmpty = bytes.length === 0 || this.request.method === "HEAD" || isBodiless(status);
-    if (!isEmpty && !scheduler.findsRoom(bytes.length)) return this.#refuse();
+    if (!isEmpty && !scheduler.ensureCapacity(bytes.length)) return this.#reject();
     const length = isBodiless(status) ? {} : { "content-length": String(bytes.length) };
     this.#writeHead(status, { ...headers, ...length }, isEmpty);
     this.#answered();
@@ -196,7 +196,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
       return;
     }
     this.#bodyBytes = bytes.length;
-    connection.plainLine.queued(bytes.length);
+    connection.plainQueue.queued(bytes.length);
     const queue = scheduler.queueOf(this);
     queue.appendShared(bytes);
     queue.endsStream = true;
@@ -220,13 +220,13 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     connection.scheduler.queued(this, bytes.length);
     connection.touched();
     if (connection.mayQueueMore(queue)) return true;
-    if (!this.#isFull) connection.plainLine.fallsBehind();
+    if (!this.#isFull) connection.plainQueue.fallsBehind();
     this.#isFull = true;
     return false;
   }
 
   queueDrained(): void {
-    if (this.#isFull) this.connection.plainLine.keepsUp();
+    if (this.#isFull) this.connection.plainQueue.keepsUp();
     this.#isFull = false;
     if (this.isOpen) this.owner?.drained?.();
   }
@@ -245,7 +245,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
 
   cutOff(): void {
     if (!this.isOpen) return;
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.connection.resetStream(this, ErrorCode.InternalError);
   }
 
@@ -267,13 +267,13 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   }
 
   /** There is no memory for the request or its answer. */
-  #refuse(): void {
+  #reject(): void {
     if (this.#hasBegun) return this.cutOff();
     this.respond(503, {}, "");
   }
 
   #answered(): void {
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     // The stream may stay for as long as the client likes.
     this.owner = null;
     this.#reader = null;

@@ -53,15 +53,15 @@ const rows: [claim: string, sent: Buffer[], verdict: string][] = [
 ];
 
 function play(sent: Buffer[], split: boolean): { verdict: string; hooks: CountingObserver; server: RpcServer } {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const hooks = new CountingObserver();
-  const server = new RpcServer({ methods: testMethods(new Holding()), clock: world, timers: world, hooks });
-  const peer = new WirePeer(server, world);
+  const server = new RpcServer({ methods: testMethods(new Holding()), clock: platform, timers: platform, hooks });
+  const peer = new WirePeer(server, platform);
   const bytes = Buffer.concat(sent);
   if (split) for (const byte of bytes) peer.send(Buffer.from([byte]));
   else peer.send(bytes);
   const verdict = peer.verdict();
-  world.pass(2000);
+  platform.pass(2000);
   // Whatever happened: when the socket goes, nothing is left.
   peer.socket.destroy();
   assert.equal(server.connectionCount, 0);
@@ -69,7 +69,7 @@ function play(sent: Buffer[], split: boolean): { verdict: string; hooks: Countin
   assert.equal(peer.connection.heldBytes, 0);
   assert.equal(peer.connection.admittedBytes, 0);
   assert.equal(hooks.started, hooks.ended.length, "every call that began has ended");
-  assert.equal(world.timerCount, 0);
+  assert.equal(platform.timerCount, 0);
   return { verdict, hooks, server };
 }
 
@@ -91,27 +91,27 @@ test("the greeting comes first and is checked byte by byte", () => {
     [Buffer.concat([clientPreface, head(1)]), "goaway 1"],
     [Buffer.concat([clientPreface, settings()]), "settings ack"],
   ] as const) {
-    const world = new ManualPlatform();
-    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-    const peer = new WirePeer(server, world, false);
+    const platform = new ManualPlatform();
+    const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+    const peer = new WirePeer(server, platform, false);
     for (const byte of greeting) peer.send(Buffer.from([byte]));
     assert.equal(peer.verdict(), expected);
   }
 });
 
 test("bytes read before the server took over count", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-  const peer = new WirePeer(server, world, false);
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform, false);
   const early = Buffer.concat([clientPreface, settings()]);
-  const other = new WirePeer(server, world, false);
+  const other = new WirePeer(server, platform, false);
   server.accept(other.socket.asDuplex(), early.subarray(0, 30));
   peer.send(early);
   assert.equal(peer.verdict(), "settings ack");
 });
 
 test("a call knows the name in the client's certificate, which is looked up once and only if it is used", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const names: (string | null)[] = [];
   const methods: ReadonlyMap<string, Method> = new Map([
     [
@@ -124,7 +124,7 @@ test("a call knows the name in the client's certificate, which is looked up once
       },
     ],
   ]);
-  const server = new RpcServer({ methods, clock: world, timers: world });
+  const server = new RpcServer({ methods, clock: platform, timers: platform });
   const greeting = Buffer.concat([clientPreface, settings()]);
   const call = (streamId: number): Buffer =>
     Buffer.concat([head(streamId, HOLD_PATH), data(streamId, hello, EndStream)]);
@@ -149,14 +149,14 @@ test("a stream whose client sends what is no message is cancelled for its servic
     data(1, Buffer.from([0, 0xff, 0, 0, 0])),
   ];
   for (const bytes of broken) {
-    const world = new ManualPlatform();
+    const platform = new ManualPlatform();
     const holding = new Holding();
     const open = (call: ServerCall): StreamHandler => {
       call.owner = holding;
       return { message: () => {}, halfClosed: () => {} };
     };
     const methods = new Map<string, Method>([[CHAT_PATH, { kind: "stream", open }]]);
-    const peer = new WirePeer(new RpcServer({ methods, clock: world, timers: world }), world);
+    const peer = new WirePeer(new RpcServer({ methods, clock: platform, timers: platform }), platform);
     peer.send(head(1), data(1, hello), bytes);
     assert.deepEqual(holding.reasons, ["cancelled"]);
     peer.socket.destroy();
@@ -165,9 +165,9 @@ test("a stream whose client sends what is no message is cancelled for its servic
 });
 
 test("the refusal of something that is not gRPC is HTTP's as well as gRPC's", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   peer.send(
     fields(1, [...without("content-type"), ["content-type", "text/html"]]),
     fields(3, [[":method", "GET"], ...without(":method")]),
@@ -196,9 +196,9 @@ test("the refusal of something that is not gRPC is HTTP's as well as gRPC's", ()
 });
 
 test("equal bytes are the same request only while the dynamic table is the same", () => {
-  const world = new ManualPlatform();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
-  const peer = new WirePeer(server, world);
+  const platform = new ManualPlatform();
+  const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
+  const peer = new WirePeer(server, platform);
   // Index 62 is the newest entry: first one path, then the other.
   const insert = (path: string) => Buffer.concat([Buffer.from([0x44, path.length]), Buffer.from(path)]);
   const rest = literalBlock([
@@ -224,15 +224,15 @@ test("equal bytes are the same request only while the dynamic table is the same"
 });
 
 test("a stream that its handler ended in the middle of a message gets no more window", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const server = new RpcServer({
     methods: new Map([
       [CHAT_PATH, { kind: "stream", open: () => ({ message: (call) => call.fail(9, "enough"), halfClosed() {} }) }],
     ]),
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
   });
-  const peer = new WirePeer(server, world);
+  const peer = new WirePeer(server, platform);
   const bytes = message(Buffer.alloc(40_000));
   const pieces = [0, 1, 2].map((i) => data(1, bytes.subarray(i * 15_000, (i + 1) * 15_000)));
   peer.send(head(1), ...pieces);

@@ -2,7 +2,7 @@
 import type { Deadlines } from "../grpc/deadlines.ts";
 import type { HttpDate } from "../http1/response-head.ts";
 import type { Connection } from "../http2/connection.ts";
-import type { Reader, ReadingTurns } from "../http2/connection-set.ts";
+import type { Reader, ReadScheduler } from "../http2/connection-set.ts";
 import { ErrorCode } from "../http2/frames.ts";
 import { Stream } from "../http2/streams.ts";
 import type { RpcHooks, ServerPeer } from "./method.ts";
@@ -12,7 +12,7 @@ export interface RequestConnection extends Connection, ServerPeer {
   readonly hooks: RpcHooks | null;
   /** Calls whose stream is gone while their work goes on; see `ServerCall.holdSlot`. */
   heldSlots: number;
-  readonly plainLine: PlainLine;
+  readonly plainQueue: PlainRequestQueue;
   readonly date: HttpDate;
 }
 
@@ -21,25 +21,25 @@ export interface RequestConnection extends Connection, ServerPeer {
  * answers to read, further requests wait: a client may ask for the metrics ten thousand times and read nothing. Answers that
  * are sent in pieces have limits of their own. One that the client does not read keeps nobody waiting, but many together do.
  */
-export class PlainLine {
-  readonly #reading: ReadingTurns;
+export class PlainRequestQueue {
+  readonly #reading: ReadScheduler;
   readonly #highWaterBytes: number;
   /** Bytes that clients have yet to read of answers that were given as a whole. */
   #unreadBytes = 0;
   /** How many answers in pieces wait for the client to read. */
-  #behind = 0;
+  #stalled = 0;
   #waiting: Reader[] = [];
   /** The first in `#waiting` that has not had its turn. */
   #next = 0;
 
-  constructor(reading: ReadingTurns, highWaterBytes: number) {
+  constructor(reading: ReadScheduler, highWaterBytes: number) {
     this.#reading = reading;
     this.#highWaterBytes = highWaterBytes;
   }
 
   /** Whether a request may be answered now; if not, it must {@link wait}. */
-  get hasRoom(): boolean {
-    return this.#unreadBytes < this.#highWaterBytes && this.#behind < MOST_BEHIND;
+  get hasCapacity(): boolean {
+    return this.#unreadBytes < this.#highWaterBytes && this.#stalled < MAX_STALLED_RESPONSES;
   }
 
   /** Calls the exchange's `readOn` when there may be room. */
@@ -55,23 +55,23 @@ export class PlainLine {
   /** An exchange with a body of `bytes` has ended. */
   left(bytes: number): void {
     this.#unreadBytes -= bytes;
-    this.goOn();
+    this.dispatchNext();
   }
 
   /** An answer in pieces waits for the client to read. */
   fallsBehind(): void {
-    this.#behind++;
+    this.#stalled++;
   }
 
   /** The client has read much of that answer, or given it up. */
   keepsUp(): void {
-    this.#behind--;
-    this.goOn();
+    this.#stalled--;
+    this.dispatchNext();
   }
 
   /** Gives the next exchange its turn, at the end of which it calls this again. */
-  goOn(): void {
-    if (this.#next === this.#waiting.length || !this.hasRoom) return;
+  dispatchNext(): void {
+    if (this.#next === this.#waiting.length || !this.hasCapacity) return;
     this.#reading.wait(this.#waiting[this.#next++]!);
     if (this.#next < this.#waiting.length) return;
     this.#waiting = [];
@@ -80,13 +80,13 @@ export class PlainLine {
 }
 
 /** More than a browser's pages keep open and do not read. */
-const MOST_BEHIND = 16;
+const MAX_STALLED_RESPONSES = 16;
 
 /**
  * The stream of a request that was refused because of its headers. The client has its answer already. The rest of the request
  * is still read and dropped, so that a client which breaks the protocol is told, and any other can finish what it is sending.
  */
-export class RefusedRequest extends Stream {
+export class RejectedRequest extends Stream {
   readonly #connection: RequestConnection;
   #unwantedBytes = 0;
 

@@ -46,9 +46,14 @@ property("a request is served, refused or the end of its connection by the size 
   const seen = new Set<string>();
   fc.assert(
     fc.property(fc.array(request, { maxLength: 12 }), (requests) => {
-      const world = new ManualPlatform();
-      const server = new RpcServer({ methods: new Map([["/t.Test/Tell", tell]]), clock: world, timers: world, limits });
-      const peer = new WirePeer(server, world);
+      const platform = new ManualPlatform();
+      const server = new RpcServer({
+        methods: new Map([["/t.Test/Tell", tell]]),
+        clock: platform,
+        timers: platform,
+        limits,
+      });
+      const peer = new WirePeer(server, platform);
       const encoder = new HpackEncoder();
       for (const [i, { isGrpc, fields, cuts }] of requests.entries()) {
         const id = 1 + 2 * i;

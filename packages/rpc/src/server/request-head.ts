@@ -10,7 +10,7 @@
 import { assert } from "@quorate/platform";
 import { decodeBinaryValue, isGrpcContentType, parseTimeout, quoted } from "../grpc/headers.ts";
 import { StatusCode } from "../grpc/status.ts";
-import { type FieldSink, type HpackDecoder, SeenBlocks } from "../hpack/decoder.ts";
+import { BlockCache, type FieldSink, type HpackDecoder } from "../hpack/decoder.ts";
 import { FieldKind, type HeaderField } from "../hpack/header-field.ts";
 import type { HttpRequest } from "../http/exchange.ts";
 import type { RpcLimits } from "../limits.ts";
@@ -52,7 +52,7 @@ export class HeadReader implements FieldSink {
   readonly #decoder: HpackDecoder;
   readonly #isTls: boolean;
   readonly #servesGrpc: boolean;
-  readonly #seen: SeenBlocks<RequestHead> = new SeenBlocks(SEEN_BLOCKS, SEEN_BLOCK_BYTES);
+  readonly #seen: BlockCache<RequestHead> = new BlockCache(SEEN_BLOCKS, SEEN_BLOCK_BYTES);
 
   // The block being read.
   #method = "";

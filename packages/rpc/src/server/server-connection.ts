@@ -15,7 +15,7 @@ import { Call } from "./call.ts";
 import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
 import { PlainExchange } from "./non-grpc-exchange.ts";
 import type { RequestConnection } from "./request-connection.ts";
-import { PlainLine, RefusedRequest } from "./request-connection.ts";
+import { PlainRequestQueue, RejectedRequest } from "./request-connection.ts";
 import type { PlainRequest, Router } from "./request-head.ts";
 import { HeadReader, type RequestHead, TrailerCheck } from "./request-head.ts";
 import { failureOnly, plainHeadersTooLarge } from "./response-headers.ts";
@@ -39,7 +39,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
   readonly hooks: RpcHooks | null;
   heldSlots = 0;
   /** Made at the first use, as few connections have requests that are not gRPC. */
-  #plainLine: PlainLine | null = null;
+  #plainQueue: PlainRequestQueue | null = null;
   protected readonly isServer = true;
   readonly #heads: HeadReader;
   readonly #trailers: TrailerCheck = new TrailerCheck();
@@ -73,9 +73,9 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.writeSettings(settings);
   }
 
-  get plainLine(): PlainLine {
-    this.#plainLine ??= new PlainLine(this.owner.reading, this.limits.streamHighWaterBytes);
-    return this.#plainLine;
+  get plainQueue(): PlainRequestQueue {
+    this.#plainQueue ??= new PlainRequestQueue(this.owner.reading, this.limits.streamHighWaterBytes);
+    return this.#plainQueue;
   }
 
   get hasAsked(): boolean {
@@ -141,7 +141,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     }
     this.lastPeerStreamId = streamId;
     if (head.isMalformed || (endsStream && head.contentLength > 0)) {
-      this.turnAway(streamId, endsStream, null, ErrorCode.ProtocolError);
+      this.rejectStream(streamId, endsStream, null, ErrorCode.ProtocolError);
       return;
     }
     if (this.isDraining || this.streams.size + this.heldSlots >= this.limits.maxConcurrentStreams) {
@@ -152,12 +152,12 @@ export class ServerConnection extends Connection implements RequestConnection, C
     const method = head.route.method;
     if (head.refusal !== null || method === null) {
       const answer = head.refusal ?? failureOnly(StatusCode.Unimplemented, head.route.problem);
-      this.#refuse(streamId, endsStream, head.contentLength, answer);
+      this.#reject(streamId, endsStream, head.contentLength, answer);
       return;
     }
-    if (head.keptBytes > 0 && !this.torn.findsRoom(head.keptBytes)) {
+    if (head.keptBytes > 0 && !this.torn.ensureCapacity(head.keptBytes)) {
       const answer = failureOnly(StatusCode.Unavailable, "grpc: open calls have too much metadata");
-      this.#refuse(streamId, endsStream, head.contentLength, answer);
+      this.#reject(streamId, endsStream, head.contentLength, answer);
       return;
     }
     const call = new Call(this, streamId, this.peerInitialWindow, this.nowMs, head, method);
@@ -180,13 +180,13 @@ export class ServerConnection extends Connection implements RequestConnection, C
       : this.#plainHandler;
     if (handler === null) return false;
     const { keptBytes } = head;
-    const isKept = this.torn.findsRoom(keptBytes);
+    const isKept = this.torn.ensureCapacity(keptBytes);
     const exchange = new PlainExchange(
       this,
       streamId,
       this.peerInitialWindow,
       request,
-      isKept ? handler : noRoom,
+      isKept ? handler : respondOutOfMemory,
       isKept ? keptBytes : 0,
       endsStream,
     );
@@ -197,11 +197,11 @@ export class ServerConnection extends Connection implements RequestConnection, C
   }
 
   /** Answers the request with a header block alone. */
-  #refuse(streamId: number, endsStream: boolean, contentLength: number, answer: Buffer): void {
-    if (endsStream) this.turnAway(streamId, endsStream, answer, ErrorCode.NoError);
+  #reject(streamId: number, endsStream: boolean, contentLength: number, answer: Buffer): void {
+    if (endsStream) this.rejectStream(streamId, endsStream, answer, ErrorCode.NoError);
     else {
       this.writeHeaders(streamId, answer, true);
-      this.addStream(new RefusedRequest(this, streamId, contentLength));
+      this.addStream(new RejectedRequest(this, streamId, contentLength));
     }
   }
 
@@ -221,7 +221,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     if (stream === undefined) {
       if (this.closedStreams.isLingering(streamId)) {
         if (endsStream) this.closedStreams.stopLingering(streamId);
-      } else if (this.closedStreams.wasClosedLately(streamId)) {
+      } else if (this.closedStreams.wasClosedRecently(streamId)) {
         this.fail(ErrorCode.StreamClosed, "protocol", "HEADERS on a closed stream");
       } else this.fail(ErrorCode.ProtocolError, "protocol", "stream ids must increase");
     } else if (stream.isRemoteClosed) {
@@ -261,6 +261,6 @@ export class ServerConnection extends Connection implements RequestConnection, C
 }
 
 /** Too much memory is held for the headers of open requests. */
-function noRoom(exchange: HttpExchange): void {
+function respondOutOfMemory(exchange: HttpExchange): void {
   exchange.respond(503, {}, "");
 }

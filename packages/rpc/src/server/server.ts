@@ -18,9 +18,9 @@ import { Deadlines } from "../grpc/deadlines.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { type AcceptedHttp1, Http1Connection, type Http1Context } from "../http1/connection.ts";
 import { HeadReader } from "../http1/request-head.ts";
-import { AnswerHeads, HttpDate } from "../http1/response-head.ts";
-import type { ReadingTurns } from "../http2/connection-set.ts";
-import { ConnectionSet, type KeptConnection } from "../http2/connection-set.ts";
+import { HttpDate, ResponseHeadCache } from "../http1/response-head.ts";
+import type { ReadScheduler } from "../http2/connection-set.ts";
+import { ConnectionSet, type ManagedConnection } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import { type RpcLimits, resolveLimits } from "../limits.ts";
 import type { AcceptedSocket, ConnectionUse, Method, RpcHooks, ServerPeer } from "./method.ts";
@@ -40,7 +40,7 @@ export interface RpcServerOptions {
 }
 
 /** A client's connection, over HTTP/2 or HTTP/1.1. */
-interface ClientConnection extends KeptConnection {
+interface ClientConnection extends ManagedConnection {
   /** Closes the connection when its requests have their answers. */
   drain(): void;
   close(reason: CloseReason): void;
@@ -89,7 +89,7 @@ export class RpcServer {
       reading: connections.reading,
       unsent: connections.unsent,
       heads: new HeadReader(),
-      answerHeads: new AnswerHeads(),
+      answerHeads: new ResponseHeadCache(),
       date,
       limits: this.#limits,
       scheduleFlush: (connection) => connections.scheduleFlush(connection),
@@ -98,7 +98,7 @@ export class RpcServer {
   }
 
   /** Shares the time of each turn between these connections and whatever else the owner reads. */
-  get reading(): ReadingTurns {
+  get reading(): ReadScheduler {
     return this.#connections.reading;
   }
 

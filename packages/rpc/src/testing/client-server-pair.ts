@@ -19,7 +19,7 @@ export interface Joined {
 export type Cut = (bytes: Buffer) => Buffer[];
 
 export function joined(
-  world: Clock & Timers,
+  platform: Clock & Timers,
   methods: ReadonlyMap<string, Method>,
   options: {
     client?: Partial<RpcLimits>;
@@ -33,8 +33,8 @@ export function joined(
   const wires: [FakeSocket, FakeSocket][] = [];
   const server = new RpcServer({
     methods,
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     ...(options.server === undefined ? {} : { limits: options.server }),
     ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
   });
@@ -44,7 +44,7 @@ export function joined(
       for (const piece of cut(bytes)) if (!to.destroyed) to.emit("data", piece);
     };
     if (options.isSynchronous === true) arrive();
-    else world.nextTurn(arrive);
+    else platform.nextTurn(arrive);
   };
   const client = new RpcClient({
     connect() {
@@ -57,17 +57,17 @@ export function joined(
         [near, far],
         [far, near],
       ] as const) {
-        one.once("close", () => world.nextTurn(() => other.destroy()));
+        one.once("close", () => platform.nextTurn(() => other.destroy()));
       }
       // As with a real connection, the server hears of it a little later.
-      world.nextTurn(() => {
+      platform.nextTurn(() => {
         if (!far.destroyed) server.accept(far.asDuplex());
       });
       return near.asDuplex();
     },
     authority: "test",
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     ...(options.client === undefined ? {} : { limits: options.client }),
   });
   return { client, server, wires };

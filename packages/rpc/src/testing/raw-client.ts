@@ -72,12 +72,12 @@ export function requestFields(path: string, more: readonly (readonly [string, st
 export class WirePeer {
   readonly socket: FakeSocket = new FakeSocket();
   readonly connection: ServerConnection;
-  readonly #world: ManualPlatform;
+  readonly #platform: ManualPlatform;
   readonly #decoder: HpackDecoder = new HpackDecoder();
   #rest: Buffer = none;
 
-  constructor(server: RpcServer, world: ManualPlatform, greet = true, accepted?: AcceptedSocket) {
-    this.#world = world;
+  constructor(server: RpcServer, platform: ManualPlatform, greet = true, accepted?: AcceptedSocket) {
+    this.#platform = platform;
     this.connection = server.accept(this.socket.asDuplex(), undefined, accepted) as ServerConnection;
     if (!greet) return;
     this.send(clientPreface, settings());
@@ -87,7 +87,7 @@ export class WirePeer {
   /** Sends bytes as one chunk, and lets the server finish its turn. */
   send(...parts: Uint8Array[]): void {
     this.socket.emit("data", Buffer.concat(parts));
-    this.#world.turn();
+    this.#platform.turn();
   }
 
   headers(
@@ -112,7 +112,7 @@ export class WirePeer {
 
   /** The frames that came since the last call. */
   frames(): WireFrame[] {
-    this.#world.turn();
+    this.#platform.turn();
     this.#rest = Buffer.concat([this.#rest, this.socket.take()]);
     const frames: WireFrame[] = [];
     while (this.#rest.length >= 9) {
@@ -155,7 +155,7 @@ export class WirePeer {
 const none: Buffer = Buffer.alloc(0);
 
 /** Keeps a request with what has come of its body, for the test to answer. */
-export class Asked implements BodyReader, ExchangeOwner {
+export class RecordedRequest implements BodyReader, ExchangeOwner {
   readonly exchange: HttpExchange;
   body = "";
   pieces = 0;
@@ -187,10 +187,10 @@ export class Asked implements BodyReader, ExchangeOwner {
   }
 }
 
-export class TextScene {
-  readonly world: ManualPlatform = new ManualPlatform();
+export class Http1Fixture {
+  readonly platform: ManualPlatform = new ManualPlatform();
   readonly socket: FakeSocket = new FakeSocket();
-  readonly asked: Asked[] = [];
+  readonly asked: RecordedRequest[] = [];
   /** What the connection's hooks heard. */
   readonly uses: string[] = [];
   readonly reasons: string[] = [];
@@ -200,13 +200,13 @@ export class TextScene {
   constructor(handle: HttpHandler | null = null, limits: Partial<RpcLimits> = {}) {
     this.server = new RpcServer({
       methods: new Map(),
-      clock: this.world,
-      timers: this.world,
+      clock: this.platform,
+      timers: this.platform,
       limits,
       hooks: { connectionClosed: (reason) => this.reasons.push(reason) },
     });
     const handler: HttpHandler = (exchange) => {
-      const asked = new Asked(exchange);
+      const asked = new RecordedRequest(exchange);
       this.asked.push(asked);
       if (handle === null) exchange.readBody(asked);
       else handle(exchange);
@@ -227,18 +227,18 @@ export class TextScene {
   /** Sends text of one byte per character, and lets the server work. */
   send(text: string): void {
     if (!this.socket.destroyed) this.socket.emit("data", Buffer.from(text, "latin1"));
-    this.world.turn();
+    this.platform.turn();
   }
 
   /** Closes the client's side. */
   end(): void {
     this.socket.emit("end");
-    this.world.turn();
+    this.platform.turn();
   }
 
   /** What the server has sent since the last call. */
   heard(): string {
-    this.world.turn();
+    this.platform.turn();
     return this.socket.take().toString("latin1");
   }
 }

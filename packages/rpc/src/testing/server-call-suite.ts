@@ -76,10 +76,10 @@ const TOO_MANY = 100;
 /** `open` gets a call to a method of this kind, whose client reads everything at once. */
 export function serverCallSuite(name: string, open: (kind: "unary" | "stream") => CallUnderTest): void {
   const begin = (kind: "unary" | "stream"): CallUnderTest & { readonly owner: Owner } => {
-    const scene = open(kind);
+    const fixture = open(kind);
     const owner = new Owner();
-    scene.call.owner = owner;
-    return Object.assign(scene, { owner });
+    fixture.call.owner = owner;
+    return Object.assign(fixture, { owner });
   };
   const send = ({ call, encode }: CallUnderTest, text: string): boolean => {
     const bytes = encode(text);
@@ -89,144 +89,147 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     return isTakingMore;
   };
   /** Sends until the call takes no more, also when everything on the way to the client is full. */
-  const fill = (scene: CallUnderTest & { readonly owner: Owner }): void => {
-    const { heard } = scene.owner;
-    scene.stopReading();
+  const fill = (fixture: CallUnderTest & { readonly owner: Owner }): void => {
+    const { heard } = fixture.owner;
+    fixture.stopReading();
     let sent = 0;
     do {
       heard.length = 0;
-      while (send(scene, LONG_TEXT)) assert.ok(++sent < TOO_MANY, "a client that does not read is noticed");
-      scene.settle();
+      while (send(fixture, LONG_TEXT)) assert.ok(++sent < TOO_MANY, "a client that does not read is noticed");
+      fixture.settle();
     } while (heard.length > 0);
-    assert.ok(scene.call.queuedBytes > 0);
+    assert.ok(fixture.call.queuedBytes > 0);
   };
 
   test(`${name}: an answer ends the call, and nothing has any effect afterwards`, () => {
-    const scene = begin("unary");
-    const { call, owner } = scene;
-    assert.deepEqual([call.isOpen, scene.ending()], [true, null]);
-    const bytes = scene.encode("answer");
+    const fixture = begin("unary");
+    const { call, owner } = fixture;
+    assert.deepEqual([call.isOpen, fixture.ending()], [true, null]);
+    const bytes = fixture.encode("answer");
     call.respond(bytes, 0, bytes.length);
     assert.equal(call.isOpen, false, "at once");
     call.respond(bytes, 0, bytes.length);
     call.fail(13, "too late");
     call.end();
     bytes.fill(0);
-    scene.settle();
-    scene.cancel();
-    scene.settle();
-    assert.deepEqual([scene.messages(), scene.ending(), owner.heard], [["answer"], "", []]);
+    fixture.settle();
+    fixture.cancel();
+    fixture.settle();
+    assert.deepEqual([fixture.messages(), fixture.ending(), owner.heard], [["answer"], "", []]);
   });
 
   test(`${name}: an error ends the call like an answer`, () => {
-    const scene = begin("unary");
-    scene.call.fail(9, "not now");
-    assert.equal(scene.call.isOpen, false);
-    const bytes = scene.encode("answer");
-    scene.call.respond(bytes, 0, bytes.length);
-    scene.settle();
-    assert.deepEqual([scene.messages(), scene.ending(), scene.owner.heard], [[], "not now", []]);
+    const fixture = begin("unary");
+    fixture.call.fail(9, "not now");
+    assert.equal(fixture.call.isOpen, false);
+    const bytes = fixture.encode("answer");
+    fixture.call.respond(bytes, 0, bytes.length);
+    fixture.settle();
+    assert.deepEqual([fixture.messages(), fixture.ending(), fixture.owner.heard], [[], "not now", []]);
   });
 
   test(`${name}: the messages of a stream arrive in order, and before its end`, () => {
     for (const error of ["", "broken"]) {
-      const scene = begin("stream");
-      const { call, encode } = scene;
-      assert.equal(send(scene, "one"), true);
+      const fixture = begin("stream");
+      const { call, encode } = fixture;
+      assert.equal(send(fixture, "one"), true);
       const [two, three] = [encode("two"), encode("three")];
       // A client may get each part in another form, so parts are whole fields.
       call.sendShared(NO_BYTES, 0, 0, two);
       call.sendPieces(three, 0, three.length, [NO_BYTES, NO_BYTES], 0);
       if (error === "") call.end();
       else call.fail(14, error);
-      assert.deepEqual([call.isOpen, send(scene, "four")], [false, false]);
-      scene.settle();
-      assert.deepEqual([scene.messages(), scene.ending(), scene.owner.heard], [["one", "two", "three"], error, []]);
+      assert.deepEqual([call.isOpen, send(fixture, "four")], [false, false]);
+      fixture.settle();
+      assert.deepEqual(
+        [fixture.messages(), fixture.ending(), fixture.owner.heard],
+        [["one", "two", "three"], error, []],
+      );
     }
   });
 
   test(`${name}: an answer is made while it is sent, and its source released once`, () => {
-    const scene = begin("unary");
-    const bytes = scene.encode("in pieces");
-    const source = new Pieces(scene.call, bytes);
-    scene.call.respondFrom(bytes.length, source);
-    assert.equal(scene.call.isOpen, false, "it was answered");
-    scene.settle();
-    assert.deepEqual([scene.ending(), source.releases], [null, 0]);
+    const fixture = begin("unary");
+    const bytes = fixture.encode("in pieces");
+    const source = new Pieces(fixture.call, bytes);
+    fixture.call.respondFrom(bytes.length, source);
+    assert.equal(fixture.call.isOpen, false, "it was answered");
+    fixture.settle();
+    assert.deepEqual([fixture.ending(), source.releases], [null, 0]);
     source.goOn();
-    scene.settle();
-    assert.deepEqual([scene.messages(), scene.ending(), source.releases], [["in pieces"], "", 1]);
-    const late = new Pieces(scene.call, bytes);
-    scene.call.respondFrom(bytes.length, late);
+    fixture.settle();
+    assert.deepEqual([fixture.messages(), fixture.ending(), source.releases], [["in pieces"], "", 1]);
+    const late = new Pieces(fixture.call, bytes);
+    fixture.call.respondFrom(bytes.length, late);
     assert.equal(late.releases, 1, "at once, if the call has ended");
   });
 
   test(`${name}: the source of an answer is released when the client goes, or when the rest can't be made`, () => {
     for (const isCutOff of [false, true]) {
-      const scene = begin("unary");
-      const bytes = scene.encode("in pieces");
-      const source = new Pieces(scene.call, bytes);
-      scene.call.isCarriedOut = true;
-      scene.call.respondFrom(bytes.length, source);
-      scene.settle();
-      if (isCutOff) scene.call.cutOff();
-      else scene.cancel();
-      scene.settle();
-      assert.deepEqual([scene.messages(), source.releases, scene.owner.heard], [[], 1, []]);
-      assert.notEqual(scene.ending(), "", "nobody takes it for a whole answer");
+      const fixture = begin("unary");
+      const bytes = fixture.encode("in pieces");
+      const source = new Pieces(fixture.call, bytes);
+      fixture.call.isCarriedOut = true;
+      fixture.call.respondFrom(bytes.length, source);
+      fixture.settle();
+      if (isCutOff) fixture.call.cutOff();
+      else fixture.cancel();
+      fixture.settle();
+      assert.deepEqual([fixture.messages(), source.releases, fixture.owner.heard], [[], 1, []]);
+      assert.notEqual(fixture.ending(), "", "nobody takes it for a whole answer");
     }
   });
 
   test(`${name}: the owner hears once that the client has given the call up`, () => {
     for (const kind of ["unary", "stream"] as const) {
-      const scene = begin(kind);
-      scene.cancel();
-      scene.settle();
-      scene.cancel();
-      scene.settle();
-      assert.deepEqual([scene.owner.heard, scene.call.isOpen], [["cancelled"], false]);
-      scene.call.fail(13, "too late");
-      assert.equal(send(scene, "too late"), false);
-      scene.settle();
-      assert.deepEqual([scene.messages(), scene.owner.heard], [[], ["cancelled"]]);
+      const fixture = begin(kind);
+      fixture.cancel();
+      fixture.settle();
+      fixture.cancel();
+      fixture.settle();
+      assert.deepEqual([fixture.owner.heard, fixture.call.isOpen], [["cancelled"], false]);
+      fixture.call.fail(13, "too late");
+      assert.equal(send(fixture, "too late"), false);
+      fixture.settle();
+      assert.deepEqual([fixture.messages(), fixture.owner.heard], [[], ["cancelled"]]);
     }
   });
 
   test(`${name}: the owner hears once that a client which did not read has read on`, () => {
-    const scene = begin("stream");
-    fill(scene);
-    scene.readOn();
-    scene.settle();
-    assert.deepEqual([scene.owner.heard, scene.call.queuedBytes], [["drained"], 0]);
-    scene.settle();
-    assert.equal(send(scene, "more"), true);
-    scene.settle();
-    assert.deepEqual([scene.messages().at(-1), scene.owner.heard], ["more", ["drained"]]);
+    const fixture = begin("stream");
+    fill(fixture);
+    fixture.readOn();
+    fixture.settle();
+    assert.deepEqual([fixture.owner.heard, fixture.call.queuedBytes], [["drained"], 0]);
+    fixture.settle();
+    assert.equal(send(fixture, "more"), true);
+    fixture.settle();
+    assert.deepEqual([fixture.messages().at(-1), fixture.owner.heard], ["more", ["drained"]]);
   });
 
   test(`${name}: an owner may ask to hear of it before the queue is full, and not if nothing waits`, () => {
-    const scene = begin("stream");
-    scene.call.awaitDrain();
-    send(scene, "read at once");
-    scene.settle();
-    assert.deepEqual(scene.owner.heard, []);
-    scene.stopReading();
-    for (let i = 0; i < 2; i++) send(scene, LONG_TEXT);
-    scene.call.awaitDrain();
-    scene.settle();
-    scene.readOn();
-    scene.settle();
-    assert.deepEqual(scene.owner.heard, ["drained"]);
+    const fixture = begin("stream");
+    fixture.call.awaitDrain();
+    send(fixture, "read at once");
+    fixture.settle();
+    assert.deepEqual(fixture.owner.heard, []);
+    fixture.stopReading();
+    for (let i = 0; i < 2; i++) send(fixture, LONG_TEXT);
+    fixture.call.awaitDrain();
+    fixture.settle();
+    fixture.readOn();
+    fixture.settle();
+    assert.deepEqual(fixture.owner.heard, ["drained"]);
   });
 
   test(`${name}: a client that comes back after the end of its stream gets all of it, and the owner hears nothing`, () => {
-    const scene = begin("stream");
-    fill(scene);
-    scene.call.end();
-    scene.settle();
-    scene.readOn();
-    scene.settle();
-    assert.deepEqual([scene.ending(), scene.owner.heard], ["", []]);
-    assert.equal(scene.messages().at(-1), LONG_TEXT);
+    const fixture = begin("stream");
+    fill(fixture);
+    fixture.call.end();
+    fixture.settle();
+    fixture.readOn();
+    fixture.settle();
+    assert.deepEqual([fixture.ending(), fixture.owner.heard], ["", []]);
+    assert.equal(fixture.messages().at(-1), LONG_TEXT);
   });
 }

@@ -30,10 +30,10 @@ export function peerProbesOf(client: Pick<PeerClient, "members" | "report">, tim
 async function isWaitingToJoin(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   if (!isTls(url) || url.path !== "") return false;
-  const { glanceAt } = await import("@quorate/certificates/machine");
+  const { inspectCertificates } = await import("@quorate/certificates/machine");
   const socket = connect({ host: url.host || "localhost", port: url.port });
   const timer = timers.after(RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error("no answer in time")));
-  const [own] = await glanceAt(socket, url.host).catch(() => []);
+  const [own] = await inspectCertificates(socket, url.host).catch(() => []);
   timer.cancel();
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
 }

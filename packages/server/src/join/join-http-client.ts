@@ -2,7 +2,7 @@
  * The HTTP transport of the join client (lifecycle/src/join/join-client.ts). It presents no client certificate, and
  * trusts only the CA named in the join token.
  */
-import { Authorities, judge, readCertificate } from "@quorate/certificates";
+import { CaPool, readCertificate, verifyPeer } from "@quorate/certificates";
 import { JoinClient, type JoinClientDeps, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
@@ -26,8 +26,8 @@ export function joinClientOf(
       const own = presented.find(({ publicKey }) => fingerprintOf(publicKey).equals(ca));
       if (own === undefined || isObserverCertificate(presented[0]!))
         return { text: "another cluster, or a man in the middle", code: "CERT_REJECTED" };
-      const authorities = new Authorities([readCertificate(own)]);
-      const verdict = judge(presented, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
+      const authorities = new CaPool([readCertificate(own)]);
+      const verdict = verifyPeer(presented, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
       return "refusal" in verdict ? verdict.refusal : null;
     };
     const { status, body } = await new HttpClient(new Dialer(check, RESPONSE_TIMEOUT_MS, timers)).exchange(url, {

@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
+import { CaPool, certificatesIn, readCertificate, verifyPeer } from "@quorate/certificates";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
 import { temporaryCertificate } from "../bootstrap/pre-join-listeners.ts";
 import { rewriteAsLegacy } from "../testing/legacy-certificates.ts";
@@ -32,8 +32,8 @@ function begun(wallMs = START_MS): BuiltInCa {
 }
 
 function verdictOf(ca: BuiltInCa, pem: string, purpose: "server" | "client", host: string, wallMs: number) {
-  const authorities = new Authorities([readCertificate(new X509Certificate(ca.certificatePem))]);
-  const verdict = judge(certificatesIn(pem), { authorities, purpose, wallMs }, purpose === "server" ? host : null);
+  const authorities = new CaPool([readCertificate(new X509Certificate(ca.certificatePem))]);
+  const verdict = verifyPeer(certificatesIn(pem), { authorities, purpose, wallMs }, purpose === "server" ? host : null);
   return "refusal" in verdict ? verdict.refusal.text : "good";
 }
 
@@ -121,8 +121,8 @@ test("a client file created with the clock ahead is valid immediately, even befo
   rewriteAsLegacy(builtInCa);
   assert.match(verdictOf(builtInCa, memberPem(builtInCa), "server", HOST, START_MS), /not yet valid/);
   const [own, ca] = certificatesIn(builtInCa.identify("app", DAY_MS, at(aheadMs)));
-  const authorities = new Authorities([readCertificate(ca!)]);
-  assert.ok("chain" in judge([own!], { authorities, purpose: "client", wallMs: START_MS }, null));
+  const authorities = new CaPool([readCertificate(ca!)]);
+  assert.ok("chain" in verifyPeer([own!], { authorities, purpose: "client", wallMs: START_MS }, null));
   assert.equal(issuedAtMsOf(own!), aheadMs);
 });
 

@@ -4,8 +4,8 @@
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { connect } from "node:net";
-import { Authorities, certificatesIn, judge, pemText } from "@quorate/certificates";
-import { glanceAt } from "@quorate/certificates/machine";
+import { CaPool, certificatesIn, pemText, verifyPeer } from "@quorate/certificates";
+import { inspectCertificates } from "@quorate/certificates/machine";
 import { silentLog } from "@quorate/platform";
 import { configOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
@@ -25,7 +25,7 @@ export async function certificatesAt(to: ServerAddress, timeoutMs: number): Prom
   const socket = connect(to);
   const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)), timeoutMs);
   try {
-    return await glanceAt(socket, "host" in to ? to.host : "localhost");
+    return await inspectCertificates(socket, "host" in to ? to.host : "localhost");
   } catch (error) {
     // Fall back to the code, because the connection error for a host with several addresses has no message.
     throw new Error(causeOf(error) || (error as NodeJS.ErrnoException).code, { cause: error });
@@ -62,9 +62,9 @@ export function rejectionApartFromDates(
 ): string | null {
   // Verify at a time when the leaf is valid, so that the verifier proceeds to its signature.
   const wallMs = Date.parse(presented[0]!.validTo);
-  const verdict = judge(
+  const verdict = verifyPeer(
     presented,
-    { authorities: Authorities.readable(authorities.map(String)), purpose, wallMs },
+    { authorities: CaPool.readable(authorities.map(String)), purpose, wallMs },
     null,
   );
   if (!("refusal" in verdict)) return null;

@@ -9,7 +9,7 @@
 import type { Socket } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { addressText } from "@quorate/certificates";
-import { shownBy } from "@quorate/certificates/machine";
+import { peerCertificates } from "@quorate/certificates/machine";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { type HttpHandler, RpcServer } from "@quorate/rpc";
 import { remoteOf } from "../system/sockets.ts";
@@ -125,7 +125,7 @@ export class TlsAcceptor {
     secure.once("secure", () => {
       const resolver = this.#options.resolver ?? process.getBuiltinModule("node:dns/promises");
       const about = { config, files, wallMs: clock.wallMs(), resolver };
-      checkAccepted(secure, shownBy(secure), about, (rejection) => {
+      checkAccepted(secure, peerCertificates(secure), about, (rejection) => {
         if (rejection !== null) {
           const isJoiningMember = this.#options.expectsJoiningMembers === true && rejection.error === NO_CERTIFICATE;
           reject(rejection, isJoiningMember ? "debug" : "warn");

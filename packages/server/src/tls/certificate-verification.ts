@@ -13,10 +13,10 @@ import {
   addressText,
   type Certificate,
   isNamed,
-  judge,
   type Refusal,
   readCertificate,
   type VerifyOptions,
+  verifyPeer,
 } from "@quorate/certificates";
 import { type Element, elementAt, elementsOf, MalformedDer, objectId, Tag } from "@quorate/certificates/der";
 import { plainAddress } from "@quorate/platform";
@@ -42,7 +42,7 @@ export function verifyDialedServer(
   // With --peer-auto-tls, all members use self-signed certificates, so there is no CA to verify against.
   if (config.selfSigned !== null) return null;
   const options: VerifyOptions = { authorities: files.dialCas(), purpose: "server", wallMs: clock.wallMs() };
-  const verdict = judge(presented, options, host);
+  const verdict = verifyPeer(presented, options, host);
   if ("refusal" in verdict) return verdict.refusal;
   const text = isAllowed(config, presented[0]!) ? revocationOf(files, presented, verdict.chain) : NOT_ALLOWED;
   return text === null ? null : { text, code: "CERT_REJECTED" };
@@ -105,7 +105,7 @@ function chainOfClient(
   wallMs: number,
 ): string | readonly Certificate[] {
   if (secure.isSessionReused() && files.verified.has(presented[0]!, wallMs)) return [];
-  const verdict = judge(presented, { authorities: files.acceptCas(), purpose: "client", wallMs }, null);
+  const verdict = verifyPeer(presented, { authorities: files.acceptCas(), purpose: "client", wallMs }, null);
   return "refusal" in verdict ? verdict.refusal.text : verdict.chain;
 }
 

@@ -22,7 +22,7 @@
 import type { X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import type { SecureContext, SecureContextOptions } from "node:tls";
-import type { Authorities } from "@quorate/certificates";
+import type { CaPool } from "@quorate/certificates";
 import { SECURITY_LEVEL, SystemTrust } from "@quorate/certificates/machine";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
@@ -47,9 +47,9 @@ export interface LoadedFiles {
   /** The serial numbers of revoked certificates, or null if there is no revocation list. */
   readonly revoked: ReadonlySet<bigint> | null;
   /** Returns the CAs trusted for incoming connections from clients and members. */
-  acceptCas(): Authorities;
+  acceptCas(): CaPool;
   /** Returns the CAs trusted for outgoing connections to members. */
-  dialCas(): Authorities;
+  dialCas(): CaPool;
   /** The verified certificates whose sessions can be resumed. */
   readonly verified: VerifiedLeaves;
   /** The certificates as PEM: our own, each followed by its chain, and the trusted CAs. */

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import type { BuiltCertificate } from "@quorate/certificates/testing";
-import { chainPem, isGoodAs, rows, trustedPem } from "@quorate/certificates/testing/table";
+import { acceptedAs, chainPem, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { silentLog } from "@quorate/platform";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
@@ -50,7 +50,7 @@ describe("certificates are accepted exactly where etcd accepts them", () => {
         if ((await requestWithCertificate(port, presented)) !== null) good.push(what);
       server.close();
       // Peers must connect from an address that their certificate lists.
-      const expected = isGoodAs("client").filter((what) => endpoint === "client" || what !== "another address");
+      const expected = acceptedAs("client").filter((what) => endpoint === "client" || what !== "another address");
       assert.deepEqual(good, expected);
     });
   }
@@ -80,6 +80,6 @@ describe("certificates are accepted exactly where etcd accepts them", () => {
     };
     const good: string[] = [];
     for (const [what, , presented] of rows) if (await hears(presented)) good.push(what);
-    assert.deepEqual(good, isGoodAs("server"));
+    assert.deepEqual(good, acceptedAs("server"));
   });
 });

@@ -1,7 +1,7 @@
 /** Reads and validates the configured TLS files. Any problem with a file is thrown as an {@link UnusableTlsFile}. */
 import type { KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
-import { Authorities, authoritiesIn, certificatesIn, pemText, trustedByMember } from "@quorate/certificates";
+import { CaPool, caPoolFromPem, certificatesIn, pemText, trustedByMember } from "@quorate/certificates";
 import { elementAt, elementsOf, MalformedDer, Tag } from "@quorate/certificates/der";
 import { SECURITY_LEVEL } from "@quorate/certificates/machine";
 import type { KeyPairFiles } from "../config/tls.ts";
@@ -42,7 +42,7 @@ export function readPair({ certFile, keyFile }: KeyPairFiles): KeyPair {
 /** The trusted CA certificates. */
 export interface TrustedCas {
   readonly pem: string;
-  readonly cas: Authorities;
+  readonly cas: CaPool;
 }
 
 /** Reads a member's CA file. Rejects the file if any certificate in it is corrupt or invalid by Go's rules. */
@@ -52,7 +52,7 @@ export function readTrusted(file: string): TrustedCas {
     const certificates = trustedByMember(pem);
     return {
       pem: certificates.map(({ x509 }) => x509.toString()).join(""),
-      cas: new Authorities(certificates),
+      cas: new CaPool(certificates),
     };
   } catch (error) {
     throw unusable(`cannot use TLS certificate ${file}`, error);
@@ -63,7 +63,7 @@ export function readTrusted(file: string): TrustedCas {
 export function readTrustedByClient(file: string): TrustedCas {
   const pem = pemText(readTlsFile(file));
   try {
-    return { pem, cas: authoritiesIn(pem) };
+    return { pem, cas: caPoolFromPem(pem) };
   } catch (error) {
     throw unusable(`cannot use TLS certificate ${file}`, error);
   }

@@ -16,7 +16,7 @@ const BYTES = 2048;
 /** Lines this long say little in a comparison, so JSON is laid out first. */
 const LONG_LINE = 80;
 
-interface DifferenceViewProps {
+interface DiffViewProps {
   readonly left: Uint8Array;
   readonly right: Uint8Array;
   readonly leftTitle: string;
@@ -28,7 +28,7 @@ interface Comparison {
   readonly rows: readonly (LinePair | number)[];
 }
 
-export function DifferenceView({ left, right, leftTitle, rightTitle }: DifferenceViewProps) {
+export function DiffView({ left, right, leftTitle, rightTitle }: DiffViewProps) {
   const { note, rows } = useMemo(() => compare(left, right), [left, right]);
   const [count, setCount] = useState(ROWS);
   const isSame = rows.every((row) => typeof row === "number" || row.isSame);

@@ -82,14 +82,14 @@ function sharedLines(a: readonly string[], b: readonly string[]): [number, numbe
       let x = isAdded ? reached[at + 1]! : reached[at - 1]! + 1;
       while (x < a.length && x - diagonal < b.length && a[x] === b[x - diagonal]) x++;
       reached[at] = x;
-      if (x >= a.length && x - diagonal >= b.length) return wayBack(steps, a.length, b.length);
+      if (x >= a.length && x - diagonal >= b.length) return backtrack(steps, a.length, b.length);
     }
   }
   return [];
 }
 
 /** Follows the steps from the end of both texts to their beginning. */
-function wayBack(steps: readonly Int32Array[], aLength: number, bLength: number): [number, number][] {
+function backtrack(steps: readonly Int32Array[], aLength: number, bLength: number): [number, number][] {
   const shared: [number, number][] = [];
   let x = aLength;
   let y = bLength;

@@ -76,7 +76,7 @@ function LongText({ text, language }: { text: string; language: Language }) {
     <>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: not every browser lets the keyboard scroll otherwise */}
       <pre class="value-text" dir="auto" tabIndex={0}>
-        <ColouredText text={shown} language={language} />
+        <HighlightedText text={shown} language={language} />
       </pre>
       <More shown={shown.length} whole={text.length} onMore={() => setLength(length + 4 * DRAWN_CHARACTERS)} />
     </>
@@ -126,7 +126,7 @@ const PATTERNS: Readonly<Record<Exclude<Language, "plain">, RegExp>> = {
 const CLASSES = ["name", "text", "literal", "comment"] as const;
 
 /** Text with what a reader looks for set apart: names, texts and numbers of JSON, names and comments of YAML. */
-function ColouredText({ text, language }: { text: string; language: Language }) {
+function HighlightedText({ text, language }: { text: string; language: Language }) {
   if (language === "plain") return <>{text}</>;
   const pieces: ComponentChildren[] = [];
   let done = 0;
