@@ -63,7 +63,11 @@ export function storedLineage({ backend }: Pick<MemberView["state"], "backend">)
 }
 
 /** What this member tells the member `memberId` of the cluster `clusterId`, both hexadecimal; null unless its own has replaced that one. */
-export function supersessionFor(member: MemberView, clusterId: string, memberId: string): Supersession | null {
+export function supersessionFor(
+  member: Pick<MemberView, "isStopping" | "state">,
+  clusterId: string,
+  memberId: string,
+): Supersession | null {
   const { state } = member;
   if (clusterId === "" || clusterId === idText(state.membership.clusterId) || member.isStopping) return null;
   const lineage = lineageOf(state);
@@ -78,7 +82,7 @@ export function supersessionFor(member: MemberView, clusterId: string, memberId:
 }
 
 /** Whether the cluster still expects a member that a rescue or a restore has taken along. A member has client URLs once it has started. */
-export function isForming({ state }: MemberView): boolean {
+export function isForming({ state }: Pick<MemberView, "state">): boolean {
   const expected = Object.values(lineageOf(state)?.successors ?? {});
   return state.membership
     .members()

@@ -141,14 +141,18 @@ export class SplitDetector {
   }
 }
 
-export function ownClusterOf({ id, state, isStopping }: MemberView): OwnCluster | null {
+export function ownClusterOf({
+  id,
+  state,
+  isStopping,
+}: Pick<MemberView, "id" | "isStopping" | "state">): OwnCluster | null {
   if (isStopping) return null;
   const { membership, store } = state;
   const ids = { clusterId: membership.clusterId, memberId: id };
   return { ...ids, members: membership.members(), revision: store.revision, lineage: lineageOf(state) };
 }
 
-export function disconnectedFrom({ id, state, network }: MemberView): Member[] {
+export function disconnectedFrom({ id, state, network }: Pick<MemberView, "id" | "network" | "state">): Member[] {
   return state.membership.members().filter((each) => each.id !== id && network.activeSinceMs(each.id) === null);
 }
 

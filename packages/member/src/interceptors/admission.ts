@@ -55,9 +55,22 @@ export interface AdmissionOptions {
   readonly ignoresBounds?: boolean;
 }
 
+type InterceptedMember = Pick<
+  MemberView,
+  | "consensus"
+  | "flush"
+  | "isLearner"
+  | "isObserver"
+  | "leaderWaits"
+  | "options"
+  | "requestScheduler"
+  | "staleness"
+  | "state"
+>;
+
 /** Wraps the interceptors around all methods. */
 export function withInterceptors(
-  member: MemberView,
+  member: InterceptedMember,
   options: AdmissionOptions,
   methods: readonly [string, Method][],
 ): [string, Method][] {
@@ -70,14 +83,16 @@ export function withInterceptors(
   });
 }
 
+type AdmissionMember = Pick<MemberView, "consensus" | "flush" | "isLearner" | "isObserver" | "leaderWaits" | "options">;
+
 class Admission {
-  readonly #member: MemberView;
+  readonly #member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits">;
   readonly #monitor: LeaderMonitor;
   readonly #clients: ClientVersions;
   readonly #range = new RangeView();
   readonly #isForLearners: boolean;
 
-  constructor(member: MemberView, { clientRequests, isForLearners = false }: AdmissionOptions) {
+  constructor(member: AdmissionMember, { clientRequests, isForLearners = false }: AdmissionOptions) {
     this.#member = member;
     this.#isForLearners = isForLearners;
     this.#clients = new ClientVersions(clientRequests);

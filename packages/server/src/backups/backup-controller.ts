@@ -41,12 +41,17 @@ import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate } from "./snapshot-capture.ts";
 import { BackupWorkers, type CallWorker } from "./worker-process.ts";
 
+type BackupControllerMember = Pick<
+  MemberView,
+  "consensus" | "counters" | "id" | "isLearner" | "isStopping" | "longReads" | "options" | "state"
+>;
+
 export interface BackupControllerOptions {
   readonly config: BackupConfig;
   readonly dataDirectory: string;
   /** True if the member was started with --force-new-cluster. */
   readonly isForked: boolean;
-  readonly member: MemberView;
+  readonly member: BackupControllerMember;
   readonly client: Pick<PeerClient, "report">;
   readonly log: Log;
 }

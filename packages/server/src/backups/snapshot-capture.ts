@@ -26,12 +26,14 @@ export function isUpToDate({ consensus }: Pick<MemberView, "consensus">): Promis
   return new Promise((resolve) => consensus.read({ readReady: () => resolve(true), readFailed: () => resolve(false) }));
 }
 
+type CaptureMember = Pick<MemberView, "counters" | "isStopping" | "longReads" | "options" | "state">;
+
 /**
  * Writes a snapshot of the database to `path`, in the storage's own thread. Rejects with the storage's error, such as a
  * full disk.
  */
 export async function capture(
-  member: MemberView,
+  member: CaptureMember,
   path: string,
   settings: BackupSettings,
   signal: AbortSignal,

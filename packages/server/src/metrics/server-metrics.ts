@@ -34,6 +34,23 @@ export interface ServerMetricsDeps {
 const HEAVY_HITTERS_HELP =
   "Heavy hitters: clients that put excessive load on this member, at most five. `quorate top` names them.";
 
+type ServerMetricsMember = Pick<
+  MemberView,
+  | "consensus"
+  | "counters"
+  | "id"
+  | "isLearner"
+  | "isObserver"
+  | "options"
+  | "proposals"
+  | "replicationSender"
+  | "spaceQuota"
+  | "state"
+  | "upstream"
+  | "volumes"
+  | "walWriter"
+>;
+
 export class ServerMetrics {
   readonly hooks: RpcHooks;
   /** The per-client traffic accounting that the hooks feed. Pass it to the member. */
@@ -58,7 +75,7 @@ export class ServerMetrics {
   }
 
   /** Registers the metrics that are read from the member, its server and the process. Call it once. */
-  watch(member: MemberView, { rpc, limiters, features }: ServerMetricsDeps): void {
+  watch(member: ServerMetricsMember, { rpc, limiters, features }: ServerMetricsDeps): void {
     const registry = this.#registry;
     watchConsensus(registry, member);
     watchDatabase(registry, member);
@@ -126,7 +143,7 @@ export class ServerMetrics {
     counter.add();
   }
 
-  #showVersions({ id }: MemberView): void {
+  #showVersions({ id }: Pick<MemberView, "id">): void {
     const constant = (name: string, help: string, labels: Readonly<Record<string, string>>): void =>
       this.#registry.sampled("gauge", name, help, () => 1, labels);
     constant("etcd_server_id", "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", {

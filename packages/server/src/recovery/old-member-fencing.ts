@@ -15,7 +15,7 @@ import type { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
 /** Returns the fencing response for any request from a member of a replaced cluster, or null for other callers. */
 export function supersededResponse(
-  member: MemberView,
+  member: Pick<MemberView, "isStopping" | "state">,
   unmerged: UnmergedWritesFile,
   { request, path }: PeerCall,
 ): HttpResponse | null {

@@ -8,7 +8,7 @@ import { json, text } from "../http/responses.ts";
 import { urlsOf } from "../peers/dialer.ts";
 import type { PeerCall } from "../peers/router.ts";
 
-export function recoveryLockRoute(member: MemberView, clock: Clock): (call: PeerCall) => void {
+export function recoveryLockRoute(member: Pick<MemberView, "state">, clock: Clock): (call: PeerCall) => void {
   const lock = new RecoveryLock(clock.monotonicMs());
   return ({ request, respond }) => {
     const holder = urlsOf([headerOf(request.headers, "x-peerurls")])?.[0]?.text;

@@ -59,7 +59,12 @@ import { failWith } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { decoyHash, isEmptyForBcrypt, truncated, truncatedForBcrypt } from "./passwords.ts";
 
-export function authMethods(member: MemberView): [string, Method][] {
+type AuthServiceMember = Pick<
+  MemberView,
+  "consensus" | "flush" | "id" | "longReads" | "options" | "proposals" | "requestScheduler" | "state"
+>;
+
+export function authMethods(member: AuthServiceMember): [string, Method][] {
   return [
     operation(member, "AuthEnable", RaftOp.AuthEnable, AuthEnableRequest, AuthEnableResponse),
     operation(member, "AuthDisable", RaftOp.AuthDisable, AuthDisableRequest, AuthDisableResponse),
@@ -123,7 +128,7 @@ function pathOf(method: string): string {
 
 /** Creates a method that proposes its request unchanged. */
 function operation<Request extends object, Response extends WithHeader>(
-  member: MemberView,
+  member: Pick<MemberView, "id" | "proposals" | "state">,
   method: string,
   op: RaftOp,
   type: MessageType<Request>,
@@ -140,7 +145,7 @@ function operation<Request extends object, Response extends WithHeader>(
  * event-loop turns.
  */
 function listing<Request extends object, Response extends WithHeader>(
-  member: MemberView,
+  member: AuthServiceMember,
   method: string,
   op: RaftOp,
   type: MessageType<Request>,
@@ -163,7 +168,7 @@ function listing<Request extends object, Response extends WithHeader>(
 }
 
 function operate<Request extends object, Response extends WithHeader>(
-  member: MemberView,
+  member: Pick<MemberView, "id" | "proposals" | "state">,
   call: ServerCall,
   op: RaftOp,
   type: MessageType<Request>,
@@ -177,7 +182,7 @@ function operate<Request extends object, Response extends WithHeader>(
 }
 
 /** Proposes a new user. With `noPassword` a password in the request is ignored. */
-function addUser(member: MemberView, call: ServerCall, { name, password, options }: AuthUserAddRequest): void {
+function addUser(member: AuthServiceMember, call: ServerCall, { name, password, options }: AuthUserAddRequest): void {
   if (isNameTooLong(name)) return failWith(call, "RequestTooLarge");
   const add = (hashedPassword: string): void => {
     const request = { name, options, hashedPassword };
@@ -194,7 +199,7 @@ function addUser(member: MemberView, call: ServerCall, { name, password, options
  * log in.
  */
 function changePassword(
-  member: MemberView,
+  member: AuthServiceMember,
   call: ServerCall,
   { name, password, hashedPassword }: AuthUserChangePasswordRequest,
 ): void {
@@ -214,7 +219,12 @@ function changePassword(
 }
 
 /** Hashes a password. `done` gets the hash as the Raft log stores it: the bcrypt string in base64. */
-function hash(member: MemberView, call: ServerCall, password: string, done: (hashedPassword: string) => void): void {
+function hash(
+  member: Pick<MemberView, "flush" | "options">,
+  call: ServerCall,
+  password: string,
+  done: (hashedPassword: string) => void,
+): void {
   member.options.passwords.hash(password, call, (result) => {
     if (!call.isOpen) return;
     if (typeof result === "string") failWith(call, result);
@@ -234,17 +244,22 @@ function isNameTooLong(name: string): boolean {
 /** A user name is truncated to this many characters in log output. */
 const LOGGED_NAME_MAX = 128;
 
+type LoginAttemptMember = Pick<
+  MemberView,
+  "consensus" | "flush" | "id" | "options" | "proposals" | "requestScheduler" | "state"
+>;
+
 /**
  * One Authenticate request. It may be queued for a long time, so it truncates a huge name or password to save memory.
  */
 class LoginAttempt {
-  readonly #member: MemberView;
+  readonly #member: LoginAttemptMember;
   readonly #call: ServerCall;
   /** Truncated to one character above the limit, so that a name that is too long is still detected. */
   readonly #user: string;
   readonly #password: string;
 
-  constructor(member: MemberView, call: ServerCall, { name, password }: AuthenticateRequest) {
+  constructor(member: LoginAttemptMember, call: ServerCall, { name, password }: AuthenticateRequest) {
     this.#member = member;
     this.#call = call;
     this.#user = truncated(name, NAME_BYTES_MAX + 1);

@@ -35,7 +35,22 @@ import type { MemberView } from "../../member-view.ts";
 import { type LeaderLink, LeaderRequest, type PromoteOutcome } from "../../peers/peer-requests.ts";
 import { failWith } from "../../responses/respond.ts";
 
-export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
+type ClusterServiceMember = Pick<
+  MemberView,
+  | "appliedIndexWaiters"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "id"
+  | "network"
+  | "options"
+  | "proposals"
+  | "requestScheduler"
+  | "requestTimeoutMs"
+  | "state"
+>;
+
+export function clusterMethods(member: ClusterServiceMember, leaderLink: LeaderLink): [string, Method][] {
   const reconfiguration = new Reconfiguration(member);
   return [
     unary("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, (call, { peerURLs, isLearner }) => {
@@ -81,7 +96,7 @@ export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [str
  * it.
  */
 function promote(
-  member: MemberView,
+  member: ClusterServiceMember,
   reconfiguration: Reconfiguration,
   link: LeaderLink,
   call: ServerCall,
@@ -124,7 +139,7 @@ function promote(
   attempt();
 }
 
-function listMembers(member: MemberView, call: ServerCall): void {
+function listMembers(member: Pick<MemberView, "id" | "state">, call: ServerCall): void {
   respond(call, MemberListResponse, {
     header: headerOf(member, 0),
     members: member.state.membership.members().map(messageOf),

@@ -16,12 +16,27 @@ export type MembershipChangeOutcome =
   /** `why` is a human-readable explanation. */
   | { readonly kind: "not yet"; readonly why: string };
 
+type LeaderMember = Pick<
+  MemberView,
+  | "appliedIndexWaiters"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "id"
+  | "leadership"
+  | "network"
+  | "options"
+  | "proposals"
+  | "requestTimeoutMs"
+  | "state"
+>;
+
 /**
  * Performs all steps that need no waiting, then calls `done` once. The caller adds learners itself, because it knows
  * their IDs.
  */
 export function advanceMembershipChange(
-  member: MemberView,
+  member: LeaderMember,
   change: Change,
   done: (outcome: MembershipChangeOutcome) => void,
 ): void {
@@ -56,7 +71,12 @@ export function advanceMembershipChange(
   member.flush();
 }
 
-function membersSeenByLeader({ id: ownId, state, consensus, network }: MemberView): MemberState[] {
+function membersSeenByLeader({
+  id: ownId,
+  state,
+  consensus,
+  network,
+}: Pick<MemberView, "consensus" | "id" | "network" | "state">): MemberState[] {
   const { progress, commitIndex } = consensus;
   return state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => {
     const isLeader = id === ownId;

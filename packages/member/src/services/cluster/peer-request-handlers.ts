@@ -27,11 +27,35 @@ import { type ProcessReport, selfReportOf } from "../maintenance/health-report.t
 import { versionBody, versionsOf } from "../maintenance/member-status.ts";
 import { Reconfiguration } from "./cluster.ts";
 
+type PeerRequestsMember = Pick<
+  MemberView,
+  | "appliedIndexWaiters"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "id"
+  | "isLearner"
+  | "isObserver"
+  | "isStopping"
+  | "largestPrefixes"
+  | "leaderLease"
+  | "longReads"
+  | "network"
+  | "options"
+  | "outgoingSnapshots"
+  | "proposals"
+  | "replicationSender"
+  | "spaceQuota"
+  | "state"
+  | "upstream"
+  | "volumes"
+>;
+
 /**
  * Creates the handlers. `ofProcess` supplies the process-level fields of this member's health report; by default there
  * are none.
  */
-export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
+export function peerRequestsOf(member: PeerRequestsMember, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
   const reconfiguration = new Reconfiguration(member);
   return {
     versionBody: () => versionBody(versionsOf(member)),
@@ -60,7 +84,7 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
  * client's token for this; otherwise no promotion through a follower could succeed while auth is on.
  */
 function authorizePromotion(
-  member: MemberView,
+  member: Pick<MemberView, "flush" | "options" | "state">,
   token: string | null,
   done: (rejection: ErrorKind | null) => void,
 ): void {
@@ -85,7 +109,11 @@ function rejectedPromotion(error: keyof typeof ERRORS): PromoteOutcome {
   }
 }
 
-function respondHashKv(member: MemberView, revision: number, done: (outcome: HashKvOutcome) => void): void {
+function respondHashKv(
+  member: Pick<MemberView, "counters" | "longReads" | "options" | "state">,
+  revision: number,
+  done: (outcome: HashKvOutcome) => void,
+): void {
   try {
     const isWanted = (): boolean => true;
     hashKv(member, revision, isWanted, (hashed) => {
@@ -98,12 +126,17 @@ function respondHashKv(member: MemberView, revision: number, done: (outcome: Has
   }
 }
 
+type KeepAliveMember = Pick<
+  MemberView,
+  "appliedIndexWaiters" | "consensus" | "counters" | "isStopping" | "leaderLease" | "proposals" | "state"
+>;
+
 /**
  * Renews a lease for a keep-alive forwarded by a follower. The follower checks nothing itself, so even a known lease is
  * renewed only after all committed entries are applied: one of them may revoke it. The renewal does not wait for an
  * entry that takes many event-loop turns to apply, which could outlast the lease.
  */
-function respondKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
+function respondKeepAlive(member: KeepAliveMember, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
   const renewal = new LeaseRenewal(member, id, true, {
     // The forwarding member has already checked the permission.
     refusal: () => null,
@@ -115,7 +148,7 @@ function respondKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAl
 }
 
 function respondTimeToLive(
-  member: MemberView,
+  member: Pick<MemberView, "appliedIndexWaiters" | "leaderLease" | "state">,
   id: bigint,
   withKeys: boolean,
   done: (outcome: TimeToLiveOutcome) => void,
@@ -132,14 +165,23 @@ function respondTimeToLive(
 }
 
 /** Reports whether a downgrade is in progress. A server of the next lower version requests this before it joins. */
-function respondDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) => void): void {
+function respondDowngrade(
+  member: Pick<MemberView, "consensus" | "state">,
+  done: (outcome: DowngradeOutcome) => void,
+): void {
   member.consensus.read({
     readReady: () => done({ kind: "answered", isEnabled: member.state.membership.downgradeTarget !== null }),
     readFailed: (reason) => done(failed(reason)),
   });
 }
 
-function respondDatabase(member: MemberView, request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void {
+type DonorMember = Pick<MemberView, "consensus" | "id" | "isStopping" | "outgoingSnapshots" | "state">;
+
+function respondDatabase(
+  member: DonorMember,
+  request: DatabaseRequest,
+  done: (outcome: DatabaseOutcome) => void,
+): void {
   const { memberId, leastIndex, form } = request;
   const { corruption: damage, membership } = member.state;
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });

@@ -42,7 +42,22 @@ import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { KvReads } from "./kv-reads.ts";
 import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
 
-export function kvMethods(member: MemberView): [string, Method][] {
+type KvServiceMember = Pick<
+  MemberView,
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "longReads"
+  | "options"
+  | "permissionRecheck"
+  | "proposals"
+  | "requestScheduler"
+  | "responseHeader"
+  | "spaceQuota"
+  | "state"
+>;
+
+export function kvMethods(member: KvServiceMember): [string, Method][] {
   const reads = new KvReads(member);
   const writes = new KvWrites(member, reads);
   return [

@@ -29,6 +29,21 @@ import { checkLease } from "../../state-machine/key-permissions.ts";
 /** The stream is paused while this many renewals are queued: enough to fill the next two requests to the leader. */
 const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
 
+type KeepAliveStreamMember = Pick<
+  MemberView,
+  | "appliedIndexWaiters"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "isStopping"
+  | "leaderLease"
+  | "options"
+  | "proposals"
+  | "requestTimeoutMs"
+  | "responseHeader"
+  | "state"
+>;
+
 /**
  * One LeaseKeepAlive stream. It handles requests strictly in order. While one request waits (for the leader, or for an
  * expired lease to be revoked), later requests are queued, and the next request to the leader includes them as a batch.
@@ -38,7 +53,7 @@ const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
  * Hot path: bench/lease.ts.
  */
 export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListener {
-  readonly #member: MemberView;
+  readonly #member: KeepAliveStreamMember;
   readonly #leaderLink: LeaderLink;
   readonly #call: ServerCall;
   readonly #view = new LeaseKeepAliveView();
@@ -56,7 +71,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #isDraining = false;
   #isHalfClosed = false;
 
-  constructor(member: MemberView, leaderLink: LeaderLink, call: ServerCall) {
+  constructor(member: KeepAliveStreamMember, leaderLink: LeaderLink, call: ServerCall) {
     this.#member = member;
     this.#leaderLink = leaderLink;
     this.#call = call;

@@ -28,7 +28,27 @@ import { KeepAliveStream } from "./keep-alive.ts";
 /** etcd's estimate of what a lease adds to the database. */
 const LEASE_OVERHEAD_BYTES = 64;
 
-export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
+type LeaseServiceMember = Pick<
+  MemberView,
+  | "appliedIndexWaiters"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "id"
+  | "ids"
+  | "isStopping"
+  | "leaderLease"
+  | "longReads"
+  | "options"
+  | "proposals"
+  | "requestScheduler"
+  | "requestTimeoutMs"
+  | "responseHeader"
+  | "spaceQuota"
+  | "state"
+>;
+
+export function leaseMethods(member: LeaseServiceMember, leaderLink: LeaderLink): [string, Method][] {
   return [
     unary("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, (call, request) => {
       if (!member.spaceQuota.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
@@ -71,7 +91,7 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
  * Lists a very large number of leases in time slices, unsorted: sorting by expiry could not be spread over several
  * event-loop turns.
  */
-function listLeases(member: MemberView, call: ServerCall): void {
+function listLeases(member: Pick<MemberView, "id" | "longReads" | "options" | "state">, call: ServerCall): void {
   const head = LeaseLeasesResponse.encode({ header: headerOf(member) });
   respondList(member, call, head, member.state.lessor.ids(), (writer, ID) => {
     const rejection = checkLease(member.state, callerOf(call), ID, Access.Read);
@@ -92,7 +112,7 @@ const LEASE_KEYS = 0x2a;
  *                                                         └─ no ──▶ forward to the leader ┘
  */
 function respondTimeToLive(
-  member: MemberView,
+  member: LeaseServiceMember,
   link: LeaderLink,
   call: ServerCall,
   ID: bigint,
@@ -150,7 +170,13 @@ function respondTimeToLive(
 }
 
 /** Responds with a very long key list, encoded in time slices. */
-function listKeys(member: MemberView, call: ServerCall, ID: bigint, TTL: number, grantedTTL: number): void {
+function listKeys(
+  member: Pick<MemberView, "id" | "longReads" | "options" | "state">,
+  call: ServerCall,
+  ID: bigint,
+  TTL: number,
+  grantedTTL: number,
+): void {
   const head = LeaseTimeToLiveResponse.encode({ header: headerOf(member), ID, TTL, grantedTTL });
   const isAdmin = member.state.auth.authorizeAdmin(callerOf(call)) === null;
   respondList(member, call, head, member.state.lessor.keyTexts(ID), (writer, text) => {

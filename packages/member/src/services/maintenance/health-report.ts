@@ -19,7 +19,22 @@ export type ProcessReport = Partial<SelfReport>;
 /** Collects the health reports of all members. Calls `done` once, asynchronously. */
 export type CollectClusterReport = (done: (report: ClusterReport) => void) => void;
 
-export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}): SelfReport {
+type SelfReportMember = Pick<
+  MemberView,
+  | "consensus"
+  | "counters"
+  | "id"
+  | "isObserver"
+  | "largestPrefixes"
+  | "options"
+  | "replicationSender"
+  | "spaceQuota"
+  | "state"
+  | "upstream"
+  | "volumes"
+>;
+
+export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport = {}): SelfReport {
   const { id, consensus, counters, options, state } = member;
   const { leader, term, commitIndex, appliedIndex } = consensus;
   const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
@@ -57,12 +72,29 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
   };
 }
 
+type ReportMethodMember = Pick<
+  MemberView,
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "id"
+  | "isObserver"
+  | "largestPrefixes"
+  | "options"
+  | "replicationSender"
+  | "requestScheduler"
+  | "spaceQuota"
+  | "state"
+  | "upstream"
+  | "volumes"
+>;
+
 /**
  * Implements Diagnosis/Report. It needs the same permission as Status, and works without a leader. Without
  * `collectClusterReport` it always returns this member's own report.
  */
 export function reportMethod(
-  member: MemberView,
+  member: ReportMethodMember,
   ofProcess: () => ProcessReport = () => ({}),
   collectClusterReport?: CollectClusterReport,
 ): [string, Method] {

@@ -43,7 +43,26 @@ import { snapshotMethod } from "./snapshot.ts";
 
 const ALARM_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(AlarmType).map(([name, type]) => [type, name]));
 
-export function maintenanceMethods(member: MemberView, health: Health): [string, Method][] {
+type MaintenanceServiceMember = Pick<
+  MemberView,
+  | "clientSnapshots"
+  | "consensus"
+  | "counters"
+  | "flush"
+  | "id"
+  | "isLearner"
+  | "isStopping"
+  | "leadership"
+  | "longReads"
+  | "options"
+  | "proposals"
+  | "requestScheduler"
+  | "requestTimeoutMs"
+  | "state"
+  | "volumes"
+>;
+
+export function maintenanceMethods(member: MaintenanceServiceMember, health: Health): [string, Method][] {
   return [
     unary("/etcdserverpb.Maintenance/Status", StatusRequest, (call) => respondStatus(member, call)),
     unary("/etcdserverpb.Maintenance/Hash", HashRequest, (call) =>
@@ -69,7 +88,7 @@ export function maintenanceMethods(member: MemberView, health: Health): [string,
   ];
 }
 
-function respondStatus(member: MemberView, call: ServerCall): void {
+function respondStatus(member: MaintenanceServiceMember, call: ServerCall): void {
   const { downgradeTarget } = member.state.membership;
   const errors: string[] = member.consensus.leader === NO_NODE ? ["etcdserver: no leader"] : [];
   for (const { memberId, alarm } of member.state.alarms.list(AlarmType.NONE)) {
@@ -95,7 +114,7 @@ function respondStatus(member: MemberView, call: ServerCall): void {
   });
 }
 
-function respondHashKv(member: MemberView, call: ServerCall, revision: number): void {
+function respondHashKv(member: MaintenanceServiceMember, call: ServerCall, revision: number): void {
   const hashedAll = (hashed: HashKv | null): void => {
     if (hashed === null) return failWith(call, "LeaderChanged");
     const { hash, compactRevision, hashRevision } = hashed;
@@ -104,7 +123,7 @@ function respondHashKv(member: MemberView, call: ServerCall, revision: number): 
   hashKv(member, revision, () => call.isOpen, hashedAll, call);
 }
 
-function respondHash(member: MemberView, call: ServerCall): void {
+function respondHash(member: MaintenanceServiceMember, call: ServerCall): void {
   hashTables(member, call, (hash) => {
     if (hash === null) failWith(call, "LeaderChanged");
     else respond(call, HashResponse, { header: headerOf(member), hash });
@@ -112,7 +131,7 @@ function respondHash(member: MemberView, call: ServerCall): void {
 }
 
 /** Transfers leadership. Only the leader accepts the call. As in etcd, the response has no header. */
-function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): void {
+function moveLeader(member: MaintenanceServiceMember, call: ServerCall, targetId: bigint): void {
   if (!member.consensus.isLeader) return failWith(call, "NotLeader");
   const target = member.state.membership.member(targetId);
   if (target === undefined || target.isLearner) return failWith(call, "BadLeaderTransferee");
@@ -137,7 +156,11 @@ function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): voi
 }
 
 /** Defragments the database while reads and writes continue. As in etcd, the response has no header. */
-function defragment(member: MemberView, call: ServerCall, health: Health): void {
+function defragment(
+  member: Pick<MemberView, "counters" | "options" | "volumes">,
+  call: ServerCall,
+  health: Health,
+): void {
   const { counters, options } = member;
   const startedMs = options.clock.monotonicMs();
   counters.defragmentationCount++;
