@@ -55,7 +55,7 @@ describe("a data folder of an earlier release is opened whole", () => {
             assert.deepEqual(await contentsOf(calls), expected);
             const isTorn = name.endsWith("-torn") && signal === "SIGTERM";
             assert.equal(
-              server.log.includes("cut off a batch that a crash left incomplete"),
+              server.log.includes("discarded a torn write at the end of the WAL"),
               isTorn,
               "only a torn log is mended",
             );

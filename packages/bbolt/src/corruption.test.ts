@@ -246,7 +246,7 @@ const forgeries: Record<string, readonly [make: (forge: FileBuilder) => MemoryFi
           ["c", forge.leaf([["d", ""]])],
         ]),
       ),
-    /not smaller than the branch behind/,
+    /not smaller than the next branch key/,
   ],
   "a key of the branch behind its branch": [
     (forge) => {
@@ -268,7 +268,7 @@ const forgeries: Record<string, readonly [make: (forge: FileBuilder) => MemoryFi
         ]),
       );
     },
-    /not smaller than the branch behind/,
+    /not smaller than the next branch key/,
   ],
   "a bucket in a bucket, where none may be": [
     (forge) => oneBucket(forge, forge.leaf([["n", []]])),
@@ -309,8 +309,8 @@ test("refused: an element reaching out of its page, or into what lies before it"
     return file;
   };
   assert.throws(() => visitB(altered(0, 2)), refused(/flags 2/, leaf));
-  assert.throws(() => visitB(altered(4, 15)), refused(/inside what lies before/, leaf));
-  assert.throws(() => visitB(altered(4, 17)), refused(/inside what lies before/, leaf));
+  assert.throws(() => visitB(altered(4, 15)), refused(/overlapping the preceding data/, leaf));
+  assert.throws(() => visitB(altered(4, 17)), refused(/overlapping the preceding data/, leaf));
   assert.throws(() => visitB(altered(4, 2 ** 32 - 1)), refused(/outside its page/, leaf));
   assert.throws(() => visitB(altered(8, 2 ** 32 - 1)), refused(/a key of/, leaf));
   assert.throws(() => visitB(altered(8, 0)), refused(/a key of 0/, leaf));

@@ -351,7 +351,7 @@ class TreeReader {
   #checkElementBounds(page: Page, at: number, start: number, keyEnd: number, valueEnd: number, dataAt: number): void {
     const keyBytes = keyEnd - start;
     if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) this.#fail(page, at, `a key of ${keyBytes} bytes`);
-    if (start < dataAt) this.#fail(page, at, "a key inside what lies before it");
+    if (start < dataAt) this.#fail(page, at, "a key overlapping the preceding data");
     if (valueEnd > page.end) this.#fail(page, at, "an element that ends outside its page");
   }
 
@@ -366,13 +366,13 @@ class TreeReader {
         this.#fail(page, at, "a key not greater than the one before");
       }
     } else if (bound.lowEnd > 0 && compareBytes(bound.bytes, bound.lowStart, bound.lowEnd, bytes, start, end) > 0) {
-      this.#fail(page, at, "a first key smaller than its branch says");
+      this.#fail(page, at, "a first key smaller than its branch key");
     }
     if (
       bound.highBytes !== null &&
       compareBytes(bytes, start, end, bound.highBytes, bound.highStart, bound.highEnd) >= 0
     ) {
-      this.#fail(page, at, "a key not smaller than the branch behind");
+      this.#fail(page, at, "a key not smaller than the next branch key");
     }
   }
 

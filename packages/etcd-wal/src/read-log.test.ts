@@ -172,7 +172,7 @@ test("records that contradict each other are refused although their checksums ho
   const cases: readonly (readonly [RegExp, (output: SegmentOutput) => void])[] = [
     [/entry 3 follows entry 1/, (output) => [1, 3].forEach((at) => void putEntry(output, at, 1))],
     [
-      /entry 2 of term 3 takes the place of a committed one/,
+      /entry 2 of term 3 overwrites a committed entry/,
       (output) => {
         for (const at of [1, 2]) putEntry(output, at, 1);
         output.put(RecordType.HardState, encodeHardState(hardState(3, 2)));

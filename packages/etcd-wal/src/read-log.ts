@@ -411,7 +411,7 @@ export class LogBuilder {
     if (index < first) throw new MalformedRecord(`entry ${index} comes again, and the log begins behind it`);
     const isCommitted = index <= this.#hardState.commit;
     if (isCommitted && term !== this.#termAt(index)) {
-      throw new MalformedRecord(`entry ${index} of term ${term} takes the place of a committed one`);
+      throw new MalformedRecord(`entry ${index} of term ${term} overwrites a committed entry`);
     }
     this.#cut(index);
   }

@@ -103,7 +103,7 @@ export function decodeEntryRecord(data: Uint8Array): Entry {
   const entry = decoded("entry", () => decodeEntry(data));
   if (entry.index === 0 || entry.term === 0) throw new MalformedRecord("an entry without index or term");
   const isEmptyChange = entry.type !== EntryType.Normal && entry.data.length === 0;
-  if (isEmptyChange) throw new MalformedRecord("a change of the configuration that says nothing");
+  if (isEmptyChange) throw new MalformedRecord("an empty configuration change");
   return entry;
 }
 

@@ -48,7 +48,7 @@ export class Changer {
         return this.leaveJoint();
       case "enter joint":
         return this.enterJoint(false, change.changes);
-      case "enter joint, leave by itself":
+      case "enter joint, auto-leave":
         return this.enterJoint(true, change.changes);
       case "simple":
         return this.simple(change.changes);

@@ -126,12 +126,12 @@ export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
 }
 
 /** How a change is carried out: in one step, or by entering or leaving a joint configuration. */
-type Transition = "simple" | "enter joint" | "enter joint, leave by itself" | "leave joint";
+type Transition = "simple" | "enter joint" | "enter joint, auto-leave" | "leave joint";
 
 export function transitionOf(change: ConfChangeV2): Transition {
   if (change.transition === ConfChangeTransition.Auto) {
     if (change.changes.length === 0) return "leave joint";
     if (change.changes.length === 1) return "simple";
   }
-  return change.transition === ConfChangeTransition.JointExplicit ? "enter joint" : "enter joint, leave by itself";
+  return change.transition === ConfChangeTransition.JointExplicit ? "enter joint" : "enter joint, auto-leave";
 }

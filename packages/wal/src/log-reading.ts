@@ -143,7 +143,7 @@ class Segment {
         this.#readTail(start);
         break;
       }
-      this.#lose(start, owners[later]!, "a batch does not have its checksum");
+      this.#lose(start, owners[later]!, "a batch fails its checksum");
       chain = this.#bytes.readUInt32LE(start * SECTOR_BYTES + headerAt(start));
       start = owners[later]!;
     }
@@ -227,7 +227,7 @@ class Segment {
     while (end < owners.length && owners[end] !== UNWRITTEN) end++;
     const isComplete = end - start >= sectorsFor(this.#lengthAt(start));
     const isTorn = !isComplete && !owners.subarray(start, end).includes(CORRUPT) && end < owners.length;
-    if (end > start && !isTorn) this.#lose(start, end, "a batch does not have its checksum");
+    if (end > start && !isTorn) this.#lose(start, end, "a batch fails its checksum");
     const stray = owners.indexOf(CORRUPT, end);
     if (stray >= 0) this.#report(stray, "a sector that is not in use is corrupt", "recoverable");
   }

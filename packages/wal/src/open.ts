@@ -186,7 +186,7 @@ class WalOpener {
       const sequence = segmentSequence(name);
       if (sequence > 0) sequences.push(sequence);
       else if (!isKnown(name)) {
-        this.#log.warn("ignored a file that does not belong to the log", { directory: this.#directory, name });
+        this.#log.warn("ignored a file that does not belong to the WAL", { directory: this.#directory, name });
       }
     }
     return sequences.sort((a, b) => a - b);
@@ -326,7 +326,7 @@ class WalOpener {
     const offset = torn.start * SECTOR_BYTES;
     const sizeBytes = torn.sectorCount * SECTOR_BYTES;
     const { file, path } = torn.reader;
-    this.#log.warn("cut off a batch that a crash left incomplete", { file: path, offset, "size-bytes": sizeBytes });
+    this.#log.warn("discarded a torn write at the end of the WAL", { file: path, offset, "size-bytes": sizeBytes });
     try {
       const kept = Buffer.allocUnsafeSlow(Math.min(sizeBytes, BROKEN_BYTES_MAX));
       file.read(kept, kept.length, offset);

@@ -97,7 +97,7 @@ export class SegmentReader {
     const byteLength = this.#window.readUInt32LE(at + header + 4);
     const check = this.#window.readUInt32LE(at + header + 8);
     if (check !== mix(this.#salt, this.sequence, start, byteLength))
-      throw this.corrupt(start, "batch header is damaged");
+      throw this.corrupt(start, "batch header is corrupt");
     const length = header + byteLength;
     const sectorCount = sectorsFor(length);
     if (byteLength < BATCH_HEADER_BYTES || sectorCount > this.sectorCount - start) {
@@ -138,7 +138,7 @@ export class SegmentReader {
       }
       const owner = classify(this.#window, at, this.#salt, this.sequence, sector);
       if (owner === UNWRITTEN) continue;
-      if (owner === CORRUPT) throw this.corrupt(sector, "sector is damaged");
+      if (owner === CORRUPT) throw this.corrupt(sector, "sector is corrupt");
       if (owner !== start)
         throw this.corrupt(start, `batch is missing, but a later one is at offset ${sector * SECTOR_BYTES}`);
       reach = sector - start + 1;
@@ -167,7 +167,7 @@ export class SegmentReader {
     if (owner === UNWRITTEN) return false;
     throw this.corrupt(
       sector,
-      owner === CORRUPT ? "sector is damaged" : `sector belongs to the batch at sector ${owner}`,
+      owner === CORRUPT ? "sector is corrupt" : `sector belongs to the batch at sector ${owner}`,
     );
   }
 
@@ -177,7 +177,7 @@ export class SegmentReader {
     if (label.subarray(0, MAGIC_BYTES).equals(LABEL.subarray(0, MAGIC_BYTES))) {
       throw new WalVersionError(this.path, label.toString("latin1", MAGIC_BYTES, LABEL.length - 1), FORMAT_VERSION);
     }
-    throw this.corrupt(0, "segment label is damaged");
+    throw this.corrupt(0, "segment label is corrupt");
   }
 
   /** The sector's offset in the window. If it is not there, the window is read anew from this sector on. */

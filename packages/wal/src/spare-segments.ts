@@ -190,7 +190,7 @@ export class SpareSegments {
       }
     } catch (error) {
       // Those that are left stay in the log, which is whole with them.
-      this.#log.warn("failed to release a log segment", { directory: this.#directory, error });
+      this.#log.warn("failed to release a WAL segment", { directory: this.#directory, error });
     }
     if (this.#step === null) this.#closeFiles();
   }
@@ -332,7 +332,7 @@ export class SpareSegments {
 
   #postpone(error: Error): void {
     this.#notBeforeBytes = this.#usedBytes + this.#segmentBytes / RETRY_SHARE;
-    this.#log.warn("no space to prepare the next log segment, trying again later", {
+    this.#log.warn("no space to preallocate the next WAL segment; retrying later", {
       directory: this.#directory,
       error,
     });

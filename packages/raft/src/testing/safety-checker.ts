@@ -115,7 +115,7 @@ export class SafetyChecker {
   /** Linearizable reads: an answer covers everything that was committed anywhere before the question. */
   readCompleted(context: Uint8Array, index: Index): void {
     const needed = this.#reads.get(Buffer.from(context).toString("hex"));
-    if (needed === undefined) throw new Violation("reads", "an answer to a question nobody asked");
+    if (needed === undefined) throw new Violation("reads", "a response to a read that was never requested");
     if (index < needed) throw new Violation("linearizable reads", `answered with ${index}, ${needed} was committed`);
     this.counts.reads++;
   }

@@ -182,7 +182,7 @@ export class SimulatedGroup {
         return;
       }
     }
-    throw new Violation("liveness", "messages go round and round");
+    throw new Violation("liveness", "the message exchange never terminates");
   }
 
   /** Lets one event happen, chosen by this seed's weights. */
