@@ -1,6 +1,6 @@
 /**
- * Plays interaction scenarios: each directive is one thing that happens to a group of nodes. A directive that prints
- * nothing prints `ok`; a refusal prints its message. Ids are those of the nodes, from 1.
+ * Runs interaction scenarios, in which each directive is one event in a Raft group. A directive without output prints
+ * `ok`; a rejected one prints the error message. Node IDs start at 1.
  */
 import { NO_BYTES } from "@quorate/platform";
 import { describeEntries, describeMessage, roleName } from "../src/describe.ts";
@@ -109,7 +109,7 @@ export class InteractionRunner implements ScenarioRunner {
         return this.#first(d).raw.propose(new TextEncoder().encode(key(d, 1)));
       case "propose-conf-change":
         return this.#proposeConfChange(d);
-      // Our own directive: the published files have none for reads.
+      // A Quorate extension: etcd-io/raft's scenario files have no directive for reads.
       case "read-index":
         return this.#first(d).raw.readIndex(new TextEncoder().encode(key(d, 1)));
       case "report-snapshot":
@@ -147,7 +147,7 @@ export class InteractionRunner implements ScenarioRunner {
         case "inflight":
           settings.maxInflightMessages = parseInteger(only, d);
           break;
-        // Our own option.
+        // A Quorate extension.
         case "max-size-per-msg":
           settings.maxSizePerMessageBytes = parseInteger(only, d);
           break;

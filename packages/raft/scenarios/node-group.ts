@@ -1,9 +1,9 @@
 /**
- * A whole group of nodes in one place, for interaction scenarios: their storages in memory, one queue of messages under
- * way, and for each node the work waiting at its append and apply threads. The state machine appends: its content is
- * the concatenation of all data applied, and every applied entry leaves a snapshot in the node's history.
+ * A Raft group in one process, for interaction scenarios: in-memory storage per node, one queue of in-flight messages,
+ * and per-node work queues for the append and apply threads. The state machine is the concatenation of all applied
+ * data, and every applied entry adds a snapshot to the node's history.
  *
- * Everything that happens is written to the output as it happens.
+ * Every event is written to the output as it happens.
  */
 
 import type { Log, LogLevel } from "@quorate/platform";
@@ -27,7 +27,7 @@ import { ScenarioError } from "./scenario-file.ts";
 /** The settings that a scenario may choose for a node; the group decides the others. */
 export type NodeSettings = Omit<RaftConfig, "id" | "storage" | "log" | "random">;
 
-/** Answers with the newest snapshot of the state machine rather than the one it started from. */
+/** A storage that returns the state machine's newest snapshot instead of the initial one. */
 class HistoryStorage extends MemoryLogStorage {
   readonly history: Snapshot[];
 
@@ -54,7 +54,7 @@ export class GroupNode {
     this.settings = settings;
     this.storage = new HistoryStorage(start);
     if (start.metadata.index !== 0) this.storage.applySnapshot(start);
-    // No file depends on chance; those that need a certain timeout set it. The others get the longest there is.
+    // No scenario depends on randomness. A scenario that needs a specific timeout sets it; the default is the maximum.
     const random = { below: (bound: number) => bound - 1 };
     this.raw = new RawNode({ ...settings, id, storage: this.storage, log: output, random });
   }
@@ -90,7 +90,7 @@ export class GroupNode {
 export class Group {
   readonly nodes: GroupNode[] = [];
   readonly #output: Output;
-  /** Messages under way, oldest first. */
+  /** In-flight messages, oldest first. */
   #messages: Message[] = [];
 
   constructor(output: Output) {
@@ -189,7 +189,7 @@ export class Group {
     return taken.length;
   }
 
-  /** Lets the given nodes do everything there is to do, until nothing is left. */
+  /** Runs the given nodes until none of them has pending work. */
   stabilize(nodes: readonly GroupNode[]): void {
     let isBusy = true;
     while (isBusy) {
@@ -225,19 +225,22 @@ export class Group {
   }
 }
 
-/** Whether the error is a refusal, which a scenario prints, and not a fault in the node. */
+/** True if the error is an expected rejection, which a scenario prints, and not a bug in the node. */
 export function isRejection(error: unknown): error is Error {
   return (
     error instanceof Error && "kind" in error && error.kind !== "BrokenInvariant" && error.kind !== "ScenarioError"
   );
 }
 
-/** Messages within one process need reliable delivery. */
+/** True for a message within one process. Such messages must be delivered reliably. */
 function isLocal(message: Message): boolean {
   return message.from === message.to || isLocalThread(message.from) || isLocalThread(message.to);
 }
 
-/** A proposal on its way: its entries are the receiver's, so they must not be the sender's objects. */
+/**
+ * Copies a proposal's entries before it is sent: the receiver takes ownership of them and must not share the sender's
+ * objects.
+ */
 function asSent(message: Message): Message {
   if (message.type === MessageType.Prop) {
     message.entries = message.entries.map((entry) => new Entry(entry.type, entry.term, entry.index, entry.data));
@@ -259,7 +262,7 @@ export class Output implements Log {
     return this.#level;
   }
 
-  /** A number that `level` gave, or a name in any case. */
+  /** Sets the log level from a number returned by `level`, or from a case-insensitive name. */
   setLevel(level: number | string): void {
     const number = typeof level === "number" ? level : LEVELS.indexOf(level.toLowerCase());
     if (number < 0) throw new ScenarioError(`log levels must be either of ${LEVELS.join(", ")}`);
@@ -274,7 +277,7 @@ export class Output implements Log {
     if (!this.isQuiet()) this.#text += text;
   }
 
-  /** Everything `body` writes is indented by two blanks. */
+  /** Indents everything that `body` writes by two spaces. */
   indented(body: () => void): void {
     const outer = this.#text;
     this.#text = "";
@@ -284,7 +287,7 @@ export class Output implements Log {
     this.#text = outer + inner.map((line) => `  ${line}\n`).join("");
   }
 
-  /** What was written since the last take. */
+  /** Returns and clears the buffered output. */
   take(): string {
     const text = this.#text;
     this.#text = "";

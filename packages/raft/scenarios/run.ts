@@ -1,8 +1,8 @@
 /**
- * Replays every scenario file in a folder, recursing: `npm run raft:scenarios -- FOLDER`. Prints for each file that it
- * passed or its first difference, and ends with `N passed, N failed`; the exit code is 1 if any failed.
+ * Replays every scenario file in a directory, recursively: `npm run raft:scenarios -- FOLDER`. Prints "passed" or the
+ * first difference for each file, then `N passed, N failed`. The exit code is 1 if any file failed.
  *
- * With `--rewrite` the files are rewritten to what they now print, to be reviewed as a diff.
+ * `--rewrite` replaces the expected output in the files with the actual output, to be reviewed as a diff.
  */
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -10,7 +10,7 @@ import { pathToFileURL } from "node:url";
 import { type Difference, replay, rewrite } from "./scenario-file.ts";
 import { runnerFor } from "./scenario-runners.ts";
 
-/** All `.txt` files but READMEs below a folder, sorted; or the file itself. */
+/** Returns all `.txt` files below a directory, sorted, or the path itself if it is a file. */
 export function scenarioFiles(path: string): string[] {
   if (statSync(path).isFile()) return [path];
   const files: string[] = [];
@@ -22,7 +22,7 @@ export function scenarioFiles(path: string): string[] {
   return files;
 }
 
-/** Null if the file replays exactly, otherwise what went wrong, for people. */
+/** Returns a readable description of the first difference, or null if the file replays exactly. */
 export function firstDifference(file: string): string | null {
   const text = readFileSync(file, "utf8");
   try {

@@ -1,6 +1,6 @@
 /**
- * Scenario files: a text that tells a story in directives and what each one printed, in the format of
- * cockroachdb/datadriven. Parsing, replaying and rewriting; what a directive does is the business of a {@link ScenarioRunner}.
+ * Parses, replays and rewrites scenario files: sequences of directives with their expected output, in the format of
+ * cockroachdb/datadriven. A {@link ScenarioRunner} executes the directives.
  *
  *   # comment
  *   command arg key=value key=(value,value)
@@ -21,14 +21,14 @@ export interface Directive {
   readonly line: number;
   readonly command: string;
   readonly args: readonly Argument[];
-  /** Trimmed, newlines inside kept. */
+  /** The input lines, trimmed. Inner newlines are kept. */
   readonly input: string;
   readonly expected: string;
 }
 
-/** Plays the directives of one file; what one leaves behind, the next one finds. */
+/** Executes the directives of one file. State carries over from one directive to the next. */
 export interface ScenarioRunner {
-  /** Returns what the directive prints. */
+  /** Executes the directive and returns its output. */
   play(directive: Directive): string;
 }
 
@@ -37,7 +37,7 @@ export interface Difference {
   readonly actual: string;
 }
 
-/** A file that cannot be understood: a fault of its author. */
+/** Thrown for a malformed scenario file. */
 export class ScenarioError extends Error {
   readonly kind = "ScenarioError";
   constructor(message: string, options?: ErrorOptions) {
@@ -46,7 +46,9 @@ export class ScenarioError extends Error {
   }
 }
 
-/** Plays a file up to the first output that is not, byte for byte, what the file says; null if there is none. */
+/**
+ * Replays a file and returns the first output that differs from the expected text, or null if all match byte for byte.
+ */
 export function replay(text: string, runner: ScenarioRunner): Difference | null {
   for (const directive of parseScenario(text).directives) {
     const actual = playOne(directive, runner);
@@ -55,7 +57,7 @@ export function replay(text: string, runner: ScenarioRunner): Difference | null 
   return null;
 }
 
-/** The file's text, with the output of its directives in place of the expected one. */
+/** Returns the file's text with the expected output replaced by the actual output. */
 export function rewrite(text: string, runner: ScenarioRunner): string {
   const { lines, directives, expectedAt } = parseScenario(text);
   const out: string[] = [];
@@ -124,7 +126,7 @@ export function parseScenario(text: string): Scenario {
   return { lines, directives, expectedAt };
 }
 
-/** Splits at blanks outside parentheses; a blank after a comma inside them goes with the comma. */
+/** Splits at whitespace outside parentheses. */
 function splitArguments(text: string, line: number): string[] {
   const words: string[] = [];
   let depth = 0;

@@ -1,6 +1,6 @@
 /**
- * Chooses the stage for a scenario file by the commands it uses, and plays the two kinds of scenarios that need no group of nodes:
- * those of the vote and commit arithmetic, and those of configuration changes.
+ * Chooses the runner for a scenario file, and implements the two runners that need no Raft group: quorum arithmetic
+ * (votes and commit index) and configuration changes.
  */
 
 import { Changer, type Configuration } from "../src/conf-changer.ts";
@@ -11,7 +11,7 @@ import { EMPTY_CONF_STATE, type Index, type NodeId } from "../src/types.ts";
 import { InteractionRunner } from "./interaction-runner.ts";
 import { type Directive, parseChanges, parseScenario, ScenarioError, type ScenarioRunner } from "./scenario-file.ts";
 
-/** Chooses the stage for a scenario file by the commands it uses. */
+/** Chooses the runner for a scenario file by its first command. */
 export function runnerFor(text: string): ScenarioRunner {
   switch (parseScenario(text).directives[0]?.command) {
     case "committed":
@@ -27,11 +27,12 @@ export function runnerFor(text: string): ScenarioRunner {
 }
 
 /**
- * Plays the scenarios of the vote and commit arithmetic: `committed cfg=(1,2) [cfgj=(2,3)] idx=(10,_,12)` and
- * `vote cfg=(..) [cfgj=(..)] votes=(y,n,_)`. Values belong to ids in order of first appearance; `_` is no answer.
+ * Runs quorum scenarios: `committed cfg=(1,2) [cfgj=(2,3)] idx=(10,_,12)` and `vote cfg=(..) [cfgj=(..)]
+ * votes=(y,n,_)`. Values map to IDs in order of first appearance; `_` means no response.
  *
- * Every result is also computed in ways that must not matter (an empty or identical second half, swapped halves,
- * acknowledgements lowered that do not carry the result); a way that differs adds a line, which no file expects.
+ * Every result is also computed with variations that must not change it: an empty or identical second half, swapped
+ * halves, and lowered acknowledgements that do not count toward the result. A variation that differs adds an output
+ * line, which fails the scenario.
  */
 class QuorumRunner implements ScenarioRunner {
   play(directive: Directive): string {
@@ -98,7 +99,7 @@ function asAcks(acked: ReadonlyMap<NodeId, number>): AckedIndexes {
   return { ackedIndex: (id) => acked.get(id) };
 }
 
-/** A table with a bar per voter: how many others have acknowledged less. */
+/** Renders a table with one bar per voter. The bar's length is the number of voters that acknowledged a lower index. */
 function describe(ids: readonly NodeId[], acked: ReadonlyMap<NodeId, number>): string {
   if (ids.length === 0) return "<empty majority quorum>";
   const ranked = [...ids].sort((a, b) => (acked.get(a) ?? 0) - (acked.get(b) ?? 0) || ascending(a, b));
@@ -119,12 +120,12 @@ function describe(ids: readonly NodeId[], acked: ReadonlyMap<NodeId, number>): s
 }
 
 /**
- * Plays the scenarios of the configuration changer: `simple`, `enter-joint [autoleave=true]`, `leave-joint`, with steps
- * like `v1 l2 r3 u4` as input. Prints the resulting configuration and progresses, or why there is none.
+ * Runs configuration change scenarios: `simple`, `enter-joint [autoleave=true]` and `leave-joint`, with changes such as
+ * `v1 l2 r3 u4` as input. Prints the resulting configuration and each member's progress, or the error.
  */
 class ChangerRunner implements ScenarioRunner {
   #now: Configuration = { config: EMPTY_CONF_STATE, progress: new Map() };
-  /** Grows with every directive, so that `next` tells when a member came. */
+  /** Incremented by every directive, so that a member's `next` index shows when it was added. */
   #lastIndex = 0;
 
   play(directive: Directive): string {

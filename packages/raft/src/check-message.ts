@@ -1,6 +1,6 @@
 /**
- * Checks that the parts of a message agree with each other, before the node acts on it. Correct peers send no others, but a
- * malformed one could damage this node's log, or break an invariant and so end the process.
+ * Validates that a Raft message is internally consistent before the node processes it. Correct peers send only valid
+ * messages, but a malformed one could corrupt this node's log, or violate an invariant and crash the process.
  */
 import { confChangeOf } from "./codec.ts";
 import { MalformedMessage } from "./errors.ts";
@@ -54,13 +54,13 @@ function checkSnapshot({ metadata }: Snapshot, term: number): void {
   if (metadata.term === 0 || metadata.term > term) {
     throw new MalformedMessage("a snapshot ends in no term, or in a later one than its message");
   }
-  // Checked here, because when the configuration is put in force the snapshot has already replaced the log.
+  // Validated up front, because the snapshot has already replaced the log by the time its configuration is installed.
   if (!isConfiguration(metadata.confState)) throw new MalformedMessage("a snapshot's configuration contradicts itself");
 }
 
 /**
- * Whether legal changes can lead to this configuration, which are the invariants in tracker.ts. An empty one is legal:
- * a node that is yet to join has it.
+ * True if legal changes can produce this configuration, that is, if it satisfies the invariants in tracker.ts. An empty
+ * configuration is legal: a node has it before it joins.
  */
 function isConfiguration({ voters, learners, votersOutgoing, learnersNext, autoLeave }: ConfState): boolean {
   const all = [...voters, ...learners, ...votersOutgoing, ...learnersNext];

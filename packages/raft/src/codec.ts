@@ -1,6 +1,11 @@
 /**
- * Encodes and decodes raftpb (proto2) for the peer transport and the log: Entry, HardState, Snapshot, Message, ConfChange,
- * ConfChangeV2.
+ * Encodes and decodes raftpb (proto2) for the peer transport and the WAL: Entry, HardState, Snapshot, Message,
+ * ConfChange, ConfChangeV2.
+ *
+ * The encoder writes fields in ascending order and omits zero values, as etcd 3.7 does. The decoder treats absent
+ * fields as zero, so messages of older etcd versions, which write explicit zeros and always attach an empty snapshot,
+ * decode identically. It skips unknown fields and known fields with a wrong wire type, and rejects terms and indexes
+ * beyond 2^53.
  *
  * Writing: fields in ascending order, only those that are not zero, as etcd 3.7 does. Reading: absent means zero, so the
  * messages of older etcds, which spell zeros out and always attach an empty snapshot, read the same. Unknown fields are
@@ -46,7 +51,7 @@ import {
 
 // Every field number here is below 16, so every tag is one byte.
 
-/** Encoded bytes of the entry alone, without the length its container prefixes. The unit of all size limits on entries. */
+/** Returns the entry's encoded size, without a length prefix. All size limits on entries use this measure. */
 export function entrySizeBytes(entry: Entry): number {
   let size = 0;
   if (entry.type !== EntryType.Normal) size += 2;
@@ -57,7 +62,7 @@ export function entrySizeBytes(entry: Entry): number {
   return size;
 }
 
-/** Writes the entry at `at`; `into` has room for `entrySizeBytes`. Returns the end. */
+/** Writes the entry at `at` and returns the end offset. `into` must have space for `entrySizeBytes`. */
 export function writeEntry(entry: Entry, into: Uint8Array, at: number): number {
   if (entry.type !== EntryType.Normal) at = putNumber(into, at, 1, entry.type);
   if (entry.term !== 0) at = putNumber(into, at, 2, entry.term);
@@ -66,7 +71,10 @@ export function writeEntry(entry: Entry, into: Uint8Array, at: number): number {
   return at;
 }
 
-/** As {@link writeEntry}, but leaves out the entry's data, which must not be empty; the caller puts it right behind. */
+/**
+ * Like {@link writeEntry}, but omits the entry's data, which must not be empty. The caller appends the data directly
+ * after.
+ */
 export function writeEntryHead(entry: Entry, into: Uint8Array, at: number): number {
   if (entry.type !== EntryType.Normal) at = putNumber(into, at, 1, entry.type);
   if (entry.term !== 0) at = putNumber(into, at, 2, entry.term);
@@ -253,7 +261,7 @@ function readMetadata(reader: Reader): SnapshotMetadata {
   return { confState, index: index as Index, term: term as Term };
 }
 
-/** Encoded bytes of the message alone. */
+/** Returns the message's encoded size, without a length prefix. */
 export function messageSizeBytes(message: Message): number {
   let size = 0;
   if (message.type !== MessageType.Hup) size += 2;
@@ -271,7 +279,7 @@ export function messageSizeBytes(message: Message): number {
   return size;
 }
 
-/** Writes the message at `at`; `into` has room for `messageSizeBytes`. Returns the end. */
+/** Writes the message at `at` and returns the end offset. `into` must have space for `messageSizeBytes`. */
 export function writeMessage(message: Message, into: Uint8Array, at: number): number {
   if (message.type !== MessageType.Hup) at = putNumber(into, at, 1, message.type);
   if (message.to !== 0n) at = putId(into, at, 2, message.to);
@@ -302,8 +310,8 @@ export function writeMessage(message: Message, into: Uint8Array, at: number): nu
 }
 
 /**
- * Encodes a message of one entry without that entry's data, which the caller sends right behind. So the entry comes
- * last, as the order of fields is free. The result is a buffer of its own.
+ * Encodes a single-entry message into a new buffer, without the entry's data, which the caller sends directly after it.
+ * The entry field is written last, since protobuf allows any field order.
  */
 export function encodeMessageHead(message: Message): Buffer {
   const [entry] = message.entries;
@@ -317,7 +325,7 @@ export function encodeMessageHead(message: Message): Buffer {
   return into;
 }
 
-/** Encodes the message into a buffer of its own. */
+/** Encodes the message into a new buffer. */
 export function encodeMessage(message: Message): Uint8Array {
   const into = Buffer.allocUnsafe(messageSizeBytes(message));
   const end = writeMessage(message, into, 0);
@@ -511,7 +519,7 @@ export function confChangeOf(entry: Entry): ConfChange | ConfChangeV2 {
   return entry.type === EntryType.ConfChange ? decodeConfChange(entry.data) : decodeConfChangeV2(entry.data);
 }
 
-/** Reads `[start, end)`. What protobuf finds wrong with the bytes becomes the error of this package. */
+/** Decodes `[start, end)` with `read`, and converts protobuf errors to this package's MalformedMessage. */
 function decode<T>(read: (reader: Reader) => T, bytes: Uint8Array, start: number, end: number): T {
   const reader = new Reader();
   reader.reset(bytes, start, end);

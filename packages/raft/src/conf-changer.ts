@@ -1,11 +1,12 @@
 /**
- * Computes the configuration that follows from the present one and a change, or throws if the change is not legal. It
- * changes nothing it is given: the new configuration is in force once `Tracker.install` gets it.
+ * Computes the Raft configuration that results from a change, or throws if the change is illegal. The inputs are not
+ * modified: the new configuration takes effect when it is passed to `Tracker.install`.
  *
- *   (1 2 3) ── simple: at most one voter comes or goes ──▶ (1 2 4)? no, (1 2)
- *   (1 2 3) ── enter joint: any steps ──▶ (1 2 4)&&(1 2 3) ── leave joint ──▶ (1 2 4)
+ *   (1 2 3) ── simple: at most one voter added or removed ──▶ (1 2)
+ *   (1 2 3) ── enter joint: any changes ──▶ (1 2 4)&&(1 2 3) ── leave joint ──▶ (1 2 4)
  *
- * While joint, a voter that is to become a learner must go on voting in the outgoing half, so it waits in learnersNext.
+ * In a joint configuration, a voter that is being demoted must keep voting in the outgoing half, so it waits in
+ * learnersNext.
  */
 
 import { InvalidConfChange } from "./errors.ts";
@@ -114,7 +115,7 @@ export function restoreConfiguration(state: ConfState, lastIndex: Index, newInfl
   return new Changer(at, lastIndex, newInflights).enterJoint(state.autoLeave, changes);
 }
 
-/** A configuration while it is being changed. It works on copies, so that a change refused half-way has no effect. */
+/** A configuration being modified. It works on copies, so that a change that is rejected partway has no effect. */
 class Draft {
   readonly voters: Set<NodeId>;
   readonly votersOutgoing: Set<NodeId>;
@@ -138,7 +139,7 @@ class Draft {
 
   apply(changes: readonly ConfChangeSingle[]): void {
     for (const { type, nodeId } of changes) {
-      // etcd turns a change that its own rules refuse into one for node 0, which must do nothing.
+      // etcd rewrites a change that fails its own validation to target node 0, which must be a no-op.
       if (nodeId === 0n) continue;
       switch (type) {
         case ConfChangeType.AddNode:

@@ -7,55 +7,71 @@ import type { LogStorage } from "./storage.ts";
 import type { Index, NodeId } from "./types.ts";
 
 export interface RaftConfig {
-  /** Any id but 0 and the two that stand for local threads (message.ts). */
+  /** The node ID. Must not be 0 or one of the two IDs reserved for local threads (message.ts). */
   readonly id: NodeId;
-  /** Ticks without a leader before campaigning, at least; the actual number is random in [this, 2 × this). etcd: 10. */
+  /**
+   * The minimum election timeout, in ticks. The actual timeout is random in [electionTicks, 2 × electionTicks). etcd:
+   * 10.
+   */
   readonly electionTicks: number;
   /** Ticks between a leader's heartbeats; less than electionTicks. etcd: 1. */
   readonly heartbeatTicks: number;
   readonly storage: LogStorage;
   /**
-   * Entries up to this index were applied before the restart and are not handed out again; 0 for none. At most the stored
-   * commit index: if the state machine was stored later than the hard state, the caller raises the latter's commit first.
+   * The last index applied before the restart, or 0. Entries up to it are not delivered again. Must not exceed the
+   * stored commit index: if the state machine was persisted after the hard state, the caller first raises the hard
+   * state's commit index.
    */
   readonly applied: Index;
   /** Encoded entry bytes per MsgApp, at least 1; one entry is always allowed. Infinity: no limit. etcd: 1 MiB. */
   readonly maxSizePerMessageBytes: number;
-  /** Encoded bytes of committed entries handed out and not yet applied; 0 means as maxSizePerMessageBytes. */
+  /** The limit on committed entries delivered but not yet applied, in encoded bytes. 0 means maxSizePerMessageBytes. */
   readonly maxCommittedSizePerReadyBytes: number;
-  /** Data bytes a leader has appended and not yet applied, above which it drops proposals; 0: no limit. */
+  /**
+   * The limit on data bytes that a leader has appended but not applied. Proposals above it are dropped. 0 means no
+   * limit.
+   */
   readonly maxUncommittedSizeBytes: number;
-  /** Unanswered MsgApps per follower; at least 1. etcd: 512. */
+  /** The limit on unacknowledged MsgApps per follower; at least 1. etcd: 512. */
   readonly maxInflightMessages: number;
-  /** Data bytes in unanswered MsgApps per follower; 0: no limit; otherwise at least maxSizePerMessageBytes. */
+  /**
+   * The limit on data bytes in unacknowledged MsgApps per follower: 0 for no limit, otherwise at least
+   * maxSizePerMessageBytes.
+   */
   readonly maxInflightBytes: number;
-  /** A leader that hears from no quorum for electionTicks steps down; followers of a live leader refuse to vote. */
+  /**
+   * If true, a leader steps down after electionTicks without contact with a quorum, and followers of a live leader
+   * ignore vote requests.
+   */
   readonly checkQuorum: boolean;
-  /** Before an election, a node asks the others whether it could win, and raises its term only if it could. */
+  /** If true, a node runs a pre-vote before each election, and increments its term only if it could win. */
   readonly preVote: boolean;
   /**
-   * If several nodes ask for pre-votes at the same time, only one goes on: a pre-candidate that grants a pre-vote to a
-   * node with a smaller id gives up until its next timeout. Without this, as in etcd, they may split the votes, and the
-   * group has no leader for an election timeout.
+   * If true, ties between concurrent pre-candidates are broken by ID: a pre-candidate that grants a pre-vote to a node
+   * with a smaller ID withdraws until its next timeout. Otherwise, as in etcd, they may split the vote and leave the
+   * group without a leader for an election timeout.
    */
   readonly giveWay: boolean;
-  /** "lease" requires checkQuorum. */
+  /** How linearizable reads are confirmed. "lease" requires checkQuorum. */
   readonly readOnly: ReadOnlyOption;
-  /** Drop proposals made to a follower instead of passing them to its leader. */
+  /** If true, a follower drops proposals instead of forwarding them to the leader. */
   readonly disableProposalForwarding: boolean;
   /**
-   * A follower forwards its own normal entries in a message that carries its leader's term, and a leader of another term
-   * refuses it. So once an entry of a later term is applied, forwarded entries that were not applied never will be, and may
-   * be proposed again. etcd's members accept such messages, but send their own without a term.
+   * If true, a follower tags the normal entries that it proposes with the current term when it forwards them, and a
+   * leader of another term rejects them. Once an entry of a later term is applied, forwarded entries that were not
+   * applied never will be, so they are safe to propose again. etcd members accept such messages, but forward their own
+   * without a term.
    */
   readonly forwardInTerm: boolean;
-  /** The node is in no configuration and never will be, and takes snapshots all the same. Default false. */
+  /**
+   * True for an observer: a node that is never part of the configuration but still accepts snapshots. Default false.
+   */
   readonly isObserver?: boolean;
   /** A leader appends configuration changes even if they look illegal; the caller must check them when it applies them. */
   readonly disableConfChangeValidation: boolean;
   /** A leader that applies its own removal or demotion steps down. */
   readonly stepDownOnRemoval: boolean;
-  /** Storage and application are driven by messages (see raw-node.ts) instead of `advance`. */
+  /** If true, storage writes and applies are driven by messages (see raw-node.ts) instead of `advance`. */
   readonly asyncStorageWrites: boolean;
   readonly random: Random;
   /** Receives log lines with etcd's texts, each one string without fields. */

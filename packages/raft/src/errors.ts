@@ -1,12 +1,13 @@
 /**
- * The errors that consensus throws for input it refuses. Each class has a literal `kind`, from which the server chooses the
- * status it answers a client with. A broken invariant is none of these but `BrokenInvariant` (packages/platform), which ends
- * the process.
+ * The errors that Raft throws for rejected input. Each class has a literal `kind`, which the server maps to a client
+ * status. An invariant violation throws `BrokenInvariant` (packages/platform) instead, which terminates the process.
  */
 import { BrokenInvariant } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
 
-/** The leader counts on entries that this node has confirmed, and its log does not have them. */
+/**
+ * Thrown when the leader's commit index covers entries that this node acknowledged but that are missing from its log.
+ */
 export class LogRollbackDetected extends BrokenInvariant {
   constructor() {
     super("a commit index beyond the log: was the log truncated, corrupted or lost?");
@@ -14,8 +15,8 @@ export class LogRollbackDetected extends BrokenInvariant {
 }
 
 /**
- * The leader lacks entries that are committed on this node. Only a voter that has lost entries or votes, as by a revert of its disk,
- * can have elected such a leader.
+ * The leader lacks entries that are committed on this node. Such a leader can only have been elected by a voter that
+ * lost entries or votes, for example through a disk rollback.
  */
 export class HistoryDiverged extends Error {
   readonly kind = "HistoryDiverged";
@@ -36,7 +37,7 @@ export type DropReason =
   | "leadership is being transferred"
   | "too many uncommitted bytes";
 
-/** The proposal was not appended anywhere by this node and never will be; the caller may try again. */
+/** This node dropped the proposal without appending or forwarding it, so the caller may safely retry. */
 export class ProposalDropped extends Error {
   readonly kind = "ProposalDropped";
   readonly reason: DropReason;
@@ -67,7 +68,7 @@ export class UnknownPeer extends Error {
   }
 }
 
-/** Bytes or a message that no correct peer sends. It changed nothing. */
+/** Thrown for bytes or a message that no correct peer sends. The node's state is unchanged. */
 export class MalformedMessage extends Error {
   readonly kind = "MalformedMessage";
   constructor(detail: string, options?: ErrorOptions) {
@@ -102,7 +103,7 @@ export class InvalidConfChange extends Error {
   }
 }
 
-/** The log no longer reaches back to the index asked for. */
+/** The requested index has been compacted out of the Raft log. */
 export class Compacted extends Error {
   readonly kind = "Compacted";
   readonly index: Index;

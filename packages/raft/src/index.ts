@@ -1,6 +1,6 @@
 /**
- * Raft consensus: the member drives a {@link RawNode}; the log on disk and the peer transport use the codecs. Nothing in
- * here reads a file, a socket, a clock or a random source: callers pass in messages, ticks and a random generator.
+ * Raft consensus. The member drives a {@link RawNode}; the WAL and the peer transport use the codecs. This package does
+ * no I/O and reads no clock or random source: callers pass in messages, ticks and a random generator.
  */
 export {
   decodeConfChange,

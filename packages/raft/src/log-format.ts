@@ -1,7 +1,4 @@
-/**
- * Renders ids and configuration changes for the node's log lines. describe.ts renders whole messages and
- * entries.
- */
+/** Formats node IDs and configuration changes for log lines. describe.ts formats whole messages and entries. */
 
 import { quoted } from "@quorate/platform";
 import { ConfChangeType, type ConfChangeV2, type NodeId } from "./types.ts";

@@ -1,6 +1,6 @@
 /**
- * The log of one node, as raft reads it: the entries in storage followed by those that are not durable yet, and how far the
- * log is committed, handed out for applying (`applying`), and applied.
+ * A node's Raft log: the entries in storage followed by the unstable (not yet durable) entries. Also tracks how far the
+ * log is committed, delivered to the state machine (`applying`) and applied.
  *
  *   ──────────┼─────────────┼──────────────┼───────────────┼──▶ index
  *          applied       applying      committed        lastIndex
@@ -17,15 +17,16 @@ import { countWithin, type LogStorage } from "./storage.ts";
 import type { Entry, EntryId, Index, Term } from "./types.ts";
 
 /**
- * The end of the log that is not yet known to be durable, and a snapshot received but not yet persisted.
+ * The tail of the Raft log that is not yet known to be durable, and any received snapshot that is not yet persisted.
  *
- *   storage            being written          not handed out yet
+ *   storage            being written          write not started
  *   ───────────┼─────────────────────────┼──────────────────────────┼
  *            offset               offsetInProgress         offset + entries.length
  *
- * Invariants: offset <= offsetInProgress <= offset + entries.length; entries are contiguous from offset; a snapshot,
- * while held, stands just before offset. If entries are replaced while their write is under way, the end of that write must
- * not mark the new entries as durable: `stableTo` compares terms, and the node ignores responses of earlier terms.
+ * Invariants: offset <= offsetInProgress <= offset + entries.length; entries are contiguous from offset; a held
+ * snapshot immediately precedes offset. If entries are replaced while their write is in flight, the completion of that
+ * write must not mark the new entries durable: `stableTo` compares terms, and the node ignores responses from earlier
+ * terms.
  */
 class Unstable {
   #entries: Entry[] = [];
@@ -57,12 +58,12 @@ class Unstable {
     return this.#snapshot;
   }
 
-  /** The first index of the log if a snapshot is held; undefined if storage knows it. */
+  /** Returns the log's first index if a snapshot is held; otherwise undefined, and the caller falls back to storage. */
   firstIndex(): Index | undefined {
     return this.#snapshot === null ? undefined : ((this.#snapshot.metadata.index + 1) as Index);
   }
 
-  /** The last index of the log; undefined if storage knows it. */
+  /** Returns the log's last index, or undefined if nothing is unstable and the caller must fall back to storage. */
   lastIndex(): Index | undefined {
     if (this.#entries.length > 0) return (this.#offset + this.#entries.length - 1) as Index;
     return this.#snapshot?.metadata.index;
@@ -74,7 +75,7 @@ class Unstable {
     return metadata !== undefined && metadata.index === index ? metadata.term : undefined;
   }
 
-  /** The entries that were not yet handed out for writing. The array is the caller's. */
+  /** Returns the entries whose write has not started. The caller owns the array. */
   nextEntries(): Entry[] {
     return this.#entries.slice(this.#offsetInProgress - this.#offset);
   }
@@ -83,18 +84,18 @@ class Unstable {
     return this.#offsetInProgress < this.#offset + this.#entries.length;
   }
 
-  /** The snapshot, unless it was handed out already. */
+  /** Returns the snapshot, unless its write has already started. */
   nextSnapshot(): Snapshot | null {
     return this.#snapshotInProgress ? null : this.#snapshot;
   }
 
-  /** Notes that all entries and the snapshot were handed out for writing. */
+  /** Marks all entries and the snapshot as being written. */
   acceptInProgress(): void {
     this.#offsetInProgress = (this.#offset + this.#entries.length) as Index;
     if (this.#snapshot !== null) this.#snapshotInProgress = true;
   }
 
-  /** Notes that the log is durable up to this entry; ignored if another entry has taken its place. */
+  /** Marks the log as durable up to this entry. Ignored if the entry has been replaced. */
   stableTo(id: EntryId): void {
     const held = this.term(id.index);
     if (held === undefined) {
@@ -169,7 +170,7 @@ export class RaftLog {
   #committed: Index;
   #applying: Index;
   #applied: Index;
-  /** Limit of `#applyingBytes`, the encoded bytes of entries that are handed out and not yet applied. */
+  /** The limit for `#applyingBytes`: the encoded size of entries delivered to the state machine but not yet applied. */
   readonly #maxApplyingBytes: number;
   #applyingBytes = 0;
   #applyingPaused = false;
@@ -212,7 +213,7 @@ export class RaftLog {
     return { term, index };
   }
 
-  /** Undefined if the entry is compacted or was never there. */
+  /** Returns the entry's term, or undefined if the entry is compacted or does not exist. */
   term(index: Index): Term | undefined {
     return this.#unstable.term(index) ?? this.#storedTerm(index);
   }
@@ -228,8 +229,8 @@ export class RaftLog {
   }
 
   /**
-   * Whether a candidate whose log ends with `last` may have our vote. A quorum holds every committed entry, so a candidate
-   * that a quorum finds up to date has them all.
+   * True if a candidate whose log ends with `last` is at least as up to date as this node. A quorum holds every
+   * committed entry, so a candidate that is up to date for a quorum has them all.
    */
   isUpToDate(last: EntryId): boolean {
     const own = this.lastEntryId();
@@ -237,8 +238,8 @@ export class RaftLog {
   }
 
   /**
-   * The highest entry at or below `index` whose term is at most `term`: no entry above it can agree with a log that has
-   * `term` at `index`. Its own term is 0 if unknown.
+   * Returns the highest entry at or below `index` whose term is at most `term`. No later entry can match a log that has
+   * `term` at `index`. The returned term is 0 if unknown.
    */
   findConflictByTerm(index: Index, term: Term): EntryId {
     for (; index > 0; index--) {
@@ -289,7 +290,7 @@ export class RaftLog {
     return own === undefined ? term > (this.term(this.#committed) ?? term) : own !== term;
   }
 
-  /** Position of the first entry our log does not have; the number of entries if it has all. */
+  /** Returns the position of the first entry that this log lacks, or `entries.length` if it has them all. */
   #findConflict(entries: readonly Entry[]): number {
     // Most appends start right after our last entry, and then nothing needs to be compared.
     for (let i = 0; i < entries.length; i++) {
@@ -346,7 +347,7 @@ export class RaftLog {
     return this.#unstable.hasNextEntries();
   }
 
-  /** Whether any entry is not known to be durable, handed out or not. */
+  /** True if any entry is not yet known to be durable, whether or not its write has started. */
   hasUnstableEntries(): boolean {
     return this.#unstable.length > 0;
   }
@@ -400,7 +401,7 @@ export class RaftLog {
     return (this.#unstable.offset - 1) as Index;
   }
 
-  /** Notes that entries up to `index`, of `sizeBytes` in all, were handed out for applying. */
+  /** Records that entries up to `index`, totaling `sizeBytes`, were delivered to the state machine. */
   acceptApplying(index: Index, sizeBytes: number, allowUnstable: boolean): void {
     assert(index <= this.#committed, "only committed entries are applied");
     this.#applying = index;
@@ -409,7 +410,7 @@ export class RaftLog {
     this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
   }
 
-  /** Notes that entries up to `index` were applied, and gives `sizeBytes` back to the budget. */
+  /** Records that entries up to `index` were applied, and returns `sizeBytes` to the apply budget. */
   appliedTo(index: Index, sizeBytes: number): void {
     assert(index >= this.#applied && index <= this.#committed, "applied grows up to the commit index");
     this.#applied = index;

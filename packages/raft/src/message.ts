@@ -1,6 +1,6 @@
 /**
- * The messages nodes exchange, and the snapshot one of them may carry. One class with every field set, because
- * messages are made on the hot path and V8 likes one shape; which fields mean something depends on `type`:
+ * Raft messages and snapshots. All message types share one class with every field set, because messages are created on
+ * the hot path and V8 optimizes objects of a single shape. The meaningful fields depend on `type`:
  *
  *   MsgApp            term, index/logTerm = the entry just before `entries`, entries, commit
  *   MsgAppResp        term, index; refused: reject, index = that of the refused MsgApp, rejectHint, logTerm = term at the hint
@@ -57,9 +57,9 @@ export function messageTypeOf(number: number): MessageType | undefined {
   return number < TYPE_NAMES.length ? (number as MessageType) : undefined;
 }
 
-/** The part of this process that writes the node's log: it receives MsgStorageAppend and answers it. */
+/** The pseudo node ID of the local log writer, which receives and responds to MsgStorageAppend. */
 export const LOCAL_APPEND_THREAD: NodeId = 0xffff_ffff_ffff_ffffn;
-/** The part of this process that applies the node's committed entries: it receives MsgStorageApply and answers it. */
+/** The pseudo node ID of the local state machine, which receives and responds to MsgStorageApply. */
 export const LOCAL_APPLY_THREAD: NodeId = 0xffff_ffff_ffff_fffen;
 
 /** True for the two pseudo nodes that are parts of this process. */
@@ -102,7 +102,7 @@ export function isResponseType(type: MessageType): boolean {
   }
 }
 
-/** raftpb.SnapshotMetadata: the last entry the snapshot covers and the configuration in force there. */
+/** raftpb.SnapshotMetadata: the last entry that the snapshot covers, and the configuration at that entry. */
 export interface SnapshotMetadata {
   readonly confState: ConfState;
   readonly index: Index;
@@ -137,7 +137,7 @@ export class Message {
   /** Only in MsgStorageAppend and MsgStorageApply: the messages to deliver once the work is done. */
   responses: readonly Message[] = NO_MESSAGES;
 
-  /** `from` 0 is filled in by the node that sends it. */
+  /** If `from` is 0, the sending node fills it in. */
   constructor(type: MessageType, to: NodeId, from: NodeId) {
     this.type = type;
     this.to = to;

@@ -1,5 +1,5 @@
 /**
- * What the leader knows of one member's log, and how it may send entries to the member.
+ * The leader's view of one member's log, and the flow control state for replicating to that member.
  *
  *        match                next
  *   ───────┼────────────────────┼──────────▶ index      match < next, always
@@ -17,8 +17,8 @@ import { assert } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
 
 /**
- * The MsgApps sent to one follower and not yet answered: a queue of (last index, bytes), bounded by count and by bytes. The
- * message that crosses the byte limit may still be sent, so that one oversized entry can be.
+ * The unacknowledged MsgApps sent to one follower: a queue of (last index, bytes), bounded by count and by bytes. The
+ * message that crosses the byte limit is still allowed, so that an oversized entry can be sent.
  *
  *   ring:   . . [ start ... start + count ) . .      grows by doubling up to the count limit, then wraps
  *
@@ -63,7 +63,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Forgets the messages that end at or before `index`. */
+  /** Removes the messages whose last entry is at or before `index`. */
   freeUpTo(index: Index): void {
     const capacity = this.#lastIndexes.length;
     while (this.#count > 0 && this.#lastIndexes[this.#start]! <= index) {
@@ -75,10 +75,7 @@ export class Inflights {
     if (this.#count === 0) this.#start = 0;
   }
 
-  /**
-   * Forgets everything, bytes included: leftover bytes would fill the window for ever, and the follower would get
-   * nothing.
-   */
+  /** Clears the queue and its byte count. Leftover bytes would keep the window full forever and starve the follower. */
   reset(): void {
     this.#start = 0;
     this.#count = 0;
@@ -115,9 +112,11 @@ export class Progress {
   state: ProgressState = ProgressState.Probe;
   /** In state Snapshot the index of the snapshot that is being sent, otherwise 0. */
   pendingSnapshot: Index = 0 as Index;
-  /** Whether the leader has heard from the member since the last quorum check. */
+  /** True if the leader has received a message from the member since the last quorum check. */
   recentActive: boolean;
-  /** Whether the next MsgApp must wait for an answer, because a probe is unanswered or the inflights are full. */
+  /**
+   * True if the next MsgApp must wait for a response, because a probe is outstanding or the in-flight window is full.
+   */
   appendPaused = false;
   inflights: Inflights;
   isLearner: boolean;
@@ -146,8 +145,8 @@ export class Progress {
   }
 
   /**
-   * Starts over after a change of role. `match` is 0 for all but the node itself; `next` is the end of the node's own
-   * log.
+   * Resets the progress after a role change. `match` is 0 except for the node itself; `next` follows the node's last
+   * index.
    */
   reset(match: Index, next: Index): void {
     this.match = match;
@@ -158,7 +157,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // If a snapshot was sent and did not fail, probing starts behind it.
+    // If a snapshot was sent and did not fail, probing starts after the snapshot's index.
     const from = this.state === ProgressState.Snapshot ? this.pendingSnapshot : 0;
     this.#enter(ProgressState.Probe);
     this.next = (Math.max(this.match, from) + 1) as Index;
@@ -184,7 +183,7 @@ export class Progress {
         this.next = (this.next + count) as Index;
         this.inflights.add((this.next - 1) as Index, bytes);
       }
-      // The window is full, so the next message waits for an answer.
+      // If the in-flight window is full, the next message waits for a response.
       this.appendPaused = this.inflights.isFull();
       return;
     }
@@ -197,7 +196,7 @@ export class Progress {
     return committed > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** Notes that the member has acknowledged `index`. False if the leader knew that already. */
+  /** Records that the member acknowledged `index`. Returns false if the acknowledgement is not new. */
   maybeUpdate(index: Index): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -207,15 +206,15 @@ export class Progress {
   }
 
   /**
-   * Notes that the member refused the MsgApp whose entries follow index `rejected`, and suggests `hint` instead. False, and
-   * nothing changes, if the refusal is stale, which is common when messages are reordered.
+   * Records that the member rejected the MsgApp that follows index `rejected`, and suggested `hint`. Returns false and
+   * changes nothing if the rejection is stale, which is common when messages are reordered.
    */
   maybeDecrease(rejected: Index, hint: Index): boolean {
     if (this.state === ProgressState.Replicate) {
       if (rejected <= this.match) return false;
       this.next = (this.match + 1) as Index;
     } else {
-      // While probing, only the one unanswered message can be refused.
+      // While probing, only the single outstanding message can be rejected.
       if (this.next - 1 !== rejected) return false;
       this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1) as Index;
       this.appendPaused = false;

@@ -1,19 +1,19 @@
 /**
- * Consensus itself: one node's term, role and log, changed only by `tick` and `step`. It behaves as etcd-io/raft v3.7
- * does, message for message and log line for log line. RawNode is its only caller; it collects the effects.
+ * The Raft state machine: one node's term, role and log, changed only by `tick` and `step`. It matches etcd-io/raft
+ * v3.7 in its messages and log lines. RawNode is the only caller and collects the output.
  *
- *                    timeout                   quorum says it could win
+ *                    timeout                    wins the pre-vote
  *     FOLLOWER ───────────────▶ PRE-CANDIDATE ───────────────▶ CANDIDATE ───────▶ LEADER
  *        ▲    (without pre-vote straight to CANDIDATE)             │    quorum of    │
  *        └─────────────────────────────────────────────────────────┴──── votes ──────┘
  *                 a message of a higher term, a leader of this term, no active quorum, an election lost
  *
- * Effects are lists: `messages` may leave at once, `messagesAfterAppend` only when everything unstable at that moment is
- * durable. Votes and acknowledgements are of the second kind, including those a node gives itself: one that counted and
- * was then forgotten in a crash could elect two leaders in a term, or lose a committed entry.
+ * `messages` may be sent immediately; `messagesAfterAppend` only after all currently unstable state is durable. Votes
+ * and acknowledgements are of the second kind, including those that a node sends to itself: if one were counted and
+ * then lost in a crash, a term could have two leaders or a committed entry could be lost.
  *
- * Invariants: term never decreases; the vote of a term is given once; at most one leader per term; a leader never
- * replaces entries of its own log; only entries of its own term are committed by counting.
+ * Invariants: the term never decreases; a node votes once per term; at most one leader per term; a leader never
+ * replaces entries in its own log; only entries of the leader's term are committed by counting replicas.
  */
 import { assert, type Log, NO_BYTES, type Random } from "@quorate/platform";
 import { checkMessage } from "./check-message.ts";
@@ -47,7 +47,7 @@ import {
 export const Role = { Follower: 0, Candidate: 1, Leader: 2, PreCandidate: 3 } as const;
 export type Role = (typeof Role)[keyof typeof Role];
 
-/** An answered read request: once everything up to `index` is applied, the read may be served. */
+/** The result of a ReadIndex request: the read may be served once all entries up to `index` are applied. */
 export interface ReadState {
   readonly index: Index;
   readonly requestContext: Uint8Array;
@@ -55,7 +55,9 @@ export interface ReadState {
 
 type Campaign = "pre-election" | "election" | "transfer";
 
-/** A vote request with this context is granted although the leader is alive, because that leader asked for the election. */
+/**
+ * A vote request with this context is granted even if the leader is alive, because the leader requested the election.
+ */
 const CAMPAIGN_TRANSFER = "CampaignTransfer";
 const CAMPAIGN_TRANSFER_BYTES: Uint8Array = new TextEncoder().encode(CAMPAIGN_TRANSFER);
 
@@ -68,12 +70,12 @@ export class Raft {
   leadTransferee: NodeId = NO_NODE;
   readonly raftLog: RaftLog;
   readonly tracker: Tracker;
-  /** May be sent at once. */
+  /** Outgoing messages that may be sent immediately. */
   messages: Message[] = [];
   /** May be sent, or stepped if addressed to this node, once everything now unstable is durable. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
-  /** Rises when this node enters a term, and when it grants a vote or a pre-vote: another node may soon lead. */
+  /** Incremented when this node enters a term or grants a vote or pre-vote. Each signals a possible leader change. */
   electionsSeen = 0;
   /** See {@link RawNode.trustLogOf}. */
   trusted: NodeId = NO_NODE;
@@ -179,7 +181,7 @@ export class Raft {
     if (this.#electionElapsed >= this.#electionTicks) {
       this.#electionElapsed = 0;
       if (this.#checkQuorum) this.#checkQuorumActive();
-      // A transfer that did not happen within an election timeout is given up, and proposals are taken again.
+      // Abort a leadership transfer that did not complete within an election timeout, and accept proposals again.
       if (this.role === Role.Leader) this.leadTransferee = NO_NODE;
     }
     if (this.role !== Role.Leader) return;
@@ -237,7 +239,7 @@ export class Raft {
     this.#log.info(`${hex(this.id)} became leader at term ${this.term}`);
   }
 
-  /** Clears what belonged to the last role. Every change of role starts with it, except that to pre-candidate. */
+  /** Clears the state of the previous role. Every role change calls this, except the change to pre-candidate. */
   #reset(term: Term): void {
     assert(term >= this.term, "the term never decreases");
     if (this.term !== term) {
@@ -257,8 +259,8 @@ export class Raft {
     }
     this.#pendingConfIndex = 0 as Index;
     this.#uncommittedBytes = 0;
-    // An index taken under an earlier leadership may lie before what another leader has committed since, so reads end with
-    // the leadership they were asked of.
+    // Drop pending reads: a read index from an earlier leadership may precede entries that another leader has since
+    // committed.
     this.#reads.reset();
     this.#earlyReads = [];
   }
@@ -274,7 +276,7 @@ export class Raft {
     this.vote = state.vote;
   }
 
-  /** Whether this node may stand for election: it is a voter, and no received snapshot waits to be stored. */
+  /** True if this node may campaign: it is a voter, and no received snapshot is waiting to be persisted. */
   #isPromotable(): boolean {
     const own = this.tracker.progress(this.id);
     return own !== undefined && !own.isLearner && !this.raftLog.hasUnstableSnapshot();
@@ -307,7 +309,7 @@ export class Raft {
 
   #hasUnappliedConfChange(): boolean {
     const end = (this.raftLog.committed + 1) as Index;
-    // The owner reports a batch as applied only at its end, and may have compacted the part that it has applied so far.
+    // The caller reports a batch as applied only when it is complete, and may already have compacted the applied part.
     let at = Math.max(this.raftLog.applied + 1, this.raftLog.firstIndex()) as Index;
     // Read in pages, because the unapplied tail may be long.
     while (at < end) {
@@ -327,7 +329,7 @@ export class Raft {
     if (kind === "pre-election") {
       this.#becomePreCandidate();
       type = MessageType.PreVote;
-      // The request names the term of the election to come; this node's own term rises only when that election starts.
+      // The request carries the next term; this node increments its own term only when the real election starts.
       term = (this.term + 1) as Term;
     } else {
       this.#becomeCandidate();
@@ -356,14 +358,17 @@ export class Raft {
     }
   }
 
-  /** Answers MsgVote and MsgPreVote, in any role. Learners vote too: one may have become a voter and not know it yet. */
+  /**
+   * Handles MsgVote and MsgPreVote in any role. Learners vote too, because a learner may have been promoted without
+   * knowing it yet.
+   */
   #handleVoteRequest(m: Message): void {
     const canVote =
       // This node has voted for the candidate already,
       this.vote === m.from ||
       // or it has not voted in this term and knows of no leader in it,
       (this.vote === NO_NODE && this.lead === NO_NODE) ||
-      // or it is asked about a later term, in which it has not voted.
+      // or this is a pre-vote for a later term, in which it has not voted.
       (m.type === MessageType.PreVote && m.term > this.term);
     const isComplete = m.from === this.trusted || this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });
     const granted = canVote && isComplete;
@@ -371,7 +376,7 @@ export class Raft {
     const response = new Message(responseTo(m.type), m.from, NO_NODE);
     if (granted) {
       this.electionsSeen++;
-      // The request's term, not ours: for a pre-vote it is the one the candidate asks about.
+      // Respond with the request's term, not this node's: a pre-vote is for a future term.
       response.term = m.term;
       if (m.type === MessageType.Vote) {
         this.#electionElapsed = 0;
@@ -418,7 +423,7 @@ export class Raft {
         }
         return;
       case "lost":
-        // Stay in our own term: answers to a pre-vote carry the term of an election that did not happen.
+        // Keep the current term: pre-vote responses carry the term of an election that did not happen.
         this.#becomeFollower(this.term, NO_NODE);
         return;
       case "pending":
@@ -437,8 +442,8 @@ export class Raft {
   }
 
   /**
-   * Takes one message, from a peer or from this process. Returns why a proposal was dropped, null otherwise. Throws
-   * MalformedMessage, having changed nothing, for what no correct peer sends.
+   * Processes one message from a peer or a local thread. Returns the reason if a proposal was dropped, otherwise null.
+   * Throws MalformedMessage, with no state change, for a message that no correct peer sends.
    */
   step(m: Message): DropReason | null {
     checkMessage(m);
@@ -478,22 +483,22 @@ export class Raft {
   }
 
   /**
-   * Handles the term of a message from a later one: this node enters that term, unless the message only asks about it.
-   * False if the message is to be ignored.
+   * Handles a message with a higher term: this node adopts that term, unless the message is a pre-vote or a granted
+   * pre-vote. Returns false if the message must be ignored.
    */
   #enterHigherTerm(m: Message): boolean {
     if (m.type === MessageType.Vote || m.type === MessageType.PreVote) {
       const isTransfer = isCampaignTransfer(m.context);
       const isLeaderAlive = this.#checkQuorum && this.lead !== NO_NODE && this.#electionElapsed < this.#electionTicks;
       if (!isTransfer && isLeaderAlive) {
-        // The candidate may merely be unable to hear the leader, and must not depose it.
+        // The candidate may merely be partitioned from the leader, and must not depose it.
         const remaining = this.#electionTicks - this.#electionElapsed;
         this.#logVote(m, "ignored", `: lease is not expired (remaining ticks: ${remaining})`);
         return false;
       }
     }
-    // A pre-vote request, and its granting, carry the term of an election that may never start. A rejection carries the
-    // real term of the node that sent it.
+    // A pre-vote request or grant carries the term of an election that may never start. A rejection carries the
+    // sender's real term.
     const isHypothetical = m.type === MessageType.PreVote || (m.type === MessageType.PreVoteResp && !m.reject);
     if (isHypothetical) return true;
     this.#log.info(
@@ -507,17 +512,18 @@ export class Raft {
 
   #handleLowerTerm(m: Message): void {
     if ((this.#checkQuorum || this.#preVote) && (m.type === MessageType.Heartbeat || m.type === MessageType.App)) {
-      // This node has the higher term, but with pre-vote or the quorum check the others refuse it their votes while they
-      // hear that leader. So the leader must learn of the term from this answer and step down, or this node stays cut off.
-      // The answer has no index, since nothing was appended.
+      // This node has a higher term, but with pre-vote or checkQuorum the other nodes deny it their votes while the
+      // leader is alive. This response makes the leader learn the term and step down; otherwise this node would stay
+      // isolated. The response has no index, since nothing was appended.
       this.#send(new Message(MessageType.AppResp, m.from, NO_NODE));
       return;
     }
-    // A candidate that joined while this node lagged gets none of its requests, and learns its term in no other way.
+    // A candidate that joined while this node was lagging receives no vote requests from it, and has no other way to
+    // learn its term.
     const isFromUnknownNode = m.type === MessageType.Vote && this.tracker.progress(m.from) === undefined;
     if (m.type === MessageType.PreVote || isFromUnknownNode) {
-      // The rejection tells the candidate our term. Without it, a group in which only some nodes use pre-vote could fail to
-      // elect anyone for ever.
+      // The rejection carries this node's term to the candidate. Without it, a group in which only some nodes use
+      // pre-vote might never elect a leader.
       this.#logVote(m, "rejected", "");
       const response = new Message(isFromUnknownNode ? MessageType.VoteResp : MessageType.PreVoteResp, m.from, NO_NODE);
       response.term = this.term;
@@ -555,7 +561,8 @@ export class Raft {
           );
           return "forwarding is disabled";
         }
-        // The sender took us for the leader of this term. Another node is, and no term has two.
+        // The sender addressed this node as the leader of this term, but another node is, and a term has only one
+        // leader.
         if (m.term !== 0) return "meant for another leader";
         this.#forward(m);
         return null;
@@ -583,7 +590,8 @@ export class Raft {
         return null;
       case MessageType.ForgetLeader:
         if (this.#readOnlyOption === "lease") {
-          // The leader answers reads alone because its followers refuse votes to others; one that forgot it would not.
+          // Lease-based reads rely on followers denying votes to other nodes. A follower that forgot the leader would
+          // grant them.
           this.#log.error("ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
           return null;
         }
@@ -622,7 +630,7 @@ export class Raft {
     }
   }
 
-  /** Sends a copy to the leader: the original belongs to the node that made it and must not change. */
+  /** Forwards a copy of the message to the leader. The original belongs to its creator and must not be modified. */
   #forward(m: Message): void {
     const copy = new Message(m.type, this.lead, m.from);
     copy.entries = m.entries;
@@ -667,7 +675,7 @@ export class Raft {
   #handleHeartbeat(m: Message): void {
     this.raftLog.commitTo(m.commit);
     const response = new Message(MessageType.HeartbeatResp, m.from, NO_NODE);
-    // Echoed byte for byte: leaders of other versions put other things there.
+    // Echo the context unchanged: leaders of other versions use different formats for it.
     response.context = m.context;
     this.#send(response);
   }
@@ -806,10 +814,10 @@ export class Raft {
     }
   }
 
-  /** Appends proposed entries and sends them to the followers. Takes ownership of the entries. */
+  /** Appends proposed entries and replicates them to the followers. Takes ownership of the entries. */
   #handleProposal(proposed: readonly Entry[]): DropReason | null {
     assert(proposed.length > 0, "a proposal has entries");
-    // A leader that was removed leads on until the others know of the removal, but takes no proposals.
+    // A removed leader keeps leading until the other members learn of the removal, but accepts no proposals.
     if (this.tracker.progress(this.id) === undefined) return "this leader was removed";
     if (this.leadTransferee !== NO_NODE) {
       if (this.#log.isEnabled("debug")) {
@@ -823,7 +831,7 @@ export class Raft {
     for (let i = 0; i < proposed.length; i++) {
       if (proposed[i]!.type === EntryType.Normal) continue;
       if (this.#acceptConfChange(proposed[i]!, (this.raftLog.lastIndex() + 1 + i) as Index)) continue;
-      // An empty entry takes the place of a refused change, so that the other entries of the batch keep their indexes.
+      // Replace a rejected change with an empty entry, so that the other entries of the batch keep their indexes.
       const copy = entries.slice();
       copy[i] = new Entry(EntryType.Normal, 0 as Term, 0 as Index, NO_BYTES);
       entries = copy;
@@ -858,7 +866,10 @@ export class Raft {
     return true;
   }
 
-  /** Gives the entries their term and index and appends them, without sending them. Returns why it did not, or null. */
+  /**
+   * Assigns term and index to the entries and appends them, without sending them. Returns the reason if they were
+   * dropped, otherwise null.
+   */
   #appendOwn(entries: readonly Entry[]): DropReason | null {
     const bytes = payloadSizeBytes(entries);
     // While no bytes are outstanding, one proposal of any size is accepted. Empty entries always are.
@@ -880,8 +891,8 @@ export class Raft {
         entry.index = index;
         continue;
       }
-      // The entry is already in some log, because one message was delivered twice within this process. That entry must not
-      // change, so a new one is made.
+      // The entry is already in a log, because a message was delivered twice within this process. It must not be
+      // modified, so copy it.
       if (stamped === entries) stamped = entries.slice();
       (stamped as Entry[])[i] = new Entry(entry.type, this.term, index, entry.data);
     }
@@ -908,8 +919,7 @@ export class Raft {
     if (this.#maybeCommit()) this.#replication.sendToAll();
     else if (!isSelf && from.canBumpCommit(this.raftLog.committed)) this.#replication.sendNext(from, true);
     if (isSelf) return;
-    // The acknowledgement made room in the window of unanswered messages: fill it with entries, but not with empty
-    // messages.
+    // The acknowledgement freed space in the in-flight window. Fill the space with entries, but send no empty messages.
     while (this.#replication.sendNext(from, false)) {}
     if (m.from === this.leadTransferee && from.match === this.raftLog.lastIndex()) {
       this.#log.info(`${hex(this.id)} sent MsgTimeoutNow to ${hex(m.from)} after received MsgAppResp`);
@@ -947,7 +957,7 @@ export class Raft {
       return;
     }
     this.#log.info(`${id} [term ${this.term}] starts to transfer leadership to ${hex(to.id)}`);
-    // The transfer is given up when an election timeout has passed from now.
+    // Restart the timer: the transfer is aborted after one election timeout.
     this.#electionElapsed = 0;
     this.leadTransferee = to.id;
     if (to.match === this.raftLog.lastIndex()) {
@@ -961,9 +971,9 @@ export class Raft {
   }
 
   #handleReadIndex(m: Message): void {
-    // Until an entry of this term is committed, a leader does not know how far its predecessors committed, and could answer
-    // with an index that lies before an acknowledged write. That holds for a group of one as well: its stored commit index
-    // may lag behind what it acknowledged before a crash.
+    // Until an entry of this term is committed, the leader does not know the latest commit index, and could return a
+    // read index that precedes an acknowledged write. This also applies to a single-node group, whose stored commit
+    // index may lag behind the writes that it acknowledged before a crash.
     if (this.raftLog.term(this.raftLog.committed) !== this.term) {
       this.#earlyReads.push(m);
       return;
@@ -1021,8 +1031,8 @@ export class Raft {
         break;
       case MessageType.Prop:
       case MessageType.ReadIndex:
-        // These requests carry no term, so that the node which leads when they arrive takes them. A proposal meant for one
-        // leader only has its term set already.
+        // These requests carry no term, so that whichever node leads on arrival accepts them. A proposal bound to one
+        // leader already has its term set.
         break;
       default:
         m.term = this.term;
@@ -1038,7 +1048,7 @@ export class Raft {
   #applied(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     this.#appliedTo(entries[entries.length - 1]!.index, entriesSizeBytes(entries));
-    // Never below 0: the count starts again at each change of role, while entries counted before it are still applied.
+    // Clamp at 0: the count is reset at each role change, but entries counted before the change are still applied.
     this.#uncommittedBytes = Math.max(0, this.#uncommittedBytes - payloadSizeBytes(entries));
   }
 
@@ -1063,10 +1073,12 @@ export class Raft {
     }
   }
 
-  /** Puts a committed configuration change in force. Throws InvalidConfChange, and changes nothing, if it is not legal. */
+  /**
+   * Applies a committed configuration change. Throws InvalidConfChange, with no state change, if the change is illegal.
+   */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
-    // No entry is handed out for applying while a snapshot waits to be stored. So this change was handed out before the
-    // snapshot came, lies below it, and is part of the snapshot's configuration, which is in force already.
+    // No entries are delivered while a snapshot is waiting to be persisted. So this change was delivered before the
+    // snapshot arrived, and is included in the snapshot's configuration, which is already in effect.
     if (this.raftLog.hasUnstableSnapshot()) return this.tracker.config;
     const progress = new Map<NodeId, Progress>();
     for (const member of this.tracker.members) progress.set(member.id, member);
@@ -1088,7 +1100,8 @@ export class Raft {
 
     const own = this.tracker.progress(this.id);
     if ((own === undefined || own.isLearner) && this.role === Role.Leader) {
-      // Otherwise it leads on until the others know of its removal, without counting itself, and refuses proposals.
+      // Without this option, a removed leader keeps leading until the other members learn of the removal. It does not
+      // count itself in quorums and rejects proposals.
       if (this.#stepDownOnRemoval) this.#becomeFollower(this.term, NO_NODE);
       return next.config;
     }

@@ -1,24 +1,29 @@
 /**
- * One node of a group, as the member drives it: feed it ticks, proposals and messages, take a Ready, do what it says,
- * and report back. Nothing here waits, and nothing happens between calls.
+ * The interface through which a member drives its Raft node: pass in ticks, proposals and messages, take a Ready,
+ * process it, and report completion. No call blocks, and nothing runs between calls.
  *
- * Synchronous mode:                          Asynchronous mode (asyncStorageWrites):
+ * Synchronous mode:
  *
- *   ready = node.ready()                       ready = node.ready()
- *   store ready.snapshot, .hardState,          send ready.messages: those to peers at once,
- *         .entries; sync if .mustSync               MsgStorageAppend to the log's writer,
- *   send ready.messages                             MsgStorageApply to the state machine
- *   apply ready.committedEntries               ... later, for each of these, when done:
- *   node.advance(ready)                        deliver its `responses`: step those to this node, send the others
- *                                              (a node that removed itself refuses its own answers: UnknownPeer)
+ *   ready = node.ready()
+ *   persist ready.snapshot, .hardState and .entries; fsync if .mustSync
+ *   send ready.messages
+ *   apply ready.committedEntries
+ *   node.advance(ready)
  *
- * In asynchronous mode several Readies may be under way. The writer and the state machine must each do their work in the
- * order it was given and lose none; the writer must make a MsgStorageAppend's snapshot, hard state (if its term is not 0)
- * and entries durable before its responses are delivered. A leader's appends to its followers need not wait for its own
- * write, but synchronous mode does not tell them from the messages that must, so there all messages wait.
+ * Asynchronous mode (asyncStorageWrites):
  *
- * When the caller applies a committed configuration entry, it calls `applyConfChange` to put the change in force, or does
- * not call it to reject the change.
+ *   ready = node.ready()
+ *   send ready.messages: peer messages immediately, MsgStorageAppend to the log writer, MsgStorageApply to the state machine
+ *   when a storage message completes, deliver its `responses`: step those addressed to this node, send the others
+ *   (a node that has removed itself rejects its own responses with UnknownPeer)
+ *
+ * In asynchronous mode several Readies may be in flight. The log writer and the state machine must each process their
+ * messages in order and lose none. The writer must make a MsgStorageAppend's snapshot, hard state (if its term is not
+ * 0) and entries durable before its responses are delivered. A leader's appends to its followers need not wait for its
+ * own write, but synchronous mode does not distinguish them from the messages that must, so there all messages wait.
+ *
+ * When the caller applies a committed configuration entry, it calls `applyConfChange` to accept the change, or skips
+ * the call to reject it.
  */
 
 import { assert } from "@quorate/platform";
@@ -66,14 +71,19 @@ export interface SoftState {
 export class Ready {
   /** Null if unchanged since the last Ready. */
   readonly softState: SoftState | null;
-  /** To be stored, together with `entries`, before `messages` leave. Null if unchanged. */
+  /** The hard state to persist, together with `entries`, before `messages` are sent. Null if unchanged. */
   readonly hardState: HardState | null;
   readonly readStates: readonly ReadState[];
-  /** To be stored, replacing all stored entries from the first one's index on. The array is the caller's. */
+  /**
+   * The entries to persist. They replace all stored entries from the first entry's index on. The caller owns the array.
+   */
   readonly entries: readonly Entry[];
-  /** To be stored and applied before `entries`. Null if there is none. */
+  /** The snapshot to persist and apply before `entries`, or null. */
   readonly snapshot: Snapshot | null;
-  /** To be applied. In synchronous mode they may be among `entries` too: durable on a quorum, but not yet on this node. */
+  /**
+   * The entries to apply. In synchronous mode they may also be in `entries`: durable on a quorum, but not yet on this
+   * node.
+   */
   readonly committedEntries: readonly Entry[];
   readonly messages: readonly Message[];
   /** Whether the write must be durable before messages are sent; one that changes only the commit index need not be. */
@@ -128,7 +138,7 @@ export interface ProgressStatus {
 
 export interface Status extends BasicStatus {
   readonly config: ConfState;
-  /** Ascending by id; empty unless this node leads. */
+  /** Each member's progress, sorted by ID. Empty unless this node is the leader. */
   readonly progress: readonly ProgressStatus[];
 }
 
@@ -158,7 +168,7 @@ export class RawNode {
     return this.#raft.term;
   }
 
-  /** 0 if unknown. */
+  /** The leader's ID, or 0 if unknown. */
   get lead(): NodeId {
     return this.#raft.lead;
   }
@@ -167,7 +177,7 @@ export class RawNode {
     return this.#raft.role;
   }
 
-  /** Rises when this node enters a term, and when it grants a vote or a pre-vote. */
+  /** Incremented when this node enters a term or grants a vote or pre-vote. */
   get electionsSeen(): number {
     return this.#raft.electionsSeen;
   }
@@ -193,17 +203,17 @@ export class RawNode {
     return this.#raft.raftLog.unstableSnapshotIndex();
   }
 
-  /** 0 unless this node leads and a transfer is under way. */
+  /** The target of the leadership transfer in progress, or 0. */
   get leadTransferee(): NodeId {
     return this.#raft.leadTransferee;
   }
 
-  /** Lets one unit of time pass; the settings give timeouts in ticks. */
+  /** Advances the logical clock by one tick. All timeouts are configured in ticks. */
   tick(): void {
     this.#raft.tick();
   }
 
-  /** Stands for election now, as when a timeout expires. */
+  /** Starts an election immediately, as if the election timeout had expired. */
   campaign(): void {
     this.#raft.campaign();
   }
@@ -225,8 +235,8 @@ export class RawNode {
   }
 
   /**
-   * Proposes a configuration change, in the form it is given. A leader that cannot take one now appends an empty entry
-   * in its place. Throws ProposalDropped.
+   * Proposes a configuration change in the given format (V1 or V2). A leader that cannot accept a change yet appends an
+   * empty entry instead. Throws ProposalDropped.
    */
   proposeConfChange(change: ConfChange | ConfChangeV2): void {
     this.#proposeEntries([
@@ -252,8 +262,8 @@ export class RawNode {
   }
 
   /**
-   * Whether a message shows that the leader of this or a later term lacks entries that are committed here. {@link step} assumes that it
-   * has them, so ask first. Changes nothing.
+   * True if the message shows that a leader of this or a later term lacks entries that are committed on this node. Call
+   * it before {@link step}, which assumes that the leader has them. Has no side effects.
    */
   showsDivergence(message: Message, isSameData: SameData): boolean {
     const { raftLog, term } = this.#raft;
@@ -268,8 +278,8 @@ export class RawNode {
   }
 
   /**
-   * Asks for an index from which a read is linearizable. The answer is a ReadState with the same context, in some later
-   * Ready, or none if leadership changes or a message is lost: ask again then, with a context never used before.
+   * Requests a read index for a linearizable read. A later Ready contains a ReadState with the same context, unless
+   * leadership changes or a message is lost. In that case, retry with a context that was never used before.
    */
   readIndex(context: Uint8Array): void {
     const message = new Message(MessageType.ReadIndex, NO_NODE, NO_NODE);
@@ -277,12 +287,15 @@ export class RawNode {
     this.#raft.step(message);
   }
 
-  /** Asks the leader, be it this node or another, to hand leadership to `to`. It gives up after an election timeout. */
+  /**
+   * Asks the leader, which may be this node, to transfer leadership to `to`. The leader aborts the transfer after an
+   * election timeout.
+   */
   transferLeadership(to: NodeId): void {
     this.#raft.step(new Message(MessageType.TransferLeader, NO_NODE, to));
   }
 
-  /** Has a leader send its heartbeats at once, without time passing. Does nothing elsewhere. */
+  /** Makes a leader send heartbeats immediately, without a tick. Does nothing on other nodes. */
   sendHeartbeats(): void {
     this.#raft.step(new Message(MessageType.Beat, NO_NODE, NO_NODE));
   }
@@ -300,19 +313,25 @@ export class RawNode {
   }
 
   /**
-   * From here on this node votes for `id` even if its own log is longer. Call it only when this node's committed removal has left `id`
-   * as the only voter. Each committed entry is in that voter's log then, and without the vote it may never learn of the commit.
+   * Makes this node vote for `id` even if its own log is longer. Call it only when this node's committed removal has
+   * left `id` as the only voter. That voter then has every committed entry, and without this vote it may never learn
+   * that the removal is committed.
    */
   trustLogOf(id: NodeId): void {
     this.#raft.trusted = id;
   }
 
-  /** Makes a follower forget who leads, so that it may grant pre-votes and votes at once. A leader ignores it. */
+  /**
+   * Makes a follower forget its leader, so that it can grant pre-votes and votes immediately. A leader ignores the
+   * call.
+   */
   forgetLeader(): void {
     this.#raft.step(new Message(MessageType.ForgetLeader, NO_NODE, NO_NODE));
   }
 
-  /** Puts a committed configuration change in force. Throws InvalidConfChange, and changes nothing, if it is not legal. */
+  /**
+   * Applies a committed configuration change. Throws InvalidConfChange, with no state change, if the change is illegal.
+   */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     return this.#raft.applyConfChange(change);
   }
@@ -331,7 +350,7 @@ export class RawNode {
     );
   }
 
-  /** Everything there is to do now. The caller must do all of it: none of it is handed out again. */
+  /** Returns all pending work. The caller must process all of it, because it is never returned again. */
   ready(): Ready {
     assert(this.#outstanding === null, "a Ready is advanced before the next one is taken");
     const raft = this.#raft;
@@ -363,7 +382,7 @@ export class RawNode {
     const ready = new Ready({
       softState,
       hardState,
-      // An empty array stays with the node, which goes on filling it, so the Ready gets a shared empty one instead.
+      // The node keeps and reuses an empty array, so the Ready gets a shared empty array instead.
       readStates: raft.readStates.length === 0 ? NO_READ_STATES : raft.readStates,
       entries,
       snapshot,
@@ -478,9 +497,9 @@ export class RawNode {
   }
 
   /**
-   * The message that tells this node its log is durable up to its present end. It is sent while any entry is not known to
-   * be durable, even if this write holds none: the response to an earlier write is ignored if the term has changed since,
-   * and then the response to this later write stands in for it.
+   * Creates the response that marks this node's log as durable up to its current end. It is sent whenever any entry is
+   * unstable, even if this write contains no entries: the response to an earlier write is ignored after a term change,
+   * and this response then replaces it.
    */
   #appendResponse(snapshot: Ready["snapshot"]): Message | null {
     const raft = this.#raft;

@@ -1,12 +1,11 @@
 /**
- * Linearizable reads without writing to the log: a leader notes its commit index when a read arrives, proves with one round
- * of heartbeats that it still led afterwards, and then answers with that index.
+ * ReadIndex: linearizable reads without a log write. The leader records its commit index when a read arrives, confirms
+ * its leadership with one round of heartbeats, and then returns that index.
  *
- * Reads are numbered as they come, from 1, anew in each term. A heartbeat carries the number of the newest read (u64,
- * little endian), its answer brings it back, and the (joint) quorum index over those answers says how many reads, in
- * order, are confirmed. So an answer can only confirm reads that arrived before its heartbeat left: a late answer to an
- * earlier heartbeat carries a smaller number. If it could confirm a later read, a leader that was paused and replaced
- * meanwhile would answer with an old index.
+ * Reads are numbered from 1 in each term. A heartbeat carries the newest read's number (u64, little-endian), the
+ * response echoes it, and the (joint) quorum index over the responses is the number of confirmed reads. So a response
+ * only confirms reads that arrived before its heartbeat was sent. If a delayed response could confirm a later read, a
+ * leader that was paused and replaced would return a stale index.
  *
  *   confirmed            confirmed + pending.length
  *   ────┼─────────────────────┼──▶ reads
@@ -17,7 +16,10 @@ import type { Message } from "./message.ts";
 import { type AckedIndexes, jointCommittedIndex } from "./tracker.ts";
 import type { ConfState, Index, NodeId } from "./types.ts";
 
-/** "safe": a quorum confirms each read. "lease": the leader answers at once, which is right only while clocks run alike. */
+/**
+ * "safe": a quorum confirms each read. "lease": the leader responds immediately, which is only correct while clock
+ * drift is bounded.
+ */
 export type ReadOnlyOption = "safe" | "lease";
 
 interface PendingRead {
@@ -31,7 +33,7 @@ export class ReadOnlyQueue implements AckedIndexes {
   #pending: PendingRead[] = [];
   readonly #acked: Map<NodeId, number> = new Map();
 
-  /** Queues a read; the leader itself confirms it at once. */
+  /** Queues a read and records the leader's own acknowledgement of it. */
   add(index: Index, request: Message, self: NodeId): void {
     this.#pending.push({ index, request });
     this.#acked.set(self, this.#newest());
@@ -47,8 +49,8 @@ export class ReadOnlyQueue implements AckedIndexes {
   }
 
   /**
-   * Takes the context of a member's heartbeat response. Returns the reads that it confirms, oldest first. Ignores a context
-   * that this node cannot have sent.
+   * Processes the context of a heartbeat response and returns the reads that it confirms, oldest first. Ignores a
+   * context that this node cannot have sent.
    */
   acknowledge(from: NodeId, context: Uint8Array, config: ConfState): readonly PendingRead[] {
     if (context.length !== 8) return NOTHING_CONFIRMED;
@@ -69,7 +71,7 @@ export class ReadOnlyQueue implements AckedIndexes {
     return this.#acked.get(id);
   }
 
-  /** Forgets all reads: those of an earlier term are never answered, and the callers ask again. */
+  /** Drops all pending reads. Reads from an earlier term get no response, and their callers retry. */
   reset(): void {
     this.#confirmed = 0;
     this.#pending = [];

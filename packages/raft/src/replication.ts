@@ -1,7 +1,7 @@
 /**
- * Brings the logs of the other members up to date while this node leads: sends them entries, or a snapshot if the entries
- * they need are compacted, and learns from their answers how far each has come. What the leader knows of a member is its
- * {@link Progress}. Raft decides when to send, and commits what a quorum has stored.
+ * The leader's side of log replication. Sends each member entries, or a snapshot if the needed entries are compacted,
+ * and updates the member's {@link Progress} from its responses. The Raft class decides when to send, and advances the
+ * commit index.
  */
 import { assert, type Log } from "@quorate/platform";
 import { isEmptySnapshot } from "./codec.ts";
@@ -13,7 +13,7 @@ import type { Tracker } from "./tracker.ts";
 import { type Entry, type Index, NO_NODE, type NodeId } from "./types.ts";
 
 interface ReplicationOptions {
-  /** This node. */
+  /** This node's ID. */
   readonly id: NodeId;
   readonly raftLog: RaftLog;
   readonly tracker: Tracker;
@@ -41,7 +41,7 @@ export class Replication {
     this.#send = options.send;
   }
 
-  /** Sends each member its next entries, or at least the commit index, unless it must wait. */
+  /** Sends each member its next entries, or at least the commit index, unless replication to that member is paused. */
   sendToAll(): void {
     const members = this.#tracker.members;
     for (let i = 0; i < members.length; i++) {
@@ -108,7 +108,7 @@ export class Replication {
     return true;
   }
 
-  /** Sends all members a heartbeat, which carries `context` for their answers to bring back. */
+  /** Sends a heartbeat to all members. Their responses echo `context`. */
   sendHeartbeats(context: Uint8Array): void {
     const members = this.#tracker.members;
     for (let i = 0; i < members.length; i++) {
@@ -127,9 +127,10 @@ export class Replication {
 
   /** Handles a member's acknowledgement of all entries up to `index`. False if the leader knew of it already. */
   acknowledged(from: Progress, index: Index): boolean {
-    // An answer without an index is to a message of an earlier term. Going on from there would take a snapshot that nobody needs.
+    // A response without an index is for a message of an earlier term. Treating it as an acknowledgement would trigger
+    // a needless snapshot.
     if (index === 0) return false;
-    // While probing, a repeated acknowledgement counts as news: it shows that the logs agree up to match.
+    // While probing, a duplicate acknowledgement still counts: it shows that the logs agree up to `match`.
     const isUpdated = from.maybeUpdate(index) || (from.match === index && from.state === ProgressState.Probe);
     if (!isUpdated) return false;
     if (from.state === ProgressState.Probe) {
@@ -150,7 +151,7 @@ export class Replication {
     return true;
   }
 
-  /** Handles a member's refusal of a MsgApp: moves back to where the logs may agree, and sends from there. */
+  /** Handles a rejected MsgApp: moves `next` back to where the logs may agree, and resends from there. */
   rejected(from: Progress, m: Message): void {
     if (this.#log.isEnabled("debug")) {
       this.#log.debug(
@@ -169,19 +170,19 @@ export class Replication {
     this.sendNext(from, true);
   }
 
-  /** Handles a member's answer to a heartbeat: sends what it may have missed. */
+  /** Handles a member's heartbeat response by sending any entries that the member may have missed. */
   heartbeatAcknowledged(from: Progress): void {
     from.recentActive = true;
     from.appendPaused = false;
-    // Sent even to a follower whose window is full: every message in it may be lost, and the answer to an empty MsgApp
-    // shows whether it is. A member that is being probed needs one even when it is caught up, to return to replicating.
+    // Send even if the in-flight window is full: all its messages may be lost, and the response to an empty MsgApp
+    // reveals that. A member in the probe state needs a MsgApp even when caught up, to return to the replicate state.
     if (from.match < this.#raftLog.lastIndex() || from.state === ProgressState.Probe) this.sendNext(from, true);
   }
 
   /** Handles the report that a snapshot was delivered to the member, or was not. */
   snapshotReported(from: Progress, hasFailed: boolean): void {
     if (from.state !== ProgressState.Snapshot) return;
-    // After a failed snapshot, probing starts behind match, not behind the snapshot.
+    // After a failed snapshot, probing starts after `match`, not after the snapshot's index.
     if (hasFailed) from.pendingSnapshot = 0 as Index;
     from.becomeProbe();
     if (this.#log.isEnabled("debug")) {
@@ -197,7 +198,7 @@ export class Replication {
 
   /** Handles the report that a message could not be sent to the member. */
   unreachable(from: Progress): void {
-    // The messages in flight are probably lost, so probe where the member's log ends instead of sending on.
+    // The in-flight messages are probably lost, so switch to probing for the end of the member's log.
     if (from.state === ProgressState.Replicate) from.becomeProbe();
     if (this.#log.isEnabled("debug")) {
       this.#log.debug(`${hex(this.#id)} failed to send message to ${hex(from.id)} because it is unreachable [${from}]`);

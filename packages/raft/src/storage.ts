@@ -1,7 +1,7 @@
 /**
- * The interface through which a node reads its own durable log, and an implementation in memory. The node never writes
- * through it: it hands out entries, hard states and snapshots (see raw-node.ts), and its owner adds them here once they are
- * on disk, so everything that is read here is durable.
+ * The interface through which a node reads its durable Raft log, and an in-memory implementation. The node never writes
+ * to it: the caller adds the entries, hard states and snapshots of each Ready (see raw-node.ts) once they are on disk,
+ * so everything read here is durable.
  *
  *       compacted        readable
  *   ─────────────────┼──────────────────┼──▶ index
@@ -14,7 +14,7 @@ import type { Snapshot } from "./message.ts";
 import { type ConfState, EMPTY_CONF_STATE, type Entry, type HardState, type Index, type Term } from "./types.ts";
 
 export interface LogStorage {
-  /** Read once, when a node starts. */
+  /** Returns the persisted state. Called once, when a node starts. */
   initialState(): { readonly hardState: HardState; readonly confState: ConfState };
   /**
    * The entries in [lo, hi), in order: as many as fit `maxSizeBytes` (by `entrySizeBytes`), but at least one. Undefined
@@ -26,8 +26,8 @@ export interface LogStorage {
   firstIndex(): Index;
   lastIndex(): Index;
   /**
-   * The newest snapshot, for a follower that needs entries which are compacted; undefined: none now, ask again later.
-   * It must reach at least to firstIndex - 1, or the log could not continue it.
+   * Returns the newest snapshot, for a follower that needs compacted entries, or undefined if it is temporarily
+   * unavailable. The snapshot must cover at least firstIndex - 1, so that the log can continue from it.
    */
   snapshot(): Snapshot | undefined;
 }
@@ -51,11 +51,11 @@ export function countWithin(entries: readonly Entry[], start: number, end: numbe
   return at - start;
 }
 
-/** A log held in memory. The member keeps the tail of its log in one, next to the segments on disk. */
+/** An in-memory Raft log. The member keeps the tail of its log in one, in addition to the WAL on disk. */
 export class MemoryLogStorage implements LogStorage {
   #hardState: HardState = EMPTY_HARD_STATE;
   #snapshot: Snapshot = EMPTY_SNAPSHOT;
-  /** Id of the entry just before `#entries[0]`. */
+  /** The index and term of the entry just before `#entries[0]`. */
   #compactedIndex: Index = 0 as Index;
   #compactedTerm: Term = 0 as Term;
   #entries: Entry[] = [];
@@ -117,7 +117,7 @@ export class MemoryLogStorage implements LogStorage {
     }
   }
 
-  /** The least index after which at most `sizeBytes` of entry data follow. */
+  /** Returns the lowest index that is followed by at most `sizeBytes` of entry data. */
   indexBefore(sizeBytes: number): Index {
     let at = this.#entries.length;
     for (let size = 0; at > 0; at--) {

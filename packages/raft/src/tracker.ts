@@ -1,7 +1,6 @@
 /**
- * The group as one node sees it: the configuration in force, what the leader knows of each member, and the votes of
- * the election under way. Members are kept in ascending order of id, so that a node always sends to them in the same
- * order.
+ * Tracks the group from one node's perspective: the active configuration, the leader's progress for each member, and
+ * the votes of the current election. Members are sorted by ID, so that a node always sends to them in the same order.
  *
  * Invariants: a progress exists for every configured id and for no other; learners are disjoint from both halves of
  * the voters; an outgoing half, learnersNext and autoLeave exist only in a joint configuration.
@@ -56,11 +55,11 @@ export function majorityCommittedIndex(voters: readonly NodeId[], acked: AckedIn
     }
     sorted[at] = value;
   }
-  // This voter and all after it, floor(count / 2) + 1 voters, have acknowledged at least the value at this place.
+  // This voter and all after it, floor(count / 2) + 1 voters, have acknowledged at least this index.
   return sorted[count - (Math.floor(count / 2) + 1)]! as Index;
 }
 
-/** The outcome of a vote that both halves must win. Ids that did not answer are absent from `votes`. */
+/** Returns the outcome of a vote that both halves must win. Voters that have not responded are absent from `votes`. */
 export function jointVoteResult(
   incoming: readonly NodeId[],
   outgoing: readonly NodeId[],
@@ -104,7 +103,7 @@ export class Tracker implements AckedIndexes {
     return this.#config;
   }
 
-  /** Everyone the configuration names, learners included, ascending by id. */
+  /** All members of the configuration, including learners, sorted by ID. */
   get members(): readonly Progress[] {
     return this.#members;
   }
@@ -117,7 +116,7 @@ export class Tracker implements AckedIndexes {
     return new Inflights(this.maxInflightMessages, this.maxInflightBytes);
   }
 
-  /** Puts a configuration in force. Both arguments come from the changer, which made them agree. */
+  /** Activates a configuration. Both arguments come from the Changer, which keeps them consistent. */
   install(config: ConfState, progress: ReadonlyMap<NodeId, Progress>): void {
     this.#config = config;
     this.#byId = progress;
@@ -128,7 +127,7 @@ export class Tracker implements AckedIndexes {
     return this.#config.votersOutgoing.length > 0;
   }
 
-  /** True if `id` alone decides everything. */
+  /** True if `id` is the only voter, and so forms a quorum alone. */
   isOnlyVoter(id: NodeId): boolean {
     return this.#config.voters.length === 1 && !this.isJoint() && this.#config.voters[0] === id;
   }
@@ -153,7 +152,7 @@ export class Tracker implements AckedIndexes {
     return jointCommittedIndex(this.#config.voters, this.#config.votersOutgoing, this);
   }
 
-  /** Whether a quorum of voters was heard from since the last check. */
+  /** True if a quorum of voters has been active since the last check. */
   isQuorumActive(): boolean {
     const active = new Map<NodeId, boolean>();
     for (const member of this.#members) {
@@ -167,7 +166,7 @@ export class Tracker implements AckedIndexes {
     this.#votes.clear();
   }
 
-  /** Records a node's answer; only its first one counts. */
+  /** Records a node's vote. Only its first vote counts. */
   recordVote(id: NodeId, granted: boolean): void {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
   }

@@ -1,15 +1,13 @@
 /**
- * Terms, indexes, node ids, entries and configurations: the types that consensus, the log on disk and the member share.
+ * Terms, indexes, node IDs, entries and configurations: the types shared by Raft, the WAL and the member.
  *
- * Terms and indexes are numbers below 2^53: at a million entries a second that lasts 285 years, and a number costs a
- * sixth of a bigint. Decoders refuse larger values. Node ids are opaque 64-bit values chosen by hashing, so they stay
- * bigint; raft only compares and sorts them.
+ * Terms and indexes are numbers below 2^53. That lasts 285 years at a million entries per second, and a number costs a
+ * sixth of a bigint. Decoders reject larger values. Node IDs are opaque 64-bit hashes, so they are bigints; Raft only
+ * compares and sorts them.
  *
- * Configuration changes as they stand in the log, in both of raftpb's forms. The node converts each to the second form: a
- * version 1 change is a version 2 change of one step. Whether a change is legal is decided in conf-changer.ts.
- *
- * A version 2 change enters a joint configuration when it has several steps or asks to, and an empty one with
- * transition Auto leaves it.
+ * The log holds configuration changes in both raftpb formats. The node converts each to V2: a V1 change is a V2 change
+ * with one step. conf-changer.ts decides whether a change is legal. A V2 change enters a joint configuration if it has
+ * several steps or requests it; an empty change with transition Auto leaves the joint configuration.
  */
 
 declare const brand: unique symbol;
@@ -57,8 +55,8 @@ export interface EntryId {
 }
 
 /**
- * What must survive a crash besides entries. Without term and vote a node could vote twice in a term. The commit index only
- * saves the node from learning it again.
+ * The state besides entries that must survive a crash. Without term and vote, a node could vote twice in a term. The
+ * commit index is only an optimization.
  */
 export interface HardState {
   readonly term: Term;
@@ -75,7 +73,7 @@ export interface ConfState {
   readonly autoLeave: boolean;
 }
 
-/** The configuration of a node that is in none. */
+/** The empty configuration of a node that has not joined a group. */
 export const EMPTY_CONF_STATE: ConfState = {
   voters: [],
   learners: [],

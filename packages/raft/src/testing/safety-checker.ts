@@ -1,7 +1,7 @@
 /**
- * Checks raft's promises over the whole life of a simulated group: election safety, log matching, leader completeness,
- * state machine safety, one vote per term, and linearizable reads. The group reports what its nodes do; a report that
- * contradicts an earlier one throws.
+ * Checks Raft's safety properties over the whole run of a simulated group: election safety, log matching, leader
+ * completeness, state machine safety, one vote per term, and linearizable reads. The group reports what its nodes do,
+ * and a report that contradicts an earlier one throws.
  */
 import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
@@ -22,7 +22,7 @@ export class SafetyChecker {
   readonly #committed: Map<number, Term> = new Map();
   readonly #states: Map<number, number> = new Map();
   readonly #reads: Map<string, number> = new Map();
-  /** By the number that a proposal begins with. */
+  /** The term in which each proposal was made, keyed by the number at the start of its data. */
   readonly #proposed: Map<number, Term> = new Map();
   #highestCommitted = 0;
   readonly counts = { elections: 0, committed: 0, reads: 0, stranded: 0 };
@@ -49,7 +49,7 @@ export class SafetyChecker {
     }
   }
 
-  /** Reports a granted vote that left its node. A node grants at most one per term, across crashes. */
+  /** Records a granted vote that a node has sent. A node grants at most one vote per term, even across crashes. */
   voted(voter: NodeId, term: Term, candidate: NodeId): void {
     const key = `${voter} ${term}`;
     const known = this.#votes.get(key);
@@ -77,8 +77,8 @@ export class SafetyChecker {
   }
 
   /**
-   * A proposal enters the log in the term it was made in or never. So a member that has applied an entry of a later
-   * term, and not its own proposal, may make the proposal again, and it never takes effect twice.
+   * Checks that a proposal is committed in the term in which it was made, or never. This lets a member that has applied
+   * an entry of a later term retry its unapplied proposal without the risk of applying it twice.
    */
   #checkTerm({ type, term, index, data }: Entry): void {
     if (type !== EntryType.Normal || data.length === 0) return;
@@ -107,12 +107,12 @@ export class SafetyChecker {
     this.#states.set(index, hash);
   }
 
-  /** Reports that a read was asked for, and remembers the highest index committed by then, which its answer must cover. */
+  /** Records a read request with the highest index committed so far, which the read index must cover. */
   readRequested(context: Uint8Array): void {
     this.#reads.set(Buffer.from(context).toString("hex"), this.#highestCommitted);
   }
 
-  /** Linearizable reads: an answer covers everything that was committed anywhere before the question. */
+  /** Checks linearizability: the read index must cover everything that any node committed before the request. */
   readCompleted(context: Uint8Array, index: Index): void {
     const needed = this.#reads.get(Buffer.from(context).toString("hex"));
     if (needed === undefined) throw new Violation("reads", "a response to a read that was never requested");

@@ -1,7 +1,7 @@
 /**
- * A group of nodes under one random schedule: messages are delayed, reordered, duplicated, dropped and cut off; nodes
- * crash and lose what was not synced; members come, go, are promoted and demoted; leaders hand over. One seed decides
- * everything. The history throws as soon as a promise is broken; `settle` shows that the group recovers.
+ * A Raft group under a seeded random schedule. Messages are delayed, reordered, duplicated and dropped; the network is
+ * partitioned; nodes crash and lose unsynced writes; members are added, removed, promoted and demoted; leadership is
+ * transferred. The safety checker throws on the first violation, and `settle` checks that the group recovers.
  */
 import { NO_BYTES } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -45,7 +45,7 @@ export class SimulatedGroup {
   readonly #random: SeededRandom;
   readonly #nodes: Map<NodeId, SimulatedNode> = new Map();
   #network: Uint8Array[] = [];
-  /** Nodes on the far side of a partition: they hear each other only, and the others do not hear them. */
+  /** The nodes on the far side of a network partition. They can exchange messages only with each other. */
   #farSide: ReadonlySet<NodeId> = new Set();
   #proposals = 0;
   readonly #weights: Readonly<Record<Event, number>>;
@@ -83,7 +83,7 @@ export class SimulatedGroup {
     }
   }
 
-  /** Heals everything and lets time pass until all members agree; throws if they do not within a generous time. */
+  /** Heals all faults and ticks until all members converge. Throws if they do not within a generous limit. */
   settle(): void {
     this.#farSide = new Set();
     for (const node of this.#nodes.values()) node.crash();
@@ -92,7 +92,7 @@ export class SimulatedGroup {
       const leader = this.#leader();
       if (leader !== undefined && this.#isSettled(leader)) return;
       const members = leader === undefined ? [...this.#nodes.values()] : this.#membersOf(leader);
-      // A leader that has applied its own removal is shut down by its owner.
+      // A leader that has applied its own removal gets no ticks, because a real member would have shut down.
       for (const node of members) if (node.raw.role !== Role.Leader || node === leader) node.raw.tick();
       if (leader !== undefined && round % 20 === 10) this.#nudge(leader);
     }
@@ -104,9 +104,10 @@ export class SimulatedGroup {
   }
 
   /**
-   * Whether the group is stuck although all its nodes run. That is possible because a configuration takes effect when it is
-   * applied: a node has applied its own removal, the remaining voters have not, and they need its vote but cannot get it,
-   * because its log is longer. It happens when a group goes from two voters to one and the remaining one misses the commit.
+   * True if the group is deadlocked although all its nodes run. This is possible because a configuration takes effect
+   * when it is applied: a node has applied its own removal but the remaining voters have not, so they need its vote,
+   * which it denies because its log is longer. It happens when a group shrinks from two voters to one and the remaining
+   * voter misses the commit.
    */
   #isStranded(): boolean {
     const last = (node: SimulatedNode): { index: Index; term: Term } => {
@@ -124,7 +125,10 @@ export class SimulatedGroup {
     return nodes.some((node) => !isVoter(node) && candidates.every((other) => isLonger(last(node), last(other))));
   }
 
-  /** Does what keeps a real group going: new writes, fresh snapshots, and reports of what became of sent snapshots. */
+  /**
+   * Drives progress as a real member would: proposes a write, takes a snapshot, and reports the status of sent
+   * snapshots.
+   */
   #nudge(leader: SimulatedNode): void {
     const { config, progress } = leader.raw.status();
     leader.checkpoint();
@@ -140,7 +144,7 @@ export class SimulatedGroup {
     });
   }
 
-  /** All members have applied the leader's whole log, and no change of configuration is under way. */
+  /** True if all members have applied the leader's whole log and no configuration change is in progress. */
   #isSettled(leader: SimulatedNode): boolean {
     if (leader.raw.committed !== leader.raw.lastIndex) return false;
     const { config, uncommittedSizeBytes } = leader.raw.status();
@@ -152,7 +156,7 @@ export class SimulatedGroup {
     return leader.raw.status().progress.map(({ id }) => this.#nodes.get(id)!);
   }
 
-  /** A random leader: in a partition it may be one that does not know of its successor. */
+  /** Returns a random leader. During a partition it may be a stale leader. */
   #someLeader(): SimulatedNode | undefined {
     const leaders = [...this.#nodes.values()].filter((node) => node.raw.role === Role.Leader);
     return leaders.length === 0 ? undefined : this.#random.pick(leaders);
@@ -312,7 +316,7 @@ export class SimulatedGroup {
     this.#farSide = farSide;
   }
 
-  /** Most seeds make something happen far more often than it ordinarily would. */
+  /** Chooses this seed's event weights. Most seeds make some event far more frequent than usual. */
   #chooseWeights(): Readonly<Record<Event, number>> {
     const weights = { ...ORDINARY_WEIGHTS };
     if (this.#random.oneIn(2)) weights.confChange = this.#random.pick([10, 60]);
@@ -325,7 +329,7 @@ export class SimulatedGroup {
     return weights;
   }
 
-  /** Runs `act`, which a node may refuse. */
+  /** Runs `act` and ignores the errors with which a node may legitimately reject it. */
   #attempt(act: () => void): void {
     try {
       act();

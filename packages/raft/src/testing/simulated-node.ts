@@ -1,7 +1,7 @@
 /**
- * A member for randomised tests: a RawNode, a disk that loses what was not synced, and a state machine that is a hash over
- * everything applied. It follows the rules of raw-node.ts, and does everything as late as they allow: writes and entries to
- * apply wait in queues until the schedule comes to them.
+ * A member for randomized tests: a RawNode, a disk that loses unsynced writes, and a state machine that hashes all
+ * applied entries. It follows the contract in raw-node.ts and defers work as long as that allows: writes and applies
+ * are queued until the schedule picks them.
  */
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import type { SeededRandom } from "@quorate/platform/simulated";
@@ -124,7 +124,7 @@ export class SimulatedNode {
     if (choices.length > 0) this.#random.pick(choices)();
   }
 
-  /** Stores the state machine, and now and then cuts the log behind it. */
+  /** Persists the state machine, and sometimes compacts the log up to it. */
   checkpoint(): void {
     this.#checkpoint = this.#applied;
     const { index, hash, confState } = this.#applied;
@@ -183,7 +183,7 @@ export class SimulatedNode {
     try {
       this.raw.step(message);
     } catch (error) {
-      // The node has applied its own removal meanwhile, and refuses its own responses.
+      // The node has applied its own removal in the meantime, and so rejects its own responses.
       if (!(error instanceof UnknownPeer)) throw error;
     }
   }
