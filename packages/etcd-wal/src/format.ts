@@ -1,5 +1,10 @@
 /**
- * The format of etcd's log, which is the same from etcd 3.0 to 3.7.
+ * The format of etcd's WAL, which is the same from etcd 3.0 to 3.7.
+ *
+ * The WAL is a directory of segments named `<sequence>-<index>.wal`: the sequence number and the first possible entry
+ * index, as 16 hex digits each. Sequence numbers have no gaps. Other files are ignored, such as `0.tmp` (the
+ * preallocated next segment) and `*.broken` (copies of segments that etcd repaired). Segments are preallocated to 64
+ * MB, so either a zero length word or the end of the file terminates a segment's records.
  *
  * A log is a directory of segments named after their place and the first entry that may be in them,
  * `<sequence>-<index>.wal`, both as 16 hex digits; sequences have no gaps. Other files are not part of the log, such as
@@ -32,8 +37,8 @@ export const SECTOR_BYTES = 512;
 export const DEFAULT_SEGMENT_BYTES = 64_000_000;
 
 /**
- * The largest segment that is read; each is read into memory whole. etcd's exceed their usual size by one batch of
- * entries at most, and the limit of requests keeps those to megabytes.
+ * The largest segment that is read, since each is loaded into memory whole. etcd's segments exceed their nominal size
+ * by at most one batch of entries, which the request size limit keeps to megabytes.
  */
 export const SEGMENT_BYTES_MAX: number = 1024 * 1024 * 1024;
 
@@ -59,7 +64,7 @@ export function segmentName(sequence: number, firstIndex: number): string {
   return `${hex16(sequence)}-${hex16(firstIndex)}.wal`;
 }
 
-/** The name of the snapshot file taken at this place in the log. etcd's `.snap.db` files have other names. */
+/** Returns the name of the snapshot file for this term and index. etcd's `.snap.db` files are named differently. */
 export function snapFileName({ term, index }: { readonly term: number; readonly index: number }): string {
   return `${hex16(term)}-${hex16(index)}.snap`;
 }
@@ -73,9 +78,8 @@ function hex16(value: number): string {
 }
 
 /**
- * The errors of reading etcd's log, which changes nothing on disk.
- *
- * A file breaks a rule of the format in a way that a crash does not explain.
+ * Thrown when a file of etcd's WAL violates the format in a way that a crash cannot explain. Nothing was changed on
+ * disk.
  */
 export class EtcdLogDamagedError extends Error {
   readonly kind = "EtcdLogDamaged";
@@ -93,7 +97,7 @@ export class EtcdLogDamagedError extends Error {
   }
 }
 
-/** The directory holds no segment of etcd's. */
+/** The directory contains no etcd WAL segment. */
 export class EtcdLogMissingError extends Error {
   readonly kind = "EtcdLogMissing";
 

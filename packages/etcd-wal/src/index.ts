@@ -1,7 +1,7 @@
 /**
- * Reads and writes the files in which etcd keeps its log: segments (member/wal/*.wal) and snapshot files
- * (member/snap/*.snap). The tools that turn an etcd member into one of Quorate and back use it; a running member does
- * not. Start at `format.ts`, where the format is drawn.
+ * Reads and writes etcd's WAL segments (member/wal/*.wal) and snapshot files (member/snap/*.snap). Only the tools that
+ * convert data directories between etcd and Quorate use this package; a running member does not. Start at `format.ts`,
+ * which documents the format.
  */
 export { EtcdLogDamagedError, EtcdLogMissingError, snapFileName } from "./format.ts";
 export { type EtcdLog, readEtcdLog, type TornTail } from "./read-log.ts";

@@ -1,14 +1,12 @@
 /**
- * Reads the whole log of a stopped etcd member, and changes nothing on disk.
+ * Reads the whole WAL of a stopped etcd member, without modifying it.
  *
- * A crash may leave the last record incomplete: sectors that did not reach the disk are zeroes. Such a record was never
- * acknowledged, and the log ends before it. Any other bad record is damage, and the log is refused, because entries
- * that were acknowledged may follow it:
+ * A crash may leave the last record torn: sectors that did not reach the disk read as zeroes. Such a record was never
+ * acknowledged, so the WAL ends before it. A bad record counts as torn only if it is in the last segment, has a zeroed
+ * sector or is truncated by the end of the file, and is followed by no valid record. Any other bad record is corruption
+ * and the WAL is rejected, because acknowledged entries may follow it.
  *
- *   in the last segment, a sector of it zeroes or cut off by the file's end, no valid record behind it   the log ends there
- *   anything else                                                                                        refused
- *
- * etcd itself ends the log at any bad record that touches zeroes, even if valid records follow.
+ * etcd itself ends the WAL at any bad record that touches zeroes, even if valid records follow.
  */
 import { crc32c } from "@quorate/crc32c";
 import type { Disk } from "@quorate/platform";
@@ -34,7 +32,7 @@ import {
   type SnapshotMark,
 } from "./records.ts";
 
-/** The contents of a log, from the newest committed snapshot mark on. The caller owns all of it. */
+/** The contents of a WAL, from the newest committed snapshot marker on. The caller owns all of it. */
 export interface EtcdLog extends BuiltLog {
   /** The record that a crash left incomplete at the end, or null. */
   readonly torn: TornTail | null;
@@ -47,8 +45,8 @@ export interface TornTail {
 }
 
 /**
- * Reads a log. Memory holds one segment, and the entries from the newest mark on.
- * @throws EtcdLogMissingError, EtcdLogDamagedError, any error of the disk.
+ * Reads a WAL. Memory use is one segment plus the entries after the newest snapshot marker.
+ * @throws EtcdLogMissingError, EtcdLogDamagedError, or any disk error.
  */
 export function readEtcdLog(options: { readonly disk: Disk; readonly directory: string }): EtcdLog {
   const { disk, directory } = options;
@@ -109,7 +107,7 @@ class Segment {
     this.#isLast = isLast;
   }
 
-  /** Visits the records; returns the chain at the end. */
+  /** Passes the segment's records to the builder, and returns the running checksum at the segment's end. */
   visit(chain: number, isFirst: boolean, builder: LogBuilder): number {
     while (this.#next(chain)) {
       const { type, crc, dataStart, dataEnd } = this.#record;
@@ -159,7 +157,7 @@ class Segment {
     if (at === bytes.length) return false;
     if (bytes.length - at < WORD_BYTES) return this.#tear("the file ends inside a record", bytes.length, chain);
     if (isZero(bytes, at, at + WORD_BYTES)) {
-      // For etcd the log ends here, whatever follows.
+      // etcd would treat this as the end of the WAL, whatever follows.
       if (this.#isFollowed(chain)) this.#fail("zeroes where a record begins, and records behind them");
       return false;
     }
@@ -193,8 +191,8 @@ class Segment {
   }
 
   /**
-   * Whether the bad record at `endOffset` is damage that no crash explains: only its length is wrong, or behind it
-   * comes a record that continues its checksum, or two records of which the second continues the first.
+   * True if the bad record at `endOffset` is corruption rather than a torn write: only its length is wrong, or it is
+   * followed by a record that continues its checksum, or by two records with chained checksums.
    */
   #isFollowed(chain: number): boolean {
     const bytes = this.#bytes;
@@ -226,11 +224,11 @@ class RecordView {
   crc = 0;
   dataStart = 0;
   dataEnd = 0;
-  /** Where the record ends, padding included. For a bad record this may lie behind the end of the file. */
+  /** The record's end offset, including padding. For a bad record it may be beyond the end of the file. */
   end = 0;
   readonly #reader = new Reader();
 
-  /** Reads the record at `at`. Returns null, or what is wrong with it. */
+  /** Reads the record at `at`. Returns null on success, otherwise a description of the problem. */
   read(bytes: Buffer, at: number): string | null {
     this.end = at;
     if (bytes.length - at < WORD_BYTES) return "the file ends inside a record";
@@ -252,8 +250,8 @@ class RecordView {
   }
 
   /**
-   * Reads the record at `at` by the length of its data instead of the one in its word. False if there is no such
-   * record.
+   * Reads the record at `at` using the length of its data field instead of the frame's length word. Returns false if no
+   * record can be parsed.
    */
   readWithoutLength(bytes: Buffer, at: number): boolean {
     try {
@@ -309,22 +307,21 @@ interface BuiltLog {
 }
 
 /**
- * Rebuilds a log from its records in the order in which etcd wrote them, and refuses records that etcd could not have
- * written. `finish` returns the log as a starting etcd would see it.
+ * Rebuilds the Raft log from WAL records in write order, and rejects records that etcd could not have written. `finish`
+ * returns the log as etcd would see it at startup.
  *
- *   entries   follow one another; an entry whose index was there before replaces that one and all behind it
- *   marks     count once their index is committed. The log begins at the newest of these, as it does for etcd.
- *             A mark ahead of the log comes from a leader's snapshot and takes the place of the whole log
- *
- * The last hard state counts. Its commit may lie behind what the database has applied, because etcd does not make a commit
- * alone durable; it can never lie beyond the last entry.
+ * - Entries are consecutive. An entry with an existing index replaces that entry and all later ones.
+ * - A snapshot marker takes effect once its index is committed, and the log starts at the newest such marker, as in
+ *   etcd. A marker beyond the log's end is from a leader's snapshot and replaces the whole log.
+ * - The last hard state wins. Its commit index may lag behind the database's applied index, because etcd does not fsync
+ *   a commit-only change, but it can never exceed the last index.
  */
 export class LogBuilder {
   #metadata: Uint8Array | null = null;
   #hardState: HardState = EMPTY_HARD_STATE;
-  /** The mark before the first entry; null until a record gives it. */
+  /** The snapshot marker that precedes the first entry; null until one is read. */
   #start: SnapshotMark | null = null;
-  /** Marks after the start that do not count yet, in the order of their records. */
+  /** Later snapshot markers that are not yet committed, in record order. */
   #marks: SnapshotMark[] = [];
   #entries: Entry[] = [];
 
@@ -370,7 +367,7 @@ export class LogBuilder {
     }
     if (this.#start !== null && mark.index <= this.#start.index) return;
     const known = this.#termAt(mark.index);
-    // The leader's snapshot contradicts our entry, so the entries behind it cannot be committed.
+    // The leader's snapshot conflicts with the local entry, so the entries after it cannot be committed.
     if (known !== null && known !== mark.term) this.#cut(mark.index + 1);
     this.#marks.push(mark);
     this.#settle();
@@ -421,7 +418,7 @@ export class LogBuilder {
     this.#entries.length = Math.min(this.#entries.length, Math.max(0, fromIndex - first));
   }
 
-  /** Lets the log begin at the newest committed mark. */
+  /** Moves the start of the log to the newest committed snapshot marker. */
   #settle(): void {
     const mark = this.#marks.findLast(({ index }) => index <= this.#hardState.commit);
     if (mark !== undefined) this.#begin(mark);
@@ -431,7 +428,7 @@ export class LogBuilder {
     this.#marks = this.#marks.filter(({ index }) => index > mark.index);
     const entries = this.#entries;
     const first = entries[0]?.index ?? 0;
-    // Entries between this mark and the first one are gone with a released segment, so a later mark must follow.
+    // The entries between this marker and the first entry were in a released segment, so a later marker must follow.
     if (first > mark.index + 1) return;
     this.#start = mark;
     if (entries.length > 0) entries.splice(0, mark.index + 1 - first);

@@ -1,12 +1,12 @@
 /**
- * Encodes and decodes the data of records: the ids of member and cluster, entries, hard states, and marks that say where a
- * snapshot was taken.
+ * Encodes and decodes the payloads of etcd's WAL records: member and cluster IDs, entries, hard states and snapshot
+ * markers.
  *
  *   identity  {1 node id, 2 cluster id}        mark  {1 index, 2 term, 3 conf state}
  *   entry, hard state, conf state: raftpb, packages/raft's codecs
  *
- * No checksum covers a record's type, so damage could turn a record into one of another type. Therefore a message with
- * a field that its type does not have is refused. Protobuf would allow it, but etcd writes none.
+ * No checksum covers a record's type, so corruption could change it. A message with a field that its type lacks is
+ * therefore rejected. Protobuf would allow unknown fields, but etcd writes none.
  */
 import { InexactInteger, MalformedMessage, Reader, Writer } from "@quorate/protobuf";
 import {
@@ -29,13 +29,13 @@ export interface LogIdentity {
 }
 
 /**
- * Says that a snapshot was taken at this place in the log, and entries up to it may be gone. Index 0 is the log's
- * beginning.
+ * A snapshot marker: a snapshot was taken at this index, and entries up to it may have been released. Index 0 marks the
+ * start of the log.
  */
 export interface SnapshotMark {
   readonly index: Index;
   readonly term: Term;
-  /** The configuration in force there; null if etcd 3.4 or older wrote the mark. */
+  /** The Raft configuration at this index; null if etcd 3.4 or older wrote the marker. */
   readonly confState: ConfState | null;
 }
 

@@ -12,7 +12,10 @@ import { InexactInteger, MalformedMessage, Reader, Writer } from "@quorate/proto
 import { decodeSnapshot, encodeSnapshot, MalformedMessage as MalformedRaft, type Snapshot } from "@quorate/raft";
 import { EtcdLogDamagedError, join, snapFileName } from "./format.ts";
 
-/** The largest file that is read. Names and addresses of members take far less, but a damaged file may claim more. */
+/**
+ * The size limit for reading a snapshot file. Member names and addresses need far less, but a corrupt file may be
+ * larger.
+ */
 const SNAP_FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Creates the file and syncs it, but not its directory. There must be no such file yet. */

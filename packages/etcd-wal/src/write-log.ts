@@ -1,6 +1,6 @@
 /**
- * Writes a whole log as etcd would have: the first mark, the mark of the snapshot it begins with, entries, and the hard
- * state at the end. The log is durable on return, except for the directory's own name in its parent.
+ * Writes a complete WAL as etcd would: the initial snapshot marker, the marker of the starting snapshot, the entries,
+ * and finally the hard state. The WAL is durable on return, except for the directory's entry in its parent.
  */
 
 import { crc32c } from "@quorate/crc32c";
@@ -23,11 +23,11 @@ export interface WriteLogOptions {
   /** An existing, empty directory. */
   readonly directory: string;
   readonly identity: LogIdentity;
-  /** The mark after which the entries begin; one with index 0 for a log from its beginning. */
+  /** The snapshot marker that precedes the entries. Index 0 means that the log is complete from its beginning. */
   readonly start: SnapshotMark;
   /** The entries after the start, in order and without gaps. */
   readonly entries: readonly Entry[];
-  /** Its commit lies between the start and the last entry. */
+  /** The hard state. Its commit index must be between `start` and the last entry. */
   readonly hardState: HardState;
   /** The size at which a segment ends. Default 64 MB, as in etcd. */
   readonly segmentBytes?: number;
@@ -70,10 +70,7 @@ const BUFFER_BYTES = 1024 * 1024;
 /** The most bytes that a record takes besides its data: word, three tags, type, crc, length, padding. */
 const RECORD_BYTES = 32;
 
-/**
- * Writes the records of one segment, many of them in each write. The chain of checksums goes on from one segment to the
- * next.
- */
+/** Writes the records of one segment, with buffering. The running checksum (the chain) continues across segments. */
 export class SegmentOutput {
   readonly #file: DiskFile;
   #buffer: Buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
@@ -81,7 +78,10 @@ export class SegmentOutput {
   #position = 0;
   #chain: number;
 
-  /** Creates the file and writes its first record. `chain` is that at the end of the segment before, 0 for the first. */
+  /**
+   * Creates the file and writes its first record. `chain` is the running checksum at the end of the previous segment,
+   * or 0.
+   */
   constructor(disk: Disk, path: string, chain: number) {
     this.#file = disk.open(path, "create");
     this.#chain = chain;
@@ -102,7 +102,7 @@ export class SegmentOutput {
     this.putInPlace(type, data.length, (into, at) => into.set(data, at));
   }
 
-  /** Adds a record. `write` writes its data, exactly `sizeBytes`, at the place it is given. */
+  /** Adds a record. `write` must write exactly `sizeBytes` of data at the given offset. */
   putInPlace(type: number, sizeBytes: number, write: (into: Buffer, at: number) => void): void {
     // Called before `#buffer` is read, which it may replace.
     const at = this.#begin(sizeBytes);
@@ -117,7 +117,7 @@ export class SegmentOutput {
     this.#file.close();
   }
 
-  /** Makes room for a record and returns where its data goes. */
+  /** Reserves buffer space for a record and returns the offset for its data. */
   #begin(sizeBytes: number): number {
     if (this.#buffered + sizeBytes + RECORD_BYTES > this.#buffer.length) {
       this.#flush();
@@ -125,7 +125,7 @@ export class SegmentOutput {
         this.#buffer = Buffer.allocUnsafeSlow(sizeBytes + RECORD_BYTES);
       }
     }
-    // The data begins behind room for the longest head. `#end` moves it up to its actual head.
+    // Leave space for the largest possible record header. `#end` moves the data back to follow the actual header.
     return this.#buffered + RECORD_BYTES - WORD_BYTES;
   }
 

@@ -1,19 +1,19 @@
 /**
- * How long does a save take, and how much of that does the event loop pay?
+ * Measures the latency of a WAL save, and the CPU time that it costs the event loop.
  *
  *   node packages/wal/bench/save.ts [directory]
  *
- * Saves of 1, 40 and 100 entries of 300 bytes, one after the other, into prepared segments on the disk of `directory`
- * (default: the working directory; never a tmpfs), by both ways of writing durably, interleaved A B A B. Printed per way:
- * p50 and p99 from `save` to `done`, and the processor time of the main thread per save, of which "inside save" is the
- * part before `save` returns.
+ * Runs sequential saves of 1, 40 and 100 entries of 300 bytes into preallocated segments in `directory` (default: the
+ * working directory; never use a tmpfs). The two durable write methods are interleaved A B A B. For each method it
+ * prints p50 and p99 from `save` to `done`, and the main thread's CPU time per save, of which "inside save" is the part
+ * before `save` returns.
  */
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import os from "node:os";
 import { silentLog } from "@quorate/platform";
 import { Entry, EntryType, type HardState, index, term } from "@quorate/raft";
-// The real disk lives in the server, which no room may know; a benchmark may.
+// The real disk implementation is in the server package, which library packages must not import. Benchmarks are exempt.
 import { type DurableWriteMethod, NodeDisk } from "../../server/src/system/disk.ts";
 import { MachineRandom } from "../../server/src/system/random.ts";
 import { Wal } from "../src/index.ts";

@@ -3,9 +3,9 @@
  *
  *   begin → head? → entries? → mark? → hardState? → finish → write ── next? ─▶ write …
  *
- * The buffer belongs to the writer, and the disk borrows it between `finish` and the end of the write. No second batch
- * begins before that, so one buffer is enough. Nothing is allocated per entry. A batch with one large entry is written
- * in pieces ({@link ChunkedBatch}).
+ * The writer owns the buffer, and the disk borrows it from `finish` until the write completes. The next batch starts
+ * only after that, so one buffer is enough. Nothing is allocated per entry. A batch with one large entry is written in
+ * chunks ({@link ChunkedBatch}).
  */
 import { crc32 } from "node:zlib";
 import type { Entry, HardState } from "@quorate/raft";
@@ -24,7 +24,7 @@ import {
 } from "./format.ts";
 import type { Head, SnapshotMark } from "./records.ts";
 
-/** The parts of the batch in their order. `data` is borrowed until the last piece is durable. */
+/** The parts of a chunked batch, in order. `data` is borrowed until the last chunk is durable. */
 interface ChunkedBatchParts {
   /** The batch's first bytes. The header in them is complete except for the checksum at `checksumAt`. */
   readonly before: Buffer;
@@ -42,25 +42,24 @@ interface BatchLocation {
 }
 
 /**
- * Encodes a batch in pieces, because its one large entry is too long to be encoded and written at once. On disk it is a
- * batch like any other, with a record that says it was written in pieces.
+ * Encodes a batch in chunks, because its single entry is too large to encode and write in one step. On disk it is an
+ * ordinary batch, plus a record that flags it as chunked.
  *
- *   batch    ┌ first ┬─ piece ─┬─ piece ─┬─ … ─┐        written:  piece, piece, …, first
+ *   batch    ┌ first ┬─ chunk ─┬─ chunk ─┬─ … ─┐        write order:  chunk, chunk, …, first
  *            └───────┴─────────┴─────────┴─────┘
  *
- * Each piece is encoded when the one before it is durable. So the event loop is never held up for long, whatever the
- * size, and only one piece is in memory. The first sectors are written last, because they hold the checksum, and
- * because without them the log's next opening takes the rest for a batch that a crash left incomplete. Once they are
- * written the entry may have been acknowledged, so if anything else of the batch is missing then, that is damage, and
- * the batch is not cut off.
+ * Each chunk is encoded after the previous one is durable, so the event loop is never blocked for long and only one
+ * chunk is in memory. The first sectors are written last, because they hold the checksum, and because recovery treats
+ * the batch as a torn write while they are missing. Once they are written the entry may have been acknowledged, so any
+ * other missing sector is corruption and the batch is not discarded.
  */
 class ChunkedBatch {
   readonly sectorCount: number;
-  /** The piece to write: `buffer[0, endByte)`, at `sector` of the segment. `next` writes to the buffer again. */
+  /** The chunk to write: `buffer[0, endByte)`, at `sector` of the segment. `next` overwrites the buffer. */
   buffer: Buffer;
   endByte = 0;
   sector = 0;
-  /** The batch's checksum; known with the last piece. */
+  /** The batch's checksum. Final once the last chunk is encoded. */
   chain: number;
   readonly #parts: ChunkedBatchParts;
   readonly #location: BatchLocation;
@@ -72,7 +71,7 @@ class ChunkedBatch {
   /** Sectors of the batch encoded so far. */
   #encoded = 0;
 
-  /** `chunkBytes`: a multiple of the page size. The first piece is ready on return. */
+  /** `chunkBytes` must be a multiple of the page size. The first chunk is ready on return. */
   constructor(parts: ChunkedBatchParts, location: BatchLocation, chunkBytes: number) {
     this.#parts = parts;
     this.#location = location;
@@ -88,7 +87,7 @@ class ChunkedBatch {
     this.next();
   }
 
-  /** Called when the current piece is durable: prepares the next one. False if there is none. */
+  /** Prepares the next chunk; call it when the current one is durable. Returns false if there is none. */
   next(): boolean {
     if (this.sector === this.#location.startSector && this.buffer === this.#first) return false;
     if (this.#encoded < this.sectorCount) {
@@ -116,7 +115,7 @@ class ChunkedBatch {
     this.endByte = this.#paddedEnd(sectors);
   }
 
-  /** Fills the last page that the piece touches with zeroes, and returns where it ends in the buffer. */
+  /** Pads the chunk with zeroes to a page boundary, and returns the padded end offset in the buffer. */
   #paddedEnd(sectors: number): number {
     const end = sectors * SECTOR_BYTES;
     const overhang = (this.sector * SECTOR_BYTES + end) % PAGE_BYTES;
@@ -154,11 +153,11 @@ export class BatchWriter {
 
   #at = 0;
   #headerAt = 0;
-  /** The data of a large entry. Its place in the batch is `#largeAt`, but it is not copied into the buffer. */
+  /** The data of a large entry. It belongs at offset `#largeAt` of the batch, but is not copied into the buffer. */
   #large: Uint8Array | null = null;
   #largeAt = 0;
   #chunked: ChunkedBatch | null = null;
-  /** The reused buffer, while `buffer` is that of a long batch. */
+  /** The reusable buffer, kept here while `buffer` points to a chunked batch's buffer. */
   #reusedBuffer: Buffer = this.buffer;
 
   /** Begins a batch whose records take at most `logicalBytes`, headers included. */
@@ -222,9 +221,9 @@ export class BatchWriter {
     this.#at = at;
   }
 
-  /** Adds the only entry of a batch that is written in pieces. Its data is borrowed until the last piece is durable. */
+  /** Adds the single entry of a chunked batch. Its data is borrowed until the last chunk is durable. */
   largeEntry({ index, term, type, data }: Entry): void {
-    // A record with no entries marks a batch that is written in pieces.
+    // An entries record with count 0 flags the batch as chunked.
     this.#u32(RecordKind.Entries);
     this.#u32(0);
     this.#u64(index);
@@ -238,7 +237,10 @@ export class BatchWriter {
     this.#largeAt = this.#at;
   }
 
-  /** `commit` replaces the state's own: if a save takes several batches, none may commit entries of a later one. */
+  /**
+   * Adds a hard state with `commit` as its commit index. If a save spans several batches, no batch may commit entries
+   * of a later batch.
+   */
   hardState(state: HardState, commit: number): void {
     this.#u32(RecordKind.HardState);
     this.#u64(state.term);
@@ -255,7 +257,7 @@ export class BatchWriter {
     this.#bytes(mark.confState);
   }
 
-  /** Completes the batch: adds checksum and stamps, and zeroes up to the end of the last page it touches. */
+  /** Completes the batch: adds the checksum and sector stamps, and pads with zeroes to a page boundary. */
   finish(salt: number, sequence: number, startSector: number, chain: number, chunkBytes: number): void {
     const buffer = this.buffer;
     const length = this.#at;
@@ -283,7 +285,7 @@ export class BatchWriter {
     if (this.endByte > end) buffer.fill(0, end, this.endByte);
   }
 
-  /** Called when the buffer's bytes are durable. True if it now holds the next piece of the batch. */
+  /** Call when the buffer's bytes are durable. Returns true if the buffer now holds the batch's next chunk. */
   next(): boolean {
     if (this.#chunked === null) return false;
     if (this.#chunked.next()) {

@@ -1,6 +1,7 @@
 /**
- * Creates a log: one segment with a head, built under another name and renamed when it is durable. A crash at any point
- * leaves no log or a whole one. The file is renamed and not its directory, because that may be a mount point.
+ * Creates a WAL atomically: the first segment is written under a temporary name and renamed once it is durable, so a
+ * crash leaves either no WAL or a complete one. The file is renamed rather than its directory, which may be a mount
+ * point.
  */
 import { posix } from "node:path";
 import type { Disk, Log, Random } from "@quorate/platform";
@@ -66,7 +67,8 @@ export function createLog(options: CreateLogOptions): OpenedLog {
 
   try {
     if (!disk.exists(directory)) disk.makeDirectory(directory);
-    // Synced even if the directory existed: the process that made it may have been killed before it could.
+    // fsync the parent even if the directory existed: the process that created it may have been killed before its
+    // fsync.
     disk.syncDirectory(posix.dirname(directory));
     if (logExists(disk, directory)) throw new WalExistsError(directory);
     const creating = path + CREATING_SUFFIX;
@@ -107,7 +109,7 @@ export function createLog(options: CreateLogOptions): OpenedLog {
   }
 }
 
-/** Removes what a failed creation wrote, so that it does not go on filling a disk that is too small. */
+/** Removes the file of a failed creation, so that it does not occupy space on a full disk. */
 function removeUnfinished(disk: Disk, path: string): void {
   try {
     if (disk.exists(path)) disk.remove(path);

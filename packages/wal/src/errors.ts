@@ -1,11 +1,11 @@
 /**
- * The errors of the log on disk. Each names the file or directory. Damage names the byte offset as well, because the
- * operator will look at it, or let this member get its data from its peers.
+ * WAL errors. Each names the file or directory. Corruption errors also give the byte offset, so that the operator can
+ * inspect the file or resync the member from its peers.
  */
 import { posix } from "node:path";
 import { isNoSpace, throwIfBroken } from "@quorate/platform";
 
-/** The files are damaged in a way that a crash does not explain. Nothing was changed on disk. */
+/** The WAL is corrupt in a way that a crash cannot explain. Nothing was changed on disk. */
 export class WalCorruptError extends Error {
   readonly kind = "WalCorrupt";
   readonly file: string;
@@ -22,7 +22,7 @@ export class WalCorruptError extends Error {
   }
 }
 
-/** The log was written by another version of the format. */
+/** The WAL has an unsupported format version. */
 export class WalVersionError extends Error {
   readonly kind = "WalVersion";
   readonly file: string;
@@ -44,7 +44,7 @@ export class WalMissingError extends Error {
   }
 }
 
-/** The directory already holds a log: creating one would hide it. */
+/** The directory already contains a WAL, which a new one would hide. */
 export class WalExistsError extends Error {
   readonly kind = "WalExists";
 
@@ -54,7 +54,7 @@ export class WalExistsError extends Error {
   }
 }
 
-/** The log begins after the newest snapshot that the caller still has, so entries between them are gone. */
+/** The WAL starts after the newest usable snapshot, so the entries in between are lost. */
 export class WalSnapshotMissingError extends Error {
   readonly kind = "WalSnapshotMissing";
 
@@ -66,7 +66,7 @@ export class WalSnapshotMissingError extends Error {
   }
 }
 
-/** An argument is larger than the log can take. Nothing was written and the log stays usable. */
+/** An argument exceeds the WAL's size limit. Nothing was written, and the WAL remains usable. */
 export class WalTooLargeError extends Error {
   readonly kind = "WalTooLarge";
   readonly limitBytes: number;
@@ -78,12 +78,12 @@ export class WalTooLargeError extends Error {
   }
 }
 
-/** The disk is full. Everything acknowledged is safe, but the log must be opened again before it saves anything more. */
+/** The disk is full. All acknowledged data is safe, but the WAL must be reopened before the next save. */
 export class WalNoSpaceError extends Error {
   readonly kind = "WalNoSpace";
   readonly file: string;
 
-  /** `neededBytes` is what a new log needs; it is left out when it is not known how much more the log will take. */
+  /** `neededBytes` is the space that a new WAL needs. It is omitted when the required space is unknown. */
   constructor(operation: string, file: string, cause: unknown, neededBytes?: number) {
     const directory = posix.dirname(file);
     const need = neededBytes === undefined ? "" : `, which needs ${Math.ceil(neededBytes / 1024 ** 2)} MiB`;
@@ -94,8 +94,8 @@ export class WalNoSpaceError extends Error {
 }
 
 /**
- * The disk failed. After a failed write or sync the system may call pages clean that never reached the disk, so a second
- * try proves nothing: the log is unusable and the process must end.
+ * A disk operation failed. After a failed write or fsync, the kernel may mark pages clean that never reached the disk,
+ * so a retry proves nothing: the WAL is unusable and the process must exit.
  */
 export class WalIoError extends Error {
   readonly kind = "WalIo";
@@ -108,7 +108,7 @@ export class WalIoError extends Error {
   }
 }
 
-/** Turns an error of the operating system into one of the log's. Throws a broken invariant on. */
+/** Converts an operating system error to a WAL error. Rethrows a BrokenInvariant. */
 export function diskError(
   operation: string,
   file: string,

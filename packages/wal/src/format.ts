@@ -1,24 +1,25 @@
 /**
- * The log's format on disk: file names, sizes and offsets.
+ * The WAL's on-disk format: file names, sizes and offsets.
  *
- * A log is a directory of segments, `0000000000000001.wal`, `0000000000000002.wal`, ... without gaps. A segment is a
- * file whose blocks were written once before use, so that a durable write changes no file system metadata.
+ * A WAL is a directory of consecutively numbered segments: `0000000000000001.wal`, `0000000000000002.wal`, ... A
+ * segment's blocks are written once before use, so that a durable write changes no file system metadata. Every sector
+ * ends with a stamp, a trailer that identifies the batch to which the sector belongs.
  *
  *   segment   ┌────────┬────────┬────────┬────────┬────────┬─── ─ ─ ─┬────────┐
- *   (sectors) │ batch 0         │ batch 2│ batch 3                   │ unwritten: zeroes, or sectors of the
- *             └────────┴────────┴────────┴────────┴────────┴─── ─ ─ ─┴────────┘ segment this file was before
+ *   (sectors) │ batch 0         │ batch 2│ batch 3                   │ unwritten: zeroes, or stale sectors
+ *             └────────┴────────┴────────┴────────┴────────┴─── ─ ─ ─┴────────┘ of a recycled file
  *
  *   sector    ┌──────────────────────────────────────────────────┬─────────────┐
  *   512 bytes │ payload, 500 bytes                               │ stamp, 12   │
  *             └──────────────────────────────────────────────────┴─────────────┘
- *   stamp       u32 sequence number of the segment · u32 sector where the batch starts · u32 check over both, the
- *               sector's own number and the log's identity
+ *   stamp       u32 sequence number of the segment · u32 sector where the batch starts · u32 hash of both, the
+ *               sector's own number and the WAL's identity
  *
- *   batch     the payloads of its sectors, joined:
+ *   batch     the concatenated payloads of its sectors:
  *             [label, 16 bytes, only in the batch at sector 0]
  *             u32 checksum   CRC-32 of all that follows, seeded with the previous batch's checksum (the chain)
  *             u32 byteLength of the batch from `checksum` on
- *             u32 check over byteLength and the batch's place
+ *             u32 hash of byteLength and the batch's location
  *             records; then zeroes up to the end of the sector
  *
  *   record    u32 kind, then
@@ -26,21 +27,21 @@
  *               · u32 metadataLength · u32 hasHardState (u64 term · u64 vote · u64 commit)
  *               · u32 hasMark (u64 index · u64 term · u32 confStateLength) · metadata · confState
  *     entries   u32 count · u64 firstIndex · then count × (u64 term · u32 length · u32 type · data)
- *               If the first record after any head has count 0, the batch was written in pieces, its first page last.
+ *               If the first record after any head has count 0, the batch was written in chunks, its first page last.
  *     hardState u64 term · u64 vote · u64 commit
- *     mark      u32 replacesLog · u64 index · u64 term · u32 length · confState
+ *     mark      (snapshot marker) u32 replacesLog · u64 index · u64 term · u32 length · confState
  *
- * One durable write is one batch, and the next begins only after the previous is durable. So after a crash at most the
- * last batch is incomplete, and the stamps say which of its sectors arrived. That gives the rule of the tail:
+ * Each durable write is one batch, and starts only after the previous one is durable. So a crash leaves at most the
+ * last batch incomplete, and the stamps show which of its sectors reached the disk. Recovery applies these rules:
  *
- *   - every sector of a batch bears its stamp, checksum right           → the batch is valid
- *   - some of its sectors are unwritten, no sector of a later batch     → torn by a crash, never acknowledged: cut off
- *   - anything else (all sectors there but the checksum wrong, a stamp  → corruption: refused, with file and offset
- *     that is neither ours nor an earlier segment's, a later batch, the
- *     first page of a batch in pieces without all of the rest)
+ *   - every sector of a batch has its stamp, and the checksum matches   → the batch is valid
+ *   - some of its sectors are unwritten, and no later batch exists      → torn write, never acknowledged: discarded
+ *   - anything else (all sectors present but a wrong checksum, a stamp  → corruption: rejected, with file and offset
+ *     of neither this nor an earlier segment, a later batch, the
+ *     first page of a chunked batch without all of the rest)
  *
- * A recycled file still holds the sectors of the segment it was before. Their stamps bear a smaller sequence number, which
- * tells them from those of the present segment, and a valid check, which tells them from damage.
+ * A recycled file still holds sectors from its previous use. Their stamps have a smaller sequence number, which
+ * distinguishes them from current sectors, and a valid hash, which distinguishes them from corruption.
  *
  * All integers are little-endian. u64 terms and indexes are below 2^53.
  */
@@ -72,10 +73,10 @@ export const ENTRY_FIXED_BYTES: number = 8 + 4 + 4;
 export const HARD_STATE_BYTES: number = 4 + 24;
 export const MARK_FIXED_BYTES: number = 4 + 4 + 8 + 8 + 4;
 
-/** Offset of the log's identity in sector 0. It is read first, because every check depends on it. */
+/** The offset of the WAL's identity in sector 0. It is read first, because every integrity check depends on it. */
 export const IDENTITY_OFFSET: number = LABEL.length + BATCH_HEADER_BYTES + 8;
 
-/** A log takes a few segments of disk however little it holds, and a start reads all of them. */
+/** Kept small because even an empty WAL occupies a few segments, and startup reads all of them. */
 export const DEFAULT_SEGMENT_BYTES = 16_777_216;
 const MIN_SEGMENT_BYTES = 16_384;
 const SEGMENT_BYTES_MAX = 1_073_741_824;
@@ -84,10 +85,9 @@ const SEGMENT_BYTES_MAX = 1_073_741_824;
 export const ENTRY_BYTES_MAX = 536_870_912;
 
 /**
- * The limits of metadata and configuration, as shares of a segment. With them, a head with the largest metadata and
- * mark and an entry of half a segment always fit into one segment: 1/16 + 1/16 + 1/2, and an eightieth for stamps and
- * headers. A larger entry may need a segment of its own, which is made as long as necessary; a segment's head says how
- * long it is.
+ * Metadata and conf state are each limited to 1/16 of a segment. So a head with the largest metadata and snapshot
+ * marker, plus an entry of half a segment, always fits in one segment: 1/16 + 1/16 + 1/2, and 1/80 for stamps and
+ * headers. A larger entry may get a dedicated segment of the required size; each segment's head records its size.
  */
 export function maxMetadataBytes(segmentBytes: number): number {
   return segmentBytes / 16;
@@ -95,11 +95,13 @@ export function maxMetadataBytes(segmentBytes: number): number {
 export function maxConfStateBytes(segmentBytes: number): number {
   return segmentBytes / 16;
 }
-/** A save of more than this is written as several batches, so that the buffer and the waste at a cut stay bounded. */
+/**
+ * A larger save is split into several batches, which bounds the buffer size and the space wasted at a segment rollover.
+ */
 export function batchGoalBytes(segmentBytes: number): number {
   return segmentBytes / 8;
 }
-/** A single entry larger than {@link batchGoalBytes} is encoded and written in pieces that take this many bytes on disk. */
+/** Returns the on-disk chunk size for an entry larger than {@link batchGoalBytes}. */
 export function chunkBytes(segmentBytes: number): number {
   return Math.max(PAGE_BYTES, segmentBytes / 16 - ((segmentBytes / 16) % PAGE_BYTES));
 }
@@ -109,7 +111,7 @@ export function segmentBytesFor(logicalBytes: number, usualBytes: number): numbe
   return Math.max(usualBytes, Math.ceil((sectorsFor(logicalBytes) * SECTOR_BYTES) / PAGE_BYTES) * PAGE_BYTES);
 }
 
-/** The number of sectors from this one to the end of its page. A batch written in pieces has these written last. */
+/** Returns the number of sectors from `sector` to the end of its page. A chunked batch writes these sectors last. */
 export function sectorsToPageEnd(sector: number): number {
   return PAGE_SECTORS - (sector % PAGE_SECTORS);
 }
@@ -120,7 +122,7 @@ export function sectorsFor(logicalBytes: number): number {
 }
 
 const SEGMENT_NAME = /^[0-9a-f]{16}\.wal$/;
-/** How the names of lock files begin, which the log's owner may put into its directory. */
+/** The name prefix of lock files, which the caller may place in the WAL directory. */
 export const LOCK_PREFIX = "lock";
 export const CREATING_SUFFIX = ".creating";
 export const BROKEN_SUFFIX = ".broken";
@@ -146,12 +148,12 @@ export function checkSegmentBytes(segmentBytes: number): void {
 
 /** Returned by {@link classify} for a sector that this segment never wrote. */
 export const UNWRITTEN = -1;
-/** Returned by {@link classify} for a sector that was written and then damaged. */
+/** Returned by {@link classify} for a corrupt sector. */
 export const CORRUPT = -2;
 
 /**
- * A 32-bit check over four numbers. If one of them differs, so does the result, because each step is a bijection of the
- * number it takes in; if several differ, the result differs with probability 1 - 2^-32.
+ * Returns a 32-bit hash of four numbers. Changing one input always changes the result, because each step is a bijection
+ * of its input. Changing several does so with probability 1 - 2^-32.
  */
 export function mix(salt: number, a: number, b: number, c: number): number {
   let hash = salt | 0;
@@ -167,10 +169,11 @@ export function mix(salt: number, a: number, b: number, c: number): number {
 }
 
 /**
- * Turns `buffer[0, length)`, a batch or a piece of one, into stamped sectors in place. The buffer must have room for
- * `sectorCount` sectors. `startSector` is where the batch begins, `firstSector` where these bytes go.
+ * Converts `buffer[0, length)`, a batch or a chunk of one, into stamped sectors in place. The buffer must have space
+ * for `sectorCount` sectors. `startSector` is the batch's first sector, and `firstSector` is the destination of these
+ * bytes.
  *
- * The stamp stands at the end of the sector, so that a sector of which only the first bytes arrived counts as unwritten.
+ * The stamp is at the end of the sector, so that a partially written sector counts as unwritten.
  */
 export function spread(
   buffer: Buffer,
@@ -198,9 +201,9 @@ export function spread(
 }
 
 /**
- * Reads the stamp of the sector at `buffer[at]`, which is number `sector` of segment `sequence`. Returns the start
- * sector of its batch if this segment wrote it; {@link UNWRITTEN} if nothing was written there, or only by a segment
- * that this file was before; otherwise {@link CORRUPT}.
+ * Classifies the sector at `buffer[at]`, which is number `sector` of segment `sequence`, by its stamp. Returns the
+ * start sector of its batch if this segment wrote it, {@link UNWRITTEN} if it is blank or left over in a recycled file,
+ * and otherwise {@link CORRUPT}.
  */
 export function classify(buffer: Buffer, at: number, salt: number, sequence: number, sector: number): number {
   const stampAt = at + PAYLOAD_BYTES;
@@ -213,7 +216,10 @@ export function classify(buffer: Buffer, at: number, salt: number, sequence: num
   return stampSequence < sequence && stampSequence > 0 ? UNWRITTEN : CORRUPT;
 }
 
-/** The salt with which the stamp of the sector at `buffer[at]` has the right check: {@link mix} backwards. Null if it has no stamp. */
+/**
+ * Recovers the salt from the stamp of the sector at `buffer[at]` by inverting {@link mix}. Returns null if the sector
+ * has no stamp.
+ */
 export function saltOfStamp(buffer: Buffer, at: number, sector: number): number | null {
   const sequence = buffer.readUInt32LE(at + PAYLOAD_BYTES);
   const startSector = buffer.readUInt32LE(at + PAYLOAD_BYTES + 4);
@@ -230,12 +236,15 @@ export function saltOfStamp(buffer: Buffer, at: number, sector: number): number 
   return (undo(hash, 15, 0x9e37_79b1) ^ sequence) >>> 0;
 }
 
-/** The log's identity folded to 32 bits, as {@link mix} takes it. */
+/** Folds the WAL's identity to the 32-bit salt that {@link mix} uses. */
 export function saltOf(identity: bigint): number {
   return Number((identity ^ (identity >> 32n)) & 0xffff_ffffn);
 }
 
-/** The seed for the checksum of a segment's first batch. It differs between segments, so none can pass for another. */
+/**
+ * Returns the checksum seed for a segment's first batch. It differs per segment, so that no segment can be mistaken for
+ * another.
+ */
 export function chainSeed(salt: number, sequence: number): number {
   return mix(salt, sequence, 0, 0);
 }

@@ -1,7 +1,7 @@
 /**
- * The log on disk: it makes entries, hard state and snapshot marks durable and gives them back after a restart. Of raft it
- * knows the shape of these and a few rules, such as that committed entries are never overwritten. Start at `wal.ts`; the
- * format is drawn in `format.ts`.
+ * The write-ahead log (WAL). It persists Raft entries, hard state and snapshot markers, and replays them after a
+ * restart. It knows only these Raft types and a few rules, such as that committed entries are never overwritten. Start
+ * at `wal.ts`; `format.ts` documents the on-disk format.
  */
 export {
   WalCorruptError,

@@ -1,10 +1,10 @@
 /**
- * Reads whatever can be read of a log that may be corrupt, and changes nothing: for `quorate utl verify`, `utl dump` and the salvage
- * of `cluster rescue`. A start uses open.ts, which rejects such a log.
+ * A read-only, best-effort reader for a WAL that may be corrupt. Used by `quorate utl verify`, `utl dump` and the
+ * salvage step of `cluster rescue`. Startup uses open.ts, which rejects a corrupt WAL.
  *
- * A batch counts if its checksum passes, if need be after one bit is corrected. Behind a batch that does not, the stamps tell where the
- * next one begins (format.ts). The checksum of each batch is seeded with that of the one before, so a batch whose predecessor has
- * lost its first sector cannot be verified, and is left out too.
+ * A batch is accepted if its checksum matches, after correcting at most one flipped bit. After a corrupt batch, the
+ * sector stamps show where the next batch starts (format.ts). Each checksum is seeded with the previous one, so a batch
+ * whose predecessor lost its first sector cannot be verified and is skipped too.
  */
 import { crc32 } from "node:zlib";
 import { type Corruption, type Disk, findFlippedBit, flipBit, flippedBitText, readOrZeroes } from "@quorate/platform";
@@ -33,27 +33,33 @@ export interface LogReading {
   readonly corruptions: readonly Corruption[];
   /** Null if no segment's head can be read. */
   readonly metadata: Uint8Array | null;
-  /** All that the segments have, those before the newest mark too. Ascending, but not consecutive where some are lost. */
+  /**
+   * All readable entries, including those before the newest snapshot marker. Ascending, with gaps where entries are
+   * lost.
+   */
   readonly entries: readonly Entry[];
   readonly hardState: HardState | null;
   readonly mark: SnapshotMark | null;
   /** The highest index that the log is known to have had. */
   readonly lastIndex: number;
-  /** Where batches are lost. The last one has `lastIndex` Infinity if the log may have gone on beyond {@link lastIndex}. */
+  /**
+   * The index ranges lost with unreadable batches. The last range ends at Infinity if the WAL may have continued past
+   * {@link lastIndex}.
+   */
   readonly gaps: readonly LogGap[];
 }
 
 export interface LogGap {
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** No more batches than this are lost here. */
+  /** An upper bound on the number of batches lost in this gap. */
   readonly batchCountMax: number;
 }
 
-/** The stamps of so many sectors of each segment are asked for the log's salt. */
+/** The number of sectors per segment whose stamps are sampled to recover the WAL's salt. */
 const SAMPLED_SECTORS = 256;
 
-/** Throws WalVersionError for a log of another release, and the disk's error for what is not a loss of bytes. */
+/** Throws WalVersionError for a WAL of another format version, and rethrows disk errors other than data loss. */
 export function readLog(disk: Disk, directory: string): LogReading {
   const sequences = disk
     .readDirectory(directory)
@@ -92,7 +98,10 @@ function contentsOf(disk: Disk, path: string, bytesMax: number = Number.POSITIVE
   }
 }
 
-/** The identity from which the salt is made lies in a single sector, which may be the corrupt one. Each stamp tells the salt too. */
+/**
+ * Recovers the salt by majority vote over sector stamps, because the single sector that stores the WAL's identity may
+ * be corrupt.
+ */
 function commonSalt(samples: readonly Buffer[]): number {
   const votes = new Map<number, number>();
   for (const bytes of samples) {
@@ -108,13 +117,13 @@ class Segment {
   readonly path: string;
   readonly sequence: number;
   head: Head | null = null;
-  /** The first sector behind the last batch that was read. */
+  /** The first sector after the last batch that was read. */
   end = 0;
   hasLoss = false;
   readonly #bytes: Buffer;
   readonly #salt: number;
   readonly #log: LogCollector;
-  /** For each sector the start of its batch, UNWRITTEN or DAMAGED. */
+  /** For each sector: the start sector of its batch, UNWRITTEN or CORRUPT. */
   readonly #owners: Int32Array;
 
   constructor(path: string, bytes: Buffer, sequence: number, salt: number, log: LogCollector) {
@@ -166,7 +175,10 @@ class Segment {
     return CORRUPT;
   }
 
-  /** Passes the batch's records to the log; null if there is no batch that passes its checksum. */
+  /**
+   * Passes the records of the batch at `start` to the collector. Returns null if no batch with a valid checksum starts
+   * there.
+   */
   #batchAt(start: number, chain: number): { readonly chain: number; readonly sectorCount: number } | null {
     const header = headerAt(start);
     const length = this.#lengthAt(start);
@@ -197,7 +209,10 @@ class Segment {
     return { chain: crc32(covered, chain), sectorCount };
   }
 
-  /** The length of the batch with its label. If one bit of the stored length is flipped, the check behind it tells the right one. */
+  /**
+   * Returns the batch's length, including its label. Corrects a single flipped bit by using the hash stored after the
+   * length.
+   */
   #lengthAt(start: number): number {
     const at = start * SECTOR_BYTES + headerAt(start);
     const stored = this.#bytes.readUInt32LE(at + 4);
@@ -220,7 +235,10 @@ class Segment {
     this.#report(0, "the segment's label is corrupt", "recoverable");
   }
 
-  /** No batch can be read at `start`, and none begins behind it. A crash leaves a batch of which some sectors are unwritten. */
+  /**
+   * Examines the segment's tail, where no batch is readable at or after `start`. A batch with unwritten sectors is a
+   * torn write, not corruption.
+   */
   #readTail(start: number): void {
     const owners = this.#owners;
     let end = start;
@@ -260,7 +278,7 @@ function headerAt(start: number): number {
   return start === 0 ? LABEL.length : 0;
 }
 
-/** Collects the records of the batches that were read. Unlike replay.ts it goes on behind a gap. */
+/** Collects the records of the readable batches. Unlike replay.ts, it continues after a gap. */
 class LogCollector implements RecordVisitor {
   readonly corruptions: Corruption[] = [];
   metadata: Uint8Array | null = null;
@@ -270,7 +288,10 @@ class LogCollector implements RecordVisitor {
   #hardState: HardState | null = null;
   #mark: SnapshotMark | null = null;
   #lastIndex = 0;
-  /** The batches lost since the log's end was last known for sure, and the log's end and commit index before them. */
+  /**
+   * The open gap: the number of batches lost since the last certain end of the log, and the last index and commit index
+   * before the loss.
+   */
   #loss: { batchCountMax: number; readonly lastIndex: number; readonly commit: number } | null = null;
 
   report(path: string, offset: number, detail: string, severity: Corruption["severity"]): void {
@@ -328,7 +349,7 @@ class LogCollector implements RecordVisitor {
     };
   }
 
-  /** The log is known to end at `index` now, in `term`. */
+  /** Records that the log ends at `index` in `term`, and closes any open gap. */
   #continueAfter(index: number, term: number): void {
     const entries = this.#entries;
     const loss = this.#loss;

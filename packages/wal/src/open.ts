@@ -1,10 +1,10 @@
 /**
- * Opens a log: finds its segments and reads them in order. Once everything has proved sound, it cuts off a batch that a
- * crash left incomplete; before that it changes nothing on disk.
+ * Opens a WAL: finds its segments and reads them in order. It modifies nothing on disk until all checks pass, and then
+ * discards a torn batch left by a crash.
  *
- * The last segment is the newest one whose first batch is complete. Newer files are spares, or hold a first batch that
- * a crash left incomplete. Every earlier segment must end exactly where its successor's head says, with the checksum it
- * says, so nothing can be missing in the middle.
+ * The last segment is the newest one whose first batch is complete. Newer files are spares or hold a torn first batch.
+ * Every earlier segment must end at exactly the offset and checksum recorded in the next segment's head, so no data can
+ * be missing in between.
  */
 
 import { type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
@@ -30,14 +30,14 @@ import { type Replay, ReplayBuilder } from "./replay.ts";
 import { ReadWindow, SegmentReader } from "./segment-reader.ts";
 import { SpareSegments } from "./spare-segments.ts";
 
-/** The state that `create` and `open` hand to a `Wal`, from which it goes on writing. It takes ownership of all of it. */
+/** The state that `create` and `open` pass to a `Wal`, which takes ownership of it and continues writing. */
 export interface OpenedLog {
   readonly segmentBytes: number;
   readonly identity: bigint;
   readonly metadata: Uint8Array;
   readonly spares: SpareSegments;
   readonly closed: ClosedSegment[];
-  /** The segment to go on writing to. `position` is its first free sector, `chain` the checksum of its last batch. */
+  /** The active segment. `position` is its first free sector, and `chain` is the checksum of its last batch. */
   readonly file: DiskFile;
   readonly sequence: number;
   readonly sectorCount: number;
@@ -56,11 +56,14 @@ export interface ClosedSegment {
   readonly lastIndex: number;
 }
 
-/** How many copies of incomplete batches are kept for an operator to look at; older ones are removed. */
+/** The number of copies of torn batches kept for an operator to inspect. Older copies are removed. */
 const BROKEN_MAX = 8;
-/** The most bytes kept of one: those of a usual segment. Only a large entry's data is longer, and its end tells no more. */
+/**
+ * The size limit of a torn batch's copy: one default segment. Only a large entry is longer, and the rest of its data
+ * adds no information.
+ */
 const BROKEN_BYTES_MAX = DEFAULT_SEGMENT_BYTES;
-/** A batch may be as long as a segment, so it is copied and cleared in pieces of this size. */
+/** A batch may be as large as a segment, so it is copied and cleared in chunks of this size. */
 const CHUNK_BYTES = 4_194_304;
 
 interface OpenLogOptions {
@@ -75,7 +78,7 @@ interface OpenLogOptions {
 
 /** Where reading a segment ended. */
 interface SegmentEnd {
-  /** The first sector behind the last valid batch. */
+  /** The first sector after the last valid batch. */
   readonly position: number;
   readonly chain: number;
   /** The last valid batch, in sectors from the segment's start. */
@@ -100,7 +103,7 @@ class WalOpener {
   readonly #directory: string;
   readonly #log: Log;
   readonly #window: ReadWindow = new ReadWindow();
-  /** Every file opened, so that a refusal closes them. */
+  /** All opened files, so that they can be closed if opening fails. */
   readonly #files: DiskFile[] = [];
   #torn: TornTail | null = null;
 
@@ -142,7 +145,7 @@ class WalOpener {
     const { position, chain, lastBatch } = end!;
     const tornSectors = reader.tornSectors(position);
     if (tornSectors > 0) this.#noteTorn(reader, position, tornSectors);
-    // First, because a log of somebody else fails the other checks as well, with errors that would mislead.
+    // Check ownership first: another member's WAL would also fail the other checks, but with misleading errors.
     this.#options.accept?.(builder.head!.metadata);
     this.#checkRequiredIndex(builder, reader, position);
     this.#checkSizes(builder);
@@ -173,7 +176,7 @@ class WalOpener {
     };
   }
 
-  /** The segments' sequence numbers in ascending order. Files that are not the log's are ignored with a warning. */
+  /** Returns the segments' sequence numbers in ascending order. Unrelated files are ignored with a warning. */
   #findSegments(): number[] {
     let names: string[];
     try {
@@ -246,7 +249,7 @@ class WalOpener {
     return { position, chain, lastBatch };
   }
 
-  /** Checks what the head says of its own segment and of the one before it. */
+  /** Validates a segment's head against the segment itself and against the previous segment. */
   #checkHead(
     reader: SegmentReader,
     identity: bigint,
@@ -270,14 +273,14 @@ class WalOpener {
   }
 
   #noteTorn(reader: SegmentReader, start: number, sectorCount: number): void {
-    // Only one write is ever under way, so a crash leaves at most one incomplete batch.
+    // Only one write is in flight at a time, so a crash leaves at most one torn batch.
     if (this.#torn !== null) throw reader.corrupt(start, `a batch is incomplete here and in ${this.#torn.reader.path}`);
     this.#torn = { reader, start, sectorCount };
   }
 
   #checkRequiredIndex(builder: ReplayBuilder, reader: SegmentReader, position: number): void {
-    // This check comes first because its error names a file and an offset. A log that lost its end has often lost its
-    // newest mark as well, and then the check for a missing snapshot would throw a less helpful error.
+    // This check comes first because its error names a file and an offset. A truncated WAL has often lost its newest
+    // snapshot marker too, and the missing-snapshot check would throw a less helpful error.
     const mustReach = this.#options.mustReach ?? 0;
     if (builder.lastIndex < mustReach) {
       const reason = `the log ends at index ${builder.lastIndex}, but index ${mustReach} is known to have been in it`;
@@ -301,9 +304,9 @@ class WalOpener {
   }
 
   /**
-   * Makes sure that everything read is on disk. A killed process may have left its last batch, a renamed file or a new
-   * one in the system's memory only, and after a failed sync the system may take that memory for written. So the last
-   * batch, the only one in doubt, is written again, and everything is synced.
+   * Makes everything that was read durable. A killed process may have left its last batch or a created or renamed file
+   * only in the page cache, and after a failed fsync the kernel may consider those pages clean. So the last batch, the
+   * only one in doubt, is rewritten, and everything is fsynced.
    */
   #syncRecoveredState(reader: SegmentReader, lastBatch: number, position: number): void {
     if (this.#torn !== null) this.#discardTornBatch(this.#torn);
@@ -321,7 +324,7 @@ class WalOpener {
     }
   }
 
-  /** Copies the torn batch aside, then zeroes it, so that its sectors are never mistaken for the next batch's. */
+  /** Saves a copy of the torn batch, then zeroes it, so that its sectors are never mistaken for the next batch's. */
   #discardTornBatch(torn: TornTail): void {
     const offset = torn.start * SECTOR_BYTES;
     const sizeBytes = torn.sectorCount * SECTOR_BYTES;
@@ -339,8 +342,8 @@ class WalOpener {
   }
 
   /**
-   * Writes the copy of an incomplete batch. A full disk is no reason not to start: the batch was never acknowledged,
-   * and the copy is only for an operator to look at.
+   * Writes the copy of a torn batch. A full disk does not prevent startup: the batch was never acknowledged, and the
+   * copy is only for inspection.
    */
   #keepBroken(path: string, bytes: Uint8Array): void {
     try {
@@ -390,8 +393,8 @@ class WalOpener {
 }
 
 /**
- * Calls `visit` for each piece of `[from, until)` of a file, with a buffer of its length that `visit` borrows until it
- * returns.
+ * Calls `visit` for each chunk of the file range `[from, until)`, with a buffer of the chunk's length that is borrowed
+ * until `visit` returns.
  */
 function forEachChunk(from: number, until: number, visit: (bytes: Buffer, at: number) => void): void {
   const buffer = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, until - from));
@@ -401,8 +404,9 @@ function forEachChunk(from: number, until: number, visit: (bytes: Buffer, at: nu
 }
 
 /**
- * Zeroes `buffer.length` bytes of a file from `at` on, using the buffer. A batch that a full volume has cut short has holes. They read as
- * zeroes and cannot be filled there, so on a full volume only the other sectors are written.
+ * Zeroes `buffer.length` bytes of a file starting at `at`, using `buffer` as scratch space. A batch interrupted by a
+ * full volume has holes, which read as zeroes but cannot be written. So on a full volume only the nonzero sectors are
+ * overwritten.
  */
 function clear(file: DiskFile, buffer: Buffer, at: number): void {
   const before = Buffer.alloc(buffer.length);
@@ -419,7 +423,7 @@ function clear(file: DiskFile, buffer: Buffer, at: number): void {
   }
 }
 
-/** Whether a file that is not a segment belongs to the log all the same. */
+/** True for files other than segments that are expected in the WAL directory. */
 function isKnown(name: string): boolean {
   return name.endsWith(BROKEN_SUFFIX) || name.endsWith(CREATING_SUFFIX) || name.startsWith(LOCK_PREFIX);
 }

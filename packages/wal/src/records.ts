@@ -1,25 +1,28 @@
 /**
- * Decodes the records of a valid batch while a log is opened, and passes each to a visitor.
+ * Decodes the records of a valid batch during WAL recovery, and passes each to a visitor.
  *
- * The checksum has been verified, yet every length and number is checked before it is used: a checksum shows damage,
- * but not that the writer had a bug.
+ * Every length and number is validated although the checksum has passed: a checksum detects corruption, but not a bug
+ * in the writer.
  */
 import type { EntryType, HardState, Index, Term } from "@quorate/raft";
 import { ENTRY_FIXED_BYTES, RecordKind } from "./format.ts";
 
-/** A snapshot that exists outside the log, and the configuration in force at it. */
+/** A snapshot marker: refers to a snapshot stored outside the WAL, and holds the Raft configuration at its index. */
 export interface SnapshotMark {
   readonly index: Index;
   readonly term: Term;
-  /** Opaque to the log. */
+  /** The encoded Raft configuration. Opaque to the WAL. */
   readonly confState: Uint8Array;
 }
 
-/** The first record of every segment. It holds what is needed to read the log from here once earlier segments are gone. */
+/**
+ * The segment header, which is the first record of every segment. It holds the state needed to replay from here once
+ * earlier segments are released.
+ */
 export interface Head {
   /** Checksum of the last batch of the previous segment; 0 in the first. */
   readonly previousChain: number;
-  /** The log's identity, drawn when it was created. */
+  /** The WAL's identity, chosen randomly at creation. */
   readonly identity: bigint;
   readonly sequence: number;
   readonly sectorCount: number;
@@ -77,7 +80,7 @@ export function visitRecords(bytes: Buffer, start: number, end: number, visitor:
   }
 }
 
-/** Whether a batch says that it was written in pieces. `bytes[start, end)` are its first records, not yet verified. */
+/** True if a batch is flagged as written in chunks. `bytes[start, end)` are its first records, not yet verified. */
 export function isChunkedBatch(bytes: Buffer, start: number, end: number): boolean {
   const reader = new Reader(bytes, start, end);
   try {

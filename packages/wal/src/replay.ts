@@ -1,10 +1,10 @@
 /**
- * Rebuilds the log's state from its records while the log is opened, and refuses a history that no correct writer produces.
- * The member starts from the {@link Replay} that results.
+ * Rebuilds the WAL's state from its records during recovery, and rejects a sequence that no correct writer produces.
+ * The member starts from the resulting {@link Replay}.
  *
- *   entries   consecutive; one may overwrite those from its index on, but nothing committed
- *   hardState term and commit never go back; commit never passes the last entry
- *   mark      never goes back, never passes commit; either lies within the log or replaces it
+ *   entries   are consecutive; an entry may overwrite those from its index on, but never committed ones
+ *   hardState term and commit never decrease; commit never exceeds the last index
+ *   mark      (snapshot marker) never decreases and never exceeds commit; is within the log or replaces it
  */
 
 import { NO_BYTES } from "@quorate/platform";
@@ -12,16 +12,16 @@ import type { EntryType, HardState, Index, Term } from "@quorate/raft";
 import { Entry } from "@quorate/raft";
 import { type Head, MalformedRecord, type RecordVisitor, type SnapshotMark } from "./records.ts";
 
-/** What a log contains. The caller owns all of it. */
+/** The recovered contents of a WAL. The caller owns all of it. */
 export interface Replay {
   readonly metadata: Uint8Array;
-  /** Null if none was ever saved. */
+  /** The last hard state, or null if none was ever saved. */
   readonly hardState: HardState | null;
-  /** The newest mark whose snapshot is usable; null if there is none and the log begins at index 1. */
+  /** The newest snapshot marker whose snapshot is usable. Null if there is none and the log starts at index 1. */
   readonly snapshotMark: SnapshotMark | null;
-  /** Every entry after the mark, consecutive. */
+  /** All entries after the snapshot marker, without gaps. */
   readonly entries: readonly Entry[];
-  /** The last index of the log: of the last entry, or of the mark, or 0. */
+  /** The index of the last entry, or else of the snapshot marker, or 0. */
   readonly lastIndex: Index;
 }
 
@@ -29,7 +29,7 @@ export class ReplayBuilder implements RecordVisitor {
   readonly #isUsable: (mark: SnapshotMark) => boolean;
   #metadata: Uint8Array | null = null;
   #hardState: HardState | null = null;
-  /** The newest mark seen, whether or not its snapshot is usable. */
+  /** The newest snapshot marker seen, whether or not its snapshot is usable. */
   #newestMark: SnapshotMark | null = null;
   #usableMark: SnapshotMark | null = null;
   #entries: Entry[] = [];
@@ -118,8 +118,8 @@ export class ReplayBuilder implements RecordVisitor {
   }
 
   /**
-   * The first index that has neither entry nor usable snapshot before it, or 0 if there is no such hole. A hole means the
-   * snapshot that justified cutting the log cannot be used.
+   * Returns the first index after a gap between the usable snapshot and the entries, or 0 if there is no gap. A gap
+   * means that the snapshot which justified releasing the earlier entries is unusable.
    */
   holeBefore(): number {
     const start = this.#usableMark?.index ?? 0;
@@ -128,7 +128,7 @@ export class ReplayBuilder implements RecordVisitor {
     return first.index > start + 1 ? first.index : 0;
   }
 
-  /** The newest mark, whether or not its snapshot is usable. */
+  /** The newest snapshot marker, whether or not its snapshot is usable. */
   get newestMark(): SnapshotMark | null {
     return this.#newestMark;
   }
@@ -137,7 +137,7 @@ export class ReplayBuilder implements RecordVisitor {
     return this.#lastIndex;
   }
 
-  /** The term of the last entry, or 0 if the log does not tell. */
+  /** The term of the last entry, or 0 if unknown. */
   get lastTerm(): number {
     return this.#termAt(this.#lastIndex);
   }

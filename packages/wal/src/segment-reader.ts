@@ -1,9 +1,9 @@
 /**
- * Reads one segment while a log is opened: its valid batches in order, then the sectors behind them.
+ * Reads one segment during WAL recovery: its valid batches in order, then the remaining sectors.
  *
- * It tells three things apart, by the rule in `format.ts`: a valid batch, a place where no complete batch is (the end of
- * the log, or a batch torn by a crash), and corruption, which is thrown. Lengths are checked before anything is
- * allocated. Bytes beyond the end of the file read as zeroes.
+ * Using the rules in `format.ts`, it distinguishes a valid batch, the absence of a complete batch (end of the WAL, or a
+ * torn write), and corruption, for which it throws. Lengths are validated before any allocation. Bytes beyond the end
+ * of the file read as zeroes.
  */
 import { crc32 } from "node:zlib";
 import type { DiskFile } from "@quorate/platform";
@@ -36,10 +36,7 @@ export interface Batch {
   readonly chain: number;
 }
 
-/**
- * The part of a segment that is in memory. The readers of a log share one window, since only one of them reads at a
- * time.
- */
+/** A read buffer for part of a segment. All segment readers of a WAL share one, since only one reads at a time. */
 export class ReadWindow {
   readonly buffer: Buffer = Buffer.allocUnsafeSlow(WINDOW_BYTES);
   owner: SegmentReader | null = null;
@@ -50,7 +47,7 @@ export class SegmentReader {
   readonly path: string;
   readonly sequence: number;
   readonly sectorCount: number;
-  /** The caller closes it. */
+  /** The segment's file. The caller closes it. */
   readonly file: DiskFile;
   readonly #sizeBytes: number;
   readonly #shared: ReadWindow;
@@ -67,14 +64,14 @@ export class SegmentReader {
     this.#window = window.buffer;
   }
 
-  /** The identity in the label of the log's first segment, unverified: its batch must still be read. */
+  /** Returns the WAL's identity from the first sector. The value is unverified until the first batch has been read. */
   readIdentity(): bigint {
     const at = this.#locate(0);
     this.#checkLabel(at);
     return this.#window.readBigUInt64LE(at + IDENTITY_OFFSET);
   }
 
-  /** Must be called before anything below. */
+  /** Must be called before any batch or sector is read. */
   setSalt(salt: number): void {
     this.#salt = salt;
   }
@@ -118,13 +115,13 @@ export class SegmentReader {
   }
 
   /**
-   * Looks at all sectors from `start`, where no complete batch is, to the end of the segment. Returns how many of them an
-   * incomplete batch spans, or 0 if there is none. Throws WalCorruptError if a later batch was begun, because then the one
-   * missing here had been acknowledged.
+   * Scans from `start`, where no complete batch exists, to the end of the segment. Returns the number of sectors that a
+   * torn batch spans, or 0 if there is none. Throws WalCorruptError if a later batch was started, because then the
+   * missing batch had been acknowledged.
    */
   tornSectors(start: number): number {
-    // Only a spare that is being filled with zeroes may have such a size. Bytes that were cut off or shifted take the stamps with
-    // them, so that saves would look unwritten.
+    // Only a spare that is being zero-filled may have an irregular size. Otherwise the file was truncated or shifted,
+    // which loses the stamps and would make saved batches appear unwritten.
     const isOfOddSize = this.#sizeBytes < PAGE_BYTES || this.#sizeBytes % SECTOR_BYTES !== 0;
     if (isOfOddSize && !isZero(this.#window.subarray(this.#locate(0)))) {
       throw this.corrupt(0, `no segment has ${this.#sizeBytes} bytes`);
@@ -180,7 +177,7 @@ export class SegmentReader {
     throw this.corrupt(0, "segment label is corrupt");
   }
 
-  /** The sector's offset in the window. If it is not there, the window is read anew from this sector on. */
+  /** Returns the sector's offset in the read window, first reloading the window from this sector if necessary. */
   #locate(sector: number): number {
     const shared = this.#shared;
     const ahead = sector - shared.firstSector;
@@ -200,7 +197,10 @@ export class SegmentReader {
   }
 }
 
-/** Most of a segment is unwritten, which native code tells a hundred times sooner than a look at each sector. */
+/**
+ * True if all bytes are zero. Most of a segment is unwritten, and this native comparison is a hundred times faster than
+ * checking each sector.
+ */
 function isZero(bytes: Buffer): boolean {
   // All bytes are equal if each is equal to the next.
   return bytes[0] === 0 && bytes.subarray(1).equals(bytes.subarray(0, -1));

@@ -1,38 +1,36 @@
 /**
- * Prepares the next segment before the current one is full, so that the log goes on in it without delay and its blocks
- * are allocated already. `Wal` calls `advance` after each save, `take` when it needs the segment, and `offer` when it
- * releases one.
+ * Preallocates the next segment before the current one is full, so that rollover causes no delay. `Wal` calls `advance`
+ * after each save, `take` when it needs a segment, and `offer` when it releases one.
  *
- * A spare has its final name from the start, and becomes part of the log when its first batch is written. There are two
- * kinds. A released segment is renamed and is ready at once, since its blocks have been written. Without one, a new
- * file is filled with zeroes, a slice at a time between saves, at twice the pace at which the current segment fills.
- * That needs no timer, and stops when nothing is saved. It also stops while saves are large: they gain little from
- * allocated blocks, and the disk would write each of their bytes twice.
+ * A spare has its final name from the start, and becomes part of the WAL when its first batch is written. A released
+ * segment is recycled by renaming and is ready immediately, since its blocks are allocated. Otherwise a new file is
+ * zero-filled one slice at a time between saves, twice as fast as the current segment fills. This needs no timer and
+ * stops when the WAL is idle. It also pauses during large saves, which gain little from preallocation and would have
+ * each byte written twice.
  *
- *   absent ──advance──▶ filling ──last slice──▶ ready ──take──▶ (in the log)
- *                          └────take: the rest stays a hole, slower to write but as safe──────▶ (in the log)
+ *   absent ──advance──▶ filling ──last slice──▶ ready ──take──▶ (in the WAL)
+ *                          └────take: the rest stays a hole, slower to write but as safe──────▶ (in the WAL)
  *
  * Invariants:
  *
- *   - A spare is taken only when its name is durable, or a crash could lose the file with what was acknowledged in it.
- *   - Released segments go oldest first, each durably before the next, so that a crash never leaves a gap in the log.
- *   - One step is under way at a time, a slice or a sync of the directory. Such a sync may have to wait for whatever else
- *     is being written to the file system, so the event loop does not wait for it.
+ *   - A spare is used only once its directory entry is durable, or a crash could lose the file with its acknowledged data.
+ *   - Segments are released oldest first, each durably before the next, so that a crash never leaves a gap in the WAL.
+ *   - One step (a slice write or a directory fsync) is in flight at a time. A directory fsync may wait for unrelated
+ *     writes to the file system, so it runs in the background.
  *
- * On a volume that is nearly full the log's owner says how many spares to keep ({@link SpareSegments.keep}).
- *
- * If the disk is full, filling waits until the log has grown a little more. Any other error makes the log unusable.
+ * On a nearly full volume, the caller limits the number of spares ({@link SpareSegments.keep}). If the disk is full,
+ * filling is retried after the WAL has grown a little more. Any other error makes the WAL unusable.
  */
 import { assert, type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
 import { diskError, WalIoError, WalNoSpaceError } from "./errors.ts";
 import { PAGE_BYTES, segmentName } from "./format.ts";
 
 const SLICE_BYTES = 262_144;
-/** Nothing is filled after a save of this size. */
+/** Zero-filling is skipped after a save of at least this size. */
 const LARGE_SAVE_BYTES = SLICE_BYTES;
 /**
- * How many spares are kept; segments released beyond that are removed. Under load a log grows and shrinks by a few segments
- * between two commits of the database.
+ * The maximum number of spares; further released segments are deleted. Under load, the WAL grows and shrinks by a few
+ * segments between two database commits.
  */
 const SPARES_MAX = 4;
 /** After a full disk, filling is tried again when another 1/16 of a segment has been written. */
@@ -41,14 +39,17 @@ const RETRY_SHARE = 16;
 export interface SpareLimit {
   /** More spares than this are removed. */
   readonly count: number;
-  /** True: a spare is filled at once, so that the log can go on if another program fills the volume. False: none is filled. */
+  /**
+   * If true, a spare is filled immediately, so that the WAL can continue if another program fills the volume. If false,
+   * no spare is filled.
+   */
   readonly prepares: boolean;
 }
 
 interface SpareSegment {
   readonly sequence: number;
   readonly file: DiskFile;
-  /** The blocks up to here have been written. */
+  /** The number of bytes whose blocks are allocated. */
   filledBytes: number;
 }
 
@@ -73,7 +74,7 @@ export class SpareSegments {
   readonly #log: Log;
   readonly #zeroes: Buffer;
   readonly #spares: SpareSegment[] = [];
-  /** Released segments that still have their names, oldest first. */
+  /** Released segments that are not yet recycled or deleted, oldest first. */
   readonly #released: ReleasedSegment[] = [];
   #nextSequence: number;
   #usedBytes = 0;
@@ -82,7 +83,7 @@ export class SpareSegments {
   #isSaveLarge = false;
   /** As given to {@link keep}. */
   #limit: SpareLimit | null = null;
-  /** The step under way. Its spare cannot be taken meanwhile; it has none if a file was removed. */
+  /** The step in flight. Its spare cannot be taken until it completes; `spare` is null if the step deleted a file. */
   #step: { readonly spare: SpareSegment | null } | null = null;
   #isClosed = false;
   #failure: Error | null = null;
@@ -124,20 +125,20 @@ export class SpareSegments {
     return this.#spares.length < (this.#limit?.count ?? SPARES_MAX);
   }
 
-  /** Bytes that the spares can take without the volume giving any. */
+  /** The bytes preallocated in spares, which can be written without free space on the volume. */
   get filledBytes(): number {
     return this.#spares.reduce((total, spare) => total + spare.filledBytes, 0);
   }
 
-  /** Null is the default again. Throws the disk's error. */
+  /** Sets the limit on spares; null restores the default. Throws disk errors. */
   keep(limit: SpareLimit | null): void {
     this.#limit = limit;
     this.#beginStep();
   }
 
   /**
-   * Prepares the next segment a little further, if it should be, given that `usedBytes` of the current one are written
-   * and that the last save had `saveBytes`. Throws the disk's error, also that of an earlier step.
+   * Continues preallocating the next segment if that is due. `usedBytes` is the written part of the current segment,
+   * and `saveBytes` the size of the last save. Throws disk errors, including that of an earlier step.
    */
   advance(usedBytes: number, saveBytes: number): void {
     this.#usedBytes = usedBytes;
@@ -146,9 +147,9 @@ export class SpareSegments {
   }
 
   /**
-   * The next segment, durable in its directory; the caller owns it from then on. Its size is `sizeBytes`, which for one
-   * large entry is more than usual. Null while a step is being done for it; then `again` is called when that has ended.
-   * Throws the disk's error.
+   * Returns the next segment, with a durable directory entry and a size of `sizeBytes`, which is larger than usual for
+   * a large entry. The caller takes ownership. Returns null while a step on that segment is in flight, and calls
+   * `again` when the step completes. Throws disk errors.
    */
   take(sizeBytes: number, again: () => void): SpareSegment | null {
     if (this.#failure !== null) throw this.#failure;
@@ -179,7 +180,7 @@ export class SpareSegments {
     this.#beginStep();
   }
 
-  /** Lets the released segments go at once, and closes the files as soon as no step is under way. */
+  /** Recycles or deletes the released segments synchronously, and closes the files as soon as no step is in flight. */
   close(): void {
     this.#isClosed = true;
     this.#waiting = null;
@@ -189,7 +190,7 @@ export class SpareSegments {
         this.#recycle(segment);
       }
     } catch (error) {
-      // Those that are left stay in the log, which is whole with them.
+      // The remaining segments stay in the WAL, which is still valid with them.
       this.#log.warn("failed to release a WAL segment", { directory: this.#directory, error });
     }
     if (this.#step === null) this.#closeFiles();
@@ -199,7 +200,7 @@ export class SpareSegments {
     for (const spare of this.#spares.splice(0)) spare.file.close();
   }
 
-  /** Begins what is to be done next, unless a step is under way. Throws the disk's error. */
+  /** Starts the next step, unless one is in flight. Throws disk errors. */
   #beginStep(): void {
     if (this.#failure !== null) throw this.#failure;
     if (this.#step !== null || this.#isClosed) return;
@@ -209,7 +210,7 @@ export class SpareSegments {
       try {
         this.#syncName(released.path, this.#recycle(released));
       } catch (error) {
-        // The next one must stay, or the log would have a gap.
+        // Later segments must not be released after this failure, or the WAL would have a gap.
         this.#failure = error as Error;
         throw error;
       }
@@ -228,7 +229,7 @@ export class SpareSegments {
     }
   }
 
-  /** Removes the newest spares beyond the count to keep. True if there were any; a step has begun then. */
+  /** Deletes the newest spares above the limit. Returns true if it deleted any, in which case a step is in flight. */
   #removeSurplus(): boolean {
     let path: string | null = null;
     while (this.#spares.length > (this.#limit?.count ?? SPARES_MAX)) {
@@ -287,7 +288,7 @@ export class SpareSegments {
     this.#syncName(path, spare);
   }
 
-  /** Begins to make durable that the file at `path` was created, renamed or removed. */
+  /** Starts the directory fsync that makes the creation, rename or deletion of `path` durable. */
   #syncName(path: string, spare: SpareSegment | null): void {
     this.#step = { spare };
     this.#disk.syncDirectoryInBackground(this.#directory, (error) => {
@@ -321,7 +322,7 @@ export class SpareSegments {
     const waiting = this.#waiting;
     this.#waiting = null;
     waiting?.();
-    // After a cut the log's own write goes first, and its end brings the next `advance`.
+    // After a rollover the WAL's own write has priority, and its completion triggers the next `advance`.
     if (waiting !== null && this.#released.length === 0) return;
     try {
       this.#beginStep();

@@ -1,15 +1,16 @@
 /**
- * The log on disk, from which a member recovers everything it has acknowledged. The member creates or opens it at start and
- * then calls `save` once per turn. The format, and the rule for what a crash left incomplete, are in `format.ts`.
+ * The write-ahead log, from which a member recovers everything that it has acknowledged. The member creates or opens it
+ * at startup, then calls `save` once per event-loop turn. `format.ts` documents the format and the rules for torn
+ * writes.
  *
  * Invariants:
  *
- *   - `done(null)` means durable: entries, hard state and everything saved before them.
- *   - One save at a time, and it is one contiguous durable write. (A save larger than an eighth of a segment becomes
- *     several; a crash between them keeps a prefix of its entries, with the term and vote they came with.)
- *   - A failed write or sync makes the log unusable for good, because trying again can lose data: the caller ends the
- *     process, and the next start reads what the disk really has.
- *   - A segment is released only if all its entries lie before a durable snapshot mark.
+ *   - `done(null)` means that the entries, the hard state and all earlier saves are durable.
+ *   - Only one save is in flight, as one contiguous durable write. (A save larger than 1/8 of a segment is split into
+ *     several; a crash between them keeps a prefix of its entries, with their term and vote.)
+ *   - A failed write or fsync makes the WAL permanently unusable, because a retry can lose data. The caller exits the
+ *     process, and the next start reads what is really on disk.
+ *   - A segment is released only if all its entries precede a durable snapshot marker.
  *
  *   idle ──save──▶ writing ──last batch durable──▶ idle          any ──disk error──▶ failed        idle ──close──▶ closed
  *                   │  ▲
@@ -48,9 +49,9 @@ import type { SpareLimit, SpareSegments } from "./spare-segments.ts";
 
 export interface CreateOptions {
   readonly disk: Disk;
-  /** Made if absent; its parent must exist. */
+  /** The WAL directory. It is created if missing; its parent must exist. */
   readonly directory: string;
-  /** Given back by every `open`; at most 1/16 of a segment. Copied. */
+  /** Opaque bytes that every `open` returns. They are copied, and limited to 1/16 of a segment. */
   readonly metadata: Uint8Array;
   readonly random: Random;
   readonly log: Log;
@@ -64,11 +65,13 @@ export interface OpenOptions {
   readonly log: Log;
   /** Size of new segments; existing ones keep theirs. Default 16 MiB. */
   readonly segmentBytes?: number;
-  /** Whether the snapshot that a mark refers to can be loaded. Default: always. */
+  /** Returns true if the snapshot that a marker refers to can be loaded. By default every snapshot is usable. */
   readonly isUsable?: (mark: SnapshotMark) => boolean;
-  /** An index known to be in the log, such as the one applied by a durable store; a log that ends before it is refused. */
+  /**
+   * An index that the WAL must contain, such as the database's applied index. A WAL that ends before it is rejected.
+   */
   readonly mustReach?: Index;
-  /** Gets the metadata before anything is changed on disk, and may throw to refuse the log. */
+  /** Called with the metadata before anything is changed on disk. May throw to reject the WAL. */
   readonly accept?: (metadata: Uint8Array) => void;
 }
 
@@ -98,7 +101,7 @@ export class Wal {
   #position: number;
   #chain: number;
   #previousEndSector = 0;
-  /** The blocks of the segment are allocated up to here. A segment that was opened counts as whole. */
+  /** The offset up to which the segment's blocks are allocated. A reopened segment counts as fully allocated. */
   #filledBytes: number = Number.POSITIVE_INFINITY;
 
   // The durable end of the log.
@@ -107,7 +110,7 @@ export class Wal {
   #hardState: HardState | null;
   #mark: SnapshotMark | null;
 
-  // The save under way; `#done` is null when there is none.
+  // The save in flight; `#done` is null if there is none.
   #done: SaveDone | null = null;
   #entries: readonly Entry[] = NO_ENTRIES;
   #nextEntry = 0;
@@ -125,13 +128,13 @@ export class Wal {
   readonly #onDurable: SaveDone = (error) => this.#batchDone(error);
   readonly #onSpare: () => void = () => this.#continue();
 
-  /** True if the directory holds a log, whole or damaged. Files that are not segments do not count. */
+  /** True if the directory contains a WAL, intact or corrupt. Files other than segments do not count. */
   static exists(options: { readonly disk: Disk; readonly directory: string }): boolean {
     return logExists(options.disk, options.directory);
   }
 
   /**
-   * Creates an empty log, which is durable on return. A crash before that leaves either no log or a whole one. Throws
+   * Creates an empty WAL, which is durable on return. An earlier crash leaves either no WAL or a complete one. Throws
    * WalExistsError, WalTooLargeError, WalNoSpaceError, WalIoError.
    */
   static create(options: CreateOptions): Wal {
@@ -139,9 +142,9 @@ export class Wal {
   }
 
   /**
-   * Reads the whole log, cuts off a batch that a crash left incomplete, and makes durable what it read. Throws
-   * WalMissingError, WalCorruptError, WalVersionError, WalSnapshotMissingError (after these nothing has changed on disk),
-   * WalNoSpaceError, WalIoError.
+   * Reads the whole WAL, discards a torn last batch, and makes the recovered state durable. Throws WalMissingError,
+   * WalCorruptError, WalVersionError, WalSnapshotMissingError (these leave the disk unchanged), WalNoSpaceError,
+   * WalIoError.
    */
   static open(options: OpenOptions): { wal: Wal; replay: Replay } {
     const { opened, replay } = openLog({ ...options, segmentBytes: options.segmentBytes ?? DEFAULT_SEGMENT_BYTES });
@@ -166,12 +169,12 @@ export class Wal {
     this.#mark = opened.mark;
   }
 
-  /** The index of the last durable entry, or of the mark that replaced the log; 0 for an empty log. */
+  /** The index of the last durable entry, or of the snapshot marker that replaced the log; 0 for an empty WAL. */
   get lastIndex(): Index {
     return this.#lastIndex as Index;
   }
 
-  /** Bytes that the log takes on disk, prepared segments included. */
+  /** The WAL's size on disk, including spare segments. */
   get sizeBytes(): number {
     let total = this.#sectorCount * SECTOR_BYTES + this.#spares.sizeBytes;
     for (const segment of this.#closed) total += segment.sizeBytes;
@@ -188,7 +191,7 @@ export class Wal {
     return this.sizeBytes - Math.max(0, this.#sectorCount * SECTOR_BYTES - this.#allocatedEnd);
   }
 
-  /** Bytes that the log can still take without the volume giving any. */
+  /** The preallocated bytes that the WAL can still write without free space on the volume. */
   get preparedBytes(): number {
     return this.#allocatedEnd - this.#position * SECTOR_BYTES + this.#spares.filledBytes;
   }
@@ -197,14 +200,14 @@ export class Wal {
     return Math.min(this.#sectorCount * SECTOR_BYTES, Math.max(this.#filledBytes, this.#position * SECTOR_BYTES));
   }
 
-  /** Whether a mark at this index would let {@link release} free a segment. */
+  /** True if a snapshot marker at this index would let {@link release} free a segment. */
   canRelease(index: number): boolean {
     return this.#closed.length > 0 && this.#closed[0]!.lastIndex < index;
   }
 
   /**
-   * For a volume that is nearly full: limits the segments that are kept for later use. Null is the default, up to four that are
-   * prepared as the log grows. If the disk fails the log is unusable, and the next save throws.
+   * Limits the spare segments, for a nearly full volume. Null restores the default: up to four spares, preallocated as
+   * the WAL grows. A disk error makes the WAL unusable, and the next save throws it.
    */
   keepSpares(limit: SpareLimit | null): void {
     if (this.#isClosed || this.failure !== null) return;
@@ -215,7 +218,7 @@ export class Wal {
     }
   }
 
-  /** Rises with every finished write, which shows that a long save is making progress: a large entry takes many writes. */
+  /** The number of completed writes. Shows that a long save is progressing, since a large entry takes many writes. */
   get writesDone(): number {
     return this.#writesDone;
   }
@@ -246,8 +249,8 @@ export class Wal {
   }
 
   /**
-   * Records that a snapshot of this member's own state is durable. Its index lies in the log and is committed, at the
-   * latest by the `hardState` given here. When `done` is called, `release` may go up to that index.
+   * Records that a local snapshot is durable. Its index must be in the log and committed, at the latest by the given
+   * `hardState`. After `done`, `release` may be called up to that index.
    */
   saveSnapshotMark(mark: SnapshotMark, hardState: HardState | null, done: SaveDone): void {
     this.#assertIdle();
@@ -262,9 +265,9 @@ export class Wal {
   }
 
   /**
-   * Replaces the whole log by a snapshot received from the leader, which is durable already: the next entry is the one
-   * after it. In the same write the hard state becomes `hardState`, with its commit index lowered to the mark's, since
-   * the log holds no entry after that.
+   * Replaces the whole log with a snapshot from the leader, which must already be durable. The next entry follows the
+   * snapshot's index. The same write stores `hardState`, with its commit index lowered to the marker's index, since the
+   * log has no later entry.
    */
   replaceWithSnapshot(mark: SnapshotMark, hardState: HardState, done: SaveDone): void {
     this.#assertIdle();
@@ -279,9 +282,9 @@ export class Wal {
   }
 
   /**
-   * Releases the segments whose entries all lie before `index`, which a durable mark must cover. The segment that holds the
-   * index stays. The files go in the background, at the latest with `close`. If the disk fails the log is unusable, and
-   * this or a later call throws.
+   * Releases the segments whose entries all precede `index`, which a durable snapshot marker must cover. The segment
+   * that contains `index` is kept. The files are recycled or deleted in the background, at the latest on `close`. A
+   * disk error makes the WAL unusable, and this or a later call throws it.
    */
   release(index: Index): void {
     assert(!this.#isClosed, "the log is open");
@@ -294,7 +297,7 @@ export class Wal {
     }
   }
 
-  /** Ends the use of the files. No save may be under way. Closing twice does nothing. */
+  /** Closes the files. No save may be in flight. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
     assert(this.#done === null, "no save is under way when the log is closed");
@@ -367,7 +370,7 @@ export class Wal {
     }
   }
 
-  /** Writes the next piece of a long batch. */
+  /** Writes the next chunk of a chunked batch. */
   #writeNextChunk(): void {
     try {
       this.#write();
@@ -377,7 +380,7 @@ export class Wal {
     }
   }
 
-  /** Starts the next batch of the save under way, or the wait for a segment to hold it. */
+  /** Starts the next batch of the current save, or waits for a segment that can hold it. */
   #writeBatch(): void {
     const entries = this.#entries;
     const goal = batchGoalBytes(this.#segmentBytes);
@@ -391,7 +394,7 @@ export class Wal {
       bytes += size;
       end++;
     }
-    // Only the first entry of a batch is taken whatever its size.
+    // Only the first entry of a batch may exceed the target size.
     const large = bytes > goal && end === this.#nextEntry + 1 ? entries[this.#nextEntry]! : null;
     if (large !== null) bytes += ENTRIES_FIXED_BYTES;
     const headBytes = HEAD_FIXED_BYTES + this.#metadata.length + (this.#mark?.confState.length ?? 0);
@@ -409,7 +412,7 @@ export class Wal {
     this.#file.writeDurably(buffer, 0, endByte, sector * SECTOR_BYTES, this.#onDurable);
   }
 
-  /** Encodes the next batch. `large` is its only entry if that is to be written in pieces, otherwise null. */
+  /** Encodes the next batch. `large` is its single entry if the batch is written in chunks, otherwise null. */
   #encode(end: number, large: Entry | null, bytes: number): void {
     const writer = this.#writer;
     const startsSegment = this.#position === 0;
@@ -445,7 +448,10 @@ export class Wal {
     return Math.min(this.#newHardState!.commit, this.#lastIndexAt(end));
   }
 
-  /** Goes on in the next segment, which gets this size. False if it is not ready yet; `#continue` is called when it is. */
+  /**
+   * Rolls over to the next segment, which gets this size. Returns false if the segment is not ready; `#continue` is
+   * called when it is.
+   */
   #cut(sizeBytes: number): boolean {
     const spare = this.#spares.take(sizeBytes, this.#onSpare);
     if (spare === null) return false;
@@ -498,13 +504,13 @@ export class Wal {
     try {
       this.#spares.advance(this.#position * SECTOR_BYTES, this.#saveBytes);
     } catch (failure) {
-      // What was saved is durable all the same; the next save throws this.
+      // This save is durable regardless; the next save throws the error.
       this.#fail(failure);
     }
     this.#takeDone()(null);
   }
 
-  /** Ends the save and returns its `done`, to be called last because it may begin the next save. */
+  /** Clears the current save and returns its `done`, which must be called last because it may start the next save. */
   #takeDone(): SaveDone {
     const done = this.#done!;
     this.#done = null;

@@ -97,8 +97,8 @@ export interface ExpectedLog {
 }
 
 /**
- * Makes a random history of a log, record by record as etcd would write it, together with a simple model of what must
- * be read back, to compare read-log.ts with.
+ * Writes a random WAL record by record, as etcd would, and maintains a simple model of the expected contents to compare
+ * with read-log.ts.
  */
 export class RandomWalBuilder {
   readonly path: string[] = [];
@@ -121,7 +121,10 @@ export class RandomWalBuilder {
     this.#mark(mark(0, 0));
   }
 
-  /** What must be read from the whole log; null if a crash here would leave a log that no member can start with. */
+  /**
+   * The expected contents of the whole WAL; null if a crash at this point would leave a WAL that no member can start
+   * from.
+   */
   get account(): ExpectedLog | null {
     if (this.#isReplaced) return null;
     const start = this.#marks.findLast(({ index }) => index <= this.#state.commit);
@@ -180,11 +183,13 @@ export class RandomWalBuilder {
     if (entryThere !== undefined) this.#mark(mark(entryThere.index, entryThere.term));
   }
 
-  /** Adds a mark that replaces the log. The hard state that commits it follows, perhaps after entries. */
+  /**
+   * Adds a snapshot marker that replaces the log. The hard state that commits it follows, possibly after some entries.
+   */
   #receiveSnapshot(): void {
     if (this.#random.below(3) > 0) return;
     const at = this.#last + 1 + this.#random.below(20);
-    // Until then the mark is not committed and does not count.
+    // The marker has no effect until a hard state commits it.
     this.#mark(mark(at, this.#term));
     this.#log = [];
     this.#isReplaced = true;

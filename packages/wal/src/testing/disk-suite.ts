@@ -1,4 +1,7 @@
-/** Tests that every Disk must pass, the machine's and the simulated one: a test file of each calls {@link diskSuite}. */
+/**
+ * Contract tests that every Disk implementation, real or simulated, must pass. Each one's test file calls
+ * {@link diskSuite}.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -8,14 +11,14 @@ export interface DiskUnderTest {
   readonly disk: Disk;
   /** An existing, empty directory. */
   readonly directory: string;
-  /** Lets pending durable writes end. */
+  /** Completes pending durable writes. */
   readonly settle: () => void;
 }
 
 export function diskSuite(name: string, make: () => DiskUnderTest): void {
   const bytes = Buffer.from("0123456789");
 
-  test(`${name}: a file is created once, and opened only where it is`, () => {
+  test(`${name}: a file can be created only once, and opened only if it exists`, () => {
     const { disk, directory } = make();
     const path = `${directory}/file`;
     assert.equal(disk.exists(path), false);
@@ -31,7 +34,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     assert.throws(() => disk.open(`${directory}/no/file`, "create"), { code: "ENOENT" });
   });
 
-  test(`${name}: what is written is read, short at the end of the file`, () => {
+  test(`${name}: a read returns the written bytes, and is short at the end of the file`, () => {
     const { disk, directory } = make();
     const file = disk.open(`${directory}/file`, "create");
     file.write(bytes, 2, 7, 5000);
@@ -50,7 +53,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     again.close();
   });
 
-  test(`${name}: truncating cuts off, and grows with zeroes`, () => {
+  test(`${name}: truncate shrinks a file or extends it with zeroes`, () => {
     const { disk, directory } = make();
     const file = disk.open(`${directory}/file`, "create");
     file.write(bytes, 0, 10, 0);
@@ -63,7 +66,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     file.close();
   });
 
-  test(`${name}: a durable write ends later, exactly once, and the next may begin in its end`, async () => {
+  test(`${name}: a durable write completes asynchronously, exactly once, and its callback may start the next`, async () => {
     const { disk, directory, settle } = make();
     const file = disk.open(`${directory}/file`, "create");
     const ends: string[] = [];
@@ -88,7 +91,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     file.close();
   });
 
-  test(`${name}: a sync of a directory in the background ends later`, async () => {
+  test(`${name}: a background directory fsync completes asynchronously`, async () => {
     const { disk, directory, settle } = make();
     const ends: unknown[] = [];
     const ended = new Promise((resolve) => {
@@ -100,7 +103,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     assert.deepEqual(ends, [null]);
   });
 
-  test(`${name}: names are listed in order, renamed over others, and removed`, () => {
+  test(`${name}: files are listed in sorted order, renamed over other files, and removed`, () => {
     const { disk, directory } = make();
     for (const each of ["c", "a", "b"]) disk.open(`${directory}/${each}`, "create").close();
     const file = disk.open(`${directory}/a`, "write");

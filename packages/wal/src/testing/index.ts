@@ -1,3 +1,6 @@
-/** What tests and the simulator share: a disk that loses what was not synced, and the suite that every disk passes. */
+/**
+ * Shared by tests and the simulator: a disk that loses unsynced writes, and the contract tests for Disk
+ * implementations.
+ */
 export { type DiskUnderTest, diskSuite } from "./disk-suite.ts";
 export { SECTOR_BYTES, SimDisk, type SimDiskCall, type SimDiskOptions, systemError } from "./sim-disk.ts";

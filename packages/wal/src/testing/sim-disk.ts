@@ -1,21 +1,21 @@
 /**
- * A simulated disk that loses what was not synced. Everything written goes to the system's memory; `sync` and
- * `syncDirectory` move it to the medium; `crash` loses what is only in memory, except for an arbitrary part that
- * happened to be written already. For tests and for the simulator.
+ * A simulated disk that loses unsynced writes, for tests and the simulator. Writes go to the page cache (`memory`);
+ * `sync` and `syncDirectory` move them to stable storage (`medium`); `crash` loses a random part of what is only in
+ * memory.
  *
- *   file        memory ──sync, writeDurably──▶ medium         at a crash each sector (512 bytes) that differs is old or
- *   directory   memory ──syncDirectory──────▶ medium          new, each on its own; so is each creation, renaming and
- *                                                             removal (a renaming is never half done)
+ *   file        memory ──sync, writeDurably──▶ medium         after a crash, each dirty sector (512 bytes) is
+ *   directory   memory ──syncDirectory──────▶ medium          independently old or new; so is each creation, rename
+ *                                                             and removal (a rename is atomic)
  *
- * A renaming from one directory into another becomes durable when either is synced.
+ * A rename between two directories becomes durable when either is synced.
  *
- * Faults: `onCall` sees every call before it happens and may return an error for it to fail with. A failed write or sync
- * leaves the bytes in memory and marks them clean, as Linux does: later reads see them, a later sync does not write
- * them, a crash loses them. `onCall` may also call `crash` or `kill`, to end a process between two calls; it must then fail
- * this call and all that the process still makes.
+ * Fault injection: `onCall` runs before every call and may return an error to fail it. As on Linux, a failed write or
+ * fsync leaves the bytes in memory but marks them clean: later reads see them, a later fsync does not write them, and a
+ * crash loses them. `onCall` may also call `crash` or `kill` to stop a process between two calls; it must then fail
+ * this call and all later calls of that process.
  *
- * Nothing happens by itself: a `writeDurably` ends when the caller runs the function that `defer` was given, or, without
- * `defer`, when it calls `runPending`.
+ * Nothing completes automatically: a `writeDurably` completes when the caller runs the function passed to `defer` or,
+ * without `defer`, calls `runPending`.
  */
 import { posix } from "node:path";
 import { type Disk, type DiskFile, type Random, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
@@ -38,7 +38,10 @@ export type SimDiskCall =
 
 export interface SimDiskOptions {
   readonly random: Random;
-  /** Takes the end of each `writeDurably` and `syncDirectoryInBackground`. Default: kept until `runPending`. */
+  /**
+   * Schedules the completion of each `writeDurably` and `syncDirectoryInBackground`. By default completions are queued
+   * until `runPending`.
+   */
   readonly defer?: (run: () => void) => void;
 }
 
@@ -77,15 +80,17 @@ export class SimDisk implements Disk {
   onCall: ((call: SimDiskCall, path: string) => Error | null) | null = null;
   /** The most bytes of all files together, holes included; a call that would grow a file beyond it fails with ENOSPC. */
   capacityBytes: number = Number.POSITIVE_INFINITY;
-  /** A directory that is a volume of its own. Its files count against this capacity, and not against {@link capacityBytes}. */
+  /**
+   * A directory that is a separate volume. Its files count against this capacity, not against {@link capacityBytes}.
+   */
   mount: { readonly directory: string; capacityBytes: number } | null = null;
 
   readonly #random: Random;
   readonly #defer: (run: () => void) => void;
   readonly #root = new Directory();
-  /** The directories as memory has them, by their paths. */
+  /** The directories in memory, by path. */
   readonly #directories: Map<string, Directory> = new Map();
-  /** What was done to names in memory and is not durable yet, in order. */
+  /** Directory changes (create, rename, remove) that are not yet durable, in order. */
   #changes: NameChange[] = [];
   #pending: (() => void)[] = [];
   /** Counts crashes and kills; files opened before the last one can no longer be used. */
@@ -97,7 +102,7 @@ export class SimDisk implements Disk {
     this.#indexDirectories();
   }
 
-  /** Ends the pending writes, and those that follow from them, in order, `count` at most. */
+  /** Completes up to `count` pending writes in order, including writes that their callbacks start. */
   runPending(count: number = Number.POSITIVE_INFINITY): void {
     for (let i = 0; i < count; i++) {
       const run = this.#pending.shift();
@@ -141,13 +146,14 @@ export class SimDisk implements Disk {
     return total;
   }
 
-  /** Power fails and comes back: memory is lost, open files are closed, and pending writes never end. */
+  /** Simulates a power failure: unsynced data may be lost, open files are closed, and pending writes never complete. */
   crash(): void {
     this.#boot++;
     this.#pending = [];
     const changes = this.#changes.splice(0);
     const kept = new Set(changes.filter(() => this.#flip()));
-    // A name that is given anew on the medium has been vacated there, and a renaming is never half done.
+    // If a later reuse of a name is durable, the rename that freed the name must be durable too, since a rename is
+    // atomic.
     for (let at = changes.length - 1; at >= 0; at--) {
       const { from, to } = changes[at]!;
       const takesItsName = (later: NameChange): boolean =>
@@ -160,7 +166,7 @@ export class SimDisk implements Disk {
     for (const inode of new Set(this.#files().values())) this.#crashInode(inode);
   }
 
-  /** The process is killed and the system stays: memory survives, open files are closed, and pending writes never end. */
+  /** Simulates a process kill: the page cache survives, open files are closed, and pending writes never complete. */
   kill(): void {
     this.#boot++;
     this.#pending = [];
@@ -201,7 +207,7 @@ export class SimDisk implements Disk {
     this.#syncNames(this.#directory(path, "fsync"), this.#changes);
   }
 
-  /** Makes durable what was done before the call, and only at its end: a crash in between may lose any of it. */
+  /** Makes earlier directory changes durable, but only on completion: a crash before then may lose any of them. */
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void {
     const boot = this.#boot;
     const before = new Set(this.#changes);
@@ -241,7 +247,7 @@ export class SimDisk implements Disk {
     return this.#file(path, this.#inode(path, "open"), mode !== "read");
   }
 
-  /** For tests: damages a file, by changing bytes on the medium and in memory alike. */
+  /** For tests: corrupts a file by overwriting bytes both on the medium and in memory. */
   damage(path: string, position: number, bytes: Uint8Array): void {
     const inode = this.#inode(path, "damage");
     inode.memory.write(bytes, 0, bytes.length, position);
@@ -255,12 +261,12 @@ export class SimDisk implements Disk {
     return dirty.size + abandoned.size === 0;
   }
 
-  /** For tests: the damage to this file has been undone. */
+  /** For tests: clears the file's corruption flag after a repair. */
   forgetDamage(path: string): void {
     this.#inode(path, "damage").isDamaged = false;
   }
 
-  /** For tests: the paths of all files, or of those that {@link damage} has touched, under whatever name they have by now. */
+  /** For tests: returns the current paths of all files, or of those that {@link damage} has corrupted. */
   paths(which: "all" | "damaged" = "all"): string[] {
     return [...this.#files()].flatMap(([path, { isDamaged }]) => (isDamaged || which === "all" ? [path] : [])).sort();
   }
@@ -307,7 +313,7 @@ export class SimDisk implements Disk {
         try {
           check("sync", true);
         } catch (error) {
-          // The pages of a process that has ended meanwhile stay to be written.
+          // If the process was killed during the call, its pages stay dirty.
           if (boot === this.#boot) abandon(inode);
           throw error;
         }
@@ -323,7 +329,7 @@ export class SimDisk implements Disk {
           failure = error as Error;
         }
         this.#defer(() => {
-          // A write that was pending at a crash or kill never ends.
+          // A write that was pending at a crash or kill never completes.
           if (boot !== this.#boot) return;
           if (failure === null) flushRange(inode, position, position + end - start);
           else abandon(inode);
@@ -377,7 +383,10 @@ export class SimDisk implements Disk {
     if (entry instanceof Directory) this.#indexDirectories();
   }
 
-  /** Makes durable those of `changes` that concern the directory. A renaming between two directories takes along what came before it in both. */
+  /**
+   * Makes the changes that affect `directory` durable. A rename between two directories also makes the earlier changes
+   * in both durable.
+   */
   #syncNames(directory: Directory, changes: readonly NameChange[]): void {
     const concerned = new Set([directory]);
     const synced: NameChange[] = [];
@@ -467,7 +476,7 @@ function applyChange({ from, to, entry }: NameChange): void {
   to?.directory.medium.set(to.name, entry);
 }
 
-/** Leaves in memory the names that the medium has, in the directory and below it. */
+/** Resets the in-memory entries of a directory and its subdirectories to their durable state. */
 function revert({ memory, medium }: Directory): void {
   memory.clear();
   for (const [name, entry] of medium) {

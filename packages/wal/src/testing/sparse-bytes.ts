@@ -1,6 +1,6 @@
 /**
- * A long run of bytes of which most are zero, as files on a simulated disk are. Pages of zeroes take no memory, so that
- * a simulation of several members with full-sized segments stays small.
+ * A sparse byte array for the files of a simulated disk. All-zero pages use no memory, so that a simulation of several
+ * members with full-sized segments stays small.
  */
 import { Buffer } from "node:buffer";
 

@@ -1,4 +1,4 @@
-/** Helpers for the tests of the log: entries, a small log on a simulated disk, and saves that run to their end. */
+/** Helpers for WAL tests: entries, a small WAL on a simulated disk, and saves that run to completion. */
 import { Buffer } from "node:buffer";
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -51,7 +51,10 @@ export function save(disk: SimDisk, wal: Wal, list: readonly Entry[], state: Har
   finish(disk, (done) => wal.save(list, state, done));
 }
 
-/** Runs one asynchronous call of the log to its end; throws the error that `done` gets, or if `done` is not called. */
+/**
+ * Runs an asynchronous WAL call to completion. Throws the error passed to `done`, or an error if `done` is never
+ * called.
+ */
 export function finish(disk: SimDisk, start: (done: (error: Error | null) => void) => void): void {
   let outcome: Error | null | undefined;
   start((error) => {
