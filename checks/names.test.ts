@@ -24,8 +24,8 @@ describe("the rule for names in docs and comments", () => {
   it("refuses files, folders and decisions that do not exist", () => {
     assert.deepEqual(advices("README.md", "`kv/range.ts`, `server/src/gone/`, server/gone, decision 0005"), [
       "there is no file kv/range.ts: correct the name",
-      "there is no folder or file server/src/gone: correct the name",
-      "there is no folder or file server/gone: correct the name",
+      "there is no directory or file server/src/gone: correct the name",
+      "there is no directory or file server/gone: correct the name",
       "docs/internals/decisions has no decision 0005: correct the number",
     ]);
     assert.deepEqual(advices("packages/server/src/a.ts", "// ./kv.ts"), ["there is no file ./kv.ts: correct the name"]);
@@ -37,12 +37,12 @@ describe("the rule for names in docs and comments", () => {
   });
 
   it("wants a row for each folder in a table of folders", () => {
-    const table = "| folder of `server/src` | is for |\n| --- | --- |\n| **calls** | |\n";
+    const table = "| directory of `server/src` | is for |\n| --- | --- |\n| **calls** | |\n";
     assert.deepEqual(advices("README.md", `${table}| \`kv\` | keys and \`values\` |\n`), []);
     assert.deepEqual(advices("README.md", `${table}| \`watch\`, \`lease\` | events |\n`), [
-      "there is no folder watch in server/src: correct the name",
-      "there is no folder lease in server/src: correct the name",
-      "add a row for the folder kv of server/src",
+      "there is no directory watch in server/src: correct the name",
+      "there is no directory lease in server/src: correct the name",
+      "add a row for the directory kv of server/src",
     ]);
   });
 

@@ -31,7 +31,7 @@ const DATA =
   /^member\/(?:aside|damaged|db|diverged|forgetful|identity|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
 const DECISION = /\bdecisions?[ /](\d{4})\b/g;
 /** A table that lists the folders of a folder, down to its last row. */
-const FOLDER_TABLE = /^\| folder of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;
+const FOLDER_TABLE = /^\| directory of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;
 const LINK = /\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g;
 
 export function* names(repository: Repository): Generator<Finding> {
@@ -48,7 +48,7 @@ export function* names(repository: Repository): Generator<Finding> {
     }
     for (const { index, 0: name, 1: first = "" } of text.matchAll(FOLDER)) {
       if (!places.isRoom(first) || DATA.test(name) || places.isNamed(name) || places.isNamed(`${name}/`)) continue;
-      yield findingAt(path, text, index, `there is no folder or file ${name}: correct the name`);
+      yield findingAt(path, text, index, `there is no directory or file ${name}: correct the name`);
     }
     for (const { index, 1: number } of text.matchAll(DECISION)) {
       if (repository.paths.some((file) => file.startsWith(`docs/internals/decisions/${number}-`))) continue;
@@ -61,10 +61,11 @@ export function* names(repository: Repository): Generator<Finding> {
       for (const name of listed) {
         if (there.has(name)) continue;
         const row = index + table.indexOf(`\`${name}\``);
-        yield findingAt(path, text, row, `there is no folder ${name} in ${folder}: correct the name`);
+        yield findingAt(path, text, row, `there is no directory ${name} in ${folder}: correct the name`);
       }
       for (const name of there) {
-        if (!listed.includes(name)) yield findingAt(path, text, index, `add a row for the folder ${name} of ${folder}`);
+        if (!listed.includes(name))
+          yield findingAt(path, text, index, `add a row for the directory ${name} of ${folder}`);
       }
     }
     for (const { index, 1: link = "", 2: heading } of text.matchAll(LINK)) {

@@ -83,7 +83,10 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     assert.notEqual(await invitation(3), used);
     const stranger = serve(4, "--join", used);
     await until("the second machine with the same invitation is refused", () => stranger.hasExited);
-    assert.match(stranger.log, /the invitation was used by the member at https:\/\/[\d.]+\.3:2380; make one for each/);
+    assert.match(
+      stranger.log,
+      /the join token was used by the member at https:\/\/[\d.]+\.3:2380; create one for each/,
+    );
     assert.ok(!existsSync(dataOf(4)));
 
     // An attempt that came further may have left an authority of its own, or another invitation's. There is no data yet.

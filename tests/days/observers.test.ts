@@ -52,7 +52,7 @@ describe("an observer of a cluster with an authority of its own", {
     code = /q1-\S+/.exec(line)![0];
     assert.match(
       await observer.serve(["--join", code]).untilEnded(),
-      /this invitation is for observers: add --observer/,
+      /this join token is for observers: add --observer/,
     );
     await observer.serve(["--join", code, "--observer"]).untilLogged(READY);
     await voter.run("cluster client app");

@@ -28,7 +28,7 @@ export function replaceAdvice(
     return (
       `${lost}, and the other voter alone is no majority that could replace it: bring its data directory back, or run ` +
       '"quorate cluster rescue" on the machine of the other, and then "quorate cluster resize" with both addresses. With etcd\'s ' +
-      "means: start the other once with --force-new-cluster while this one is stopped, and then add this one anew"
+      "means: start the other once with --force-new-cluster while this one is stopped, and then add this one again"
     );
   }
   const others = members.filter((each) => each.id !== memberId);
@@ -65,15 +65,15 @@ export function returnAdvice(
 ): string {
   const [end, clear] =
     toldBy === "its log"
-      ? ["this member was removed from its cluster, so it ends", "remove its data directory"]
+      ? ["this member was removed from its cluster, so it exits", "remove its data directory"]
       : [
-          "other members say that this one was removed from the cluster, so it ends; if one of them was started with " +
+          "other members say that this one was removed from the cluster, so it exits; if one of them was started with " +
             "--force-new-cluster, this one may have writes that they lack, so keep its data directory",
           "move its data directory away",
         ];
   if (own.isInvited === true) return `${end}; to let it in again, ${JOIN_TOKEN_ADVICE}`;
   return (
-    `${end}; to let it in again, run ${RESIZE}, and start it as that says, which keeps its files aside. Or by hand, ${clear}, ` +
+    `${end}; to let it in again, run ${RESIZE}, and start it as that says, which quarantines its files. Or by hand, ${clear}, ` +
     `run: ${addCommand(own, others, false)}; then start it with --initial-cluster-state=existing${tlsNote(others)}`
   );
 }

@@ -68,5 +68,5 @@ export function copyWal(from: string, to: string, files: Files): string[] {
 }
 
 export function logQuarantined(directory: string, log: Log): void {
-  log.warn("the files of the member that was here are kept aside; delete them when they are not needed", { directory });
+  log.warn("the files of the previous member are quarantined; delete them when they are not needed", { directory });
 }

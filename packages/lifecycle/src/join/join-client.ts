@@ -95,7 +95,7 @@ export class JoinClient {
         "why" in answer ? answer.why : `only ${this.#referred?.join()} can tell. ${this.#problems.join("; ")}`;
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs && !mustRetry)
-        throw new BootstrapError(`no member of the invitation answers: ${why}. ${SILENCE_ADVICE}`);
+        throw new BootstrapError(`no member named in the join token answers: ${why}. ${SILENCE_ADVICE}`);
       // The next one may answer at once.
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;

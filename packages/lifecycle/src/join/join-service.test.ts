@@ -98,7 +98,7 @@ test("an invitation that is not ours, or has ended, or was used, lets nobody in"
   for (const wants of ["certificate", "place", "vote"] as const) {
     assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was changed/);
     assert.match(await refusal(wants, { asked: { code: "" } }), /not by a member of this cluster/);
-    assert.match(await refusal(wants, { asked: { code: ended } }), /was good until 2026-05-31T23:59:59/);
+    assert.match(await refusal(wants, { asked: { code: ended } }), /join token expired at 2026-05-31T23:59:59/);
     assert.match(await refusal(wants, { isRemoved: () => true }), /has been removed or replaced since/);
     const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
     assert.match(await refusal(wants, { known: [elsewhere] }), /was used by the member at https:\/\/10\.0\.0\.3:2380/);
@@ -173,7 +173,7 @@ test("who cannot answer says who can, or when", async () => {
   assert.equal((await answerTo("vote", { known: [NEW], reshape, leader: () => 0n })).kind, "later");
   assert.equal((await answerTo("place", { add: (_member, done) => done("TooManyLearners") })).kind, "later");
   const unhealthy = await answerTo("place", { add: (_member, done) => done("UnhealthyCluster") });
-  assert.match((unhealthy as { readonly why: string }).why, /gone for good, "quorate cluster rescue"/);
+  assert.match((unhealthy as { readonly why: string }).why, /permanently lost, "quorate cluster rescue"/);
 });
 
 test("an invitation for observers lets in no member, also not at a release that knows no observers", async () => {

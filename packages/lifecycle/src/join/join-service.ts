@@ -146,7 +146,7 @@ export interface JoinServiceOptions {
 
 const REACH_MS = 3_000;
 const NO_MAJORITY =
-  'most members have to be connected for 5 seconds; if most are gone for good, "quorate cluster rescue" goes on without them';
+  'most members have to be connected for 5 seconds; if most are permanently lost, "quorate cluster rescue" recovers the cluster without them';
 
 export class JoinService {
   readonly #options: JoinServiceOptions;
@@ -164,13 +164,13 @@ export class JoinService {
     const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
     if (memberId === FOR_OBSERVERS) {
       return refused(
-        `this invitation is for observers: add --observer, or for a member that votes ${JOIN_TOKEN_ADVICE}`,
+        `this join token is for observers: add --observer, or for a member that votes ${JOIN_TOKEN_ADVICE}`,
       );
     }
     if (host.isRemoved(memberId))
       return {
         kind: "refused",
-        why: `this invitation was used by a member that has been removed or replaced since: ${JOIN_TOKEN_ADVICE}`,
+        why: `this join token was used by a member that has been removed or replaced since: ${JOIN_TOKEN_ADVICE}`,
         isRemoved: true,
       };
     const known = host.members().find(({ id }) => id === memberId);
@@ -197,14 +197,14 @@ export class JoinService {
     } catch (error) {
       throwIfBroken(error);
       log.warn("cannot answer a new member", { "member-id": idText(memberId), error });
-      return { kind: "later", why: "the member that was asked has a problem, which its log tells" };
+      return { kind: "later", why: "the member that was asked has failed; see its log output" };
     }
   }
 
   #certify({ peerUrl, publicKey = "", nowMs }: JoinRequest, known: Member | undefined): JoinAnswer {
     const { authority, host, clock } = this.#options;
     if (known !== undefined && known.clientUrls.length > 0) {
-      return refused(`the member of this invitation has run and lost its data: ${JOIN_TOKEN_ADVICE}`);
+      return refused(`the member of this join token has run and lost its data: ${JOIN_TOKEN_ADVICE}`);
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
@@ -284,5 +284,5 @@ function refused(why: string): JoinAnswer {
 }
 
 function usedBy({ peerUrls }: Member): JoinAnswer {
-  return refused(`the invitation was used by the member at ${peerUrls.join()}; make one for each`);
+  return refused(`the join token was used by the member at ${peerUrls.join()}; create one for each`);
 }

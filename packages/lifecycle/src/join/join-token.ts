@@ -76,7 +76,7 @@ export function codeIn(text: string): string {
 export function decodeJoinToken(text: string): JoinToken {
   const code = codeIn(text);
   if (!code.startsWith(PREFIX)) {
-    throw new BadJoinToken(`an invitation begins with ${PREFIX}; "quorate cluster invite" prints one`);
+    throw new BadJoinToken(`a join token begins with ${PREFIX}; "quorate cluster invite" prints one`);
   }
   const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
   const peers: string[] = [];
@@ -105,10 +105,10 @@ export function isGenuine(code: string, secret: Buffer): boolean {
   return timingSafeEqual(bytes.subarray(PROOF_AT, PEERS_AT), proofOf(contents, secret));
 }
 
-export const NOT_GENUINE = "the invitation is not by a member of this cluster, or was changed on its way";
+export const NOT_GENUINE = "the join token is not by a member of this cluster, or was altered";
 
 export function expiredText(untilMs: number): string {
-  return `the invitation was good until ${timeText(untilMs)}; make a new one`;
+  return `the join token expired at ${timeText(untilMs)}; create a new one`;
 }
 
 /** Why a machine whose clock says `theirsMs` is not let in, for people; null if it is near enough to the voter's `ownMs`. */
@@ -132,5 +132,5 @@ function proofOf(contents: Buffer, secret: Buffer): Buffer {
 }
 
 function incomplete(): BadJoinToken {
-  return new BadJoinToken('the invitation is not complete: copy all of the line that "quorate cluster invite" printed');
+  return new BadJoinToken('the join token is not complete: copy all of the line that "quorate cluster invite" printed');
 }

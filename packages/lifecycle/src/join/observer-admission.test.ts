@@ -37,7 +37,7 @@ function token(memberId: bigint, untilMs = NOW_MS, secret = SECRET): ObserverReq
 test("a join token admits an observer unless it is forged, expired or used, or the observer's clock is off", () => {
   for (const id of [FOR_OBSERVERS, 3n]) assert.equal(answerTo(token(id)), "replaces none");
   for (const id of [1n, 2n]) assert.match(answerTo(token(id)), /used by a member/);
-  assert.match(answerTo(token(3n, NOW_MS - 1000)), /was good until/);
+  assert.match(answerTo(token(3n, NOW_MS - 1000)), /join token expired at/);
   assert.match(answerTo(token(3n, NOW_MS, Buffer.from("other"))), /not by a member of this cluster/);
   assert.match(answerTo(token(3n), { nowMs: 0 }), /clock is 12 days off/);
   assert.match(answerTo(token(3n), { hosts: Array(101).fill("a") }), /at most 100 names/);

@@ -53,7 +53,7 @@ export function admitObserver(asked: ObserverRequest, admission: ObserverAdmissi
         : (admission.verifyRenewal(proof, hosts, authority.certificatePem) ?? NOT_AN_OBSERVER);
     if (typeof subject === "string") return { kind: "refused", why: subject };
     const certificate = authority.certifyObserver(subject.key, hosts, clock, subject.previous);
-    log.info("code" in proof ? "let an observer in" : "renewed an observer's certificate", { hosts });
+    log.info("code" in proof ? "admitted an observer" : "renewed an observer's certificate", { hosts });
     return { kind: "observer", certificate, authority: authority.certificatePem };
   } catch (error) {
     throwIfBroken(error);
@@ -71,7 +71,7 @@ function subjectByToken(
   const { memberId, untilMs } = decodeJoinToken(code);
   // People take a used token for worthless, and leave it in unit files and lists of processes.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
-    return 'the invitation was used by a member: "quorate cluster invite --observer" makes one for observers';
+    return 'the join token was used by a member: "quorate cluster invite --observer" makes one for observers';
   if (clock.wallMs() > untilMs) return expiredText(untilMs);
   return clockProblem(nowMs, clock.wallMs()) ?? { key: createPublicKey(publicKey), previous: null };
 }

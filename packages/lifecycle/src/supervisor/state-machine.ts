@@ -205,7 +205,7 @@ function afterLeaderless(state: State): Step {
   assert(action?.kind === "rejoin" && action.error !== null, "only a member that cannot run waits for a leader");
   const why =
     `waiting for the other members to elect a leader, to get this member's data from them: ${action.error.message}. ` +
-    'Start them. If most of them are gone for good, run "quorate cluster rescue" or "quorate cluster restore"';
+    'Start them. If most of them are permanently lost, run "quorate cluster rescue" or "quorate cluster restore"';
   return wait(state, why);
 }
 

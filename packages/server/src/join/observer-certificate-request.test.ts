@@ -54,7 +54,7 @@ test("a join token of either kind admits observers until it expires", () => {
     assert.equal(verdictOn({ code: token, publicKey }), "admitted");
     assert.match(verdictOn({ code: token, publicKey }, NOW_MS + 3_600_000), /clock is 60 minutes off/);
     assert.match(verdictOn({ code: token, publicKey: "none" }), /key or certificate cannot be used/);
-    assert.match(verdictOn({ code: ca[invite](VOTERS, NOW_MS - 1000), publicKey }), /was good until/);
+    assert.match(verdictOn({ code: ca[invite](VOTERS, NOW_MS - 1000), publicKey }), /join token expired at/);
     assert.match(verdictOn({ code: foreign[invite](VOTERS, NOW_MS), publicKey }), /not by a member of this cluster/);
   }
 });

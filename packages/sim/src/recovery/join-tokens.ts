@@ -99,7 +99,8 @@ export class JoinTokens {
     const { sim, operator } = this.#cluster;
     const why = "why" in answer ? `: ${answer.why}` : "";
     sim.trace.line(name, () => `response from ${at.name}: ${answer.kind}${why}`);
-    if (answer.kind === "refused") sim.count(why.includes("good until") ? "invitationsEnded" : "invitationsRefused");
+    if (answer.kind === "refused")
+      sim.count(why.includes("join token expired at") ? "invitationsEnded" : "invitationsRefused");
     if (answer.kind === "vote") sim.count("invitedVoters");
     if (answer.kind !== "place") return;
     token.admitted ??= name;
