@@ -1,4 +1,7 @@
-/** A member's part in the move of another one (address-change.ts): it looks for that member at its old URLs, and records its new incarnation. */
+/**
+ * A peer's role in another member's address change (address-change.ts): it probes that member's old URLs and records
+ * its new incarnation.
+ */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { isOutdated } from "../identity/identity-header.ts";
@@ -14,25 +17,28 @@ interface WitnessOptions {
   readonly processAt: (url: string, memberId: string) => Promise<string | null>;
 }
 
-/** Far more than the members of one cluster. */
+/** The limit on remembered new URLs. Far more than a cluster has members. */
 const CLAIMED_URLS_MAX = 24;
 
 export class MoveWitness {
   readonly #options: WitnessOptions;
-  /** The new URLs of the members that have asked, by their IDs. Members that move at the same time find each other by these. */
+  /**
+   * The new URLs of the members that have sent a request, by member ID. Members that move at the same time find each
+   * other through these URLs.
+   */
   readonly #claimedUrls = new Map<string, string>();
 
   constructor(options: WitnessOptions) {
     this.#options = options;
   }
 
-  /** Peer URLs at which other members have claimed to be. */
+  /** The new peer URLs that other members have claimed. */
   get newUrls(): string[] {
     const recorded = Object.values(this.#options.identity.record.others).map(({ peerUrl }) => peerUrl);
     return [...new Set([...this.#claimedUrls.values(), ...recorded.slice(-CLAIMED_URLS_MAX)])];
   }
 
-  /** `mover` belongs to this member's cluster and history. */
+  /** Handles the request of `mover`, a member of the same cluster and history that is changing its address. */
   async testify(mover: Profile, request: MoveRequest): Promise<Testimony> {
     const { identity, member } = this.#options;
     const members = member()
@@ -54,10 +60,11 @@ export class MoveWitness {
       if (isOutdated(claim, known)) return { kind: "elsewhere", peerUrl: known!.peerUrl };
       return { kind: gate.recordMove(id, claim) ? "recorded" : "notRecorded" };
     }
-    // A directory that has lost its identity file has a number that is too low, and is still the one that has moved.
+    // A data directory that has lost its identity file claims too low an incarnation number, but is still the member
+    // that has moved.
     if (isOutdated(claim, known) && !request.oldUrls.includes(known!.peerUrl))
       return { kind: "elsewhere", peerUrl: known!.peerUrl };
-    // The witness dials only URLs that it knows itself.
+    // The witness dials only URLs that it already knows, not URLs from the request.
     const urls = gate.urlsOf(id, membership.member(id)?.peerUrls ?? []).filter((url) => url !== claim.peerUrl);
     const processes = await Promise.all(urls.map((url) => processAt(url, memberId)));
     const at = processes.findIndex((process) => process !== null && process !== claim.process);

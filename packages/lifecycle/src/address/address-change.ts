@@ -25,52 +25,61 @@ export interface MoveOptions {
   readonly member: Member;
   readonly identity: MemberIdentity;
   readonly monitor: Pick<IdentityMonitor, "ask" | "processAt" | "witness">;
-  /** The members once the whole log is applied. */
+  /** The member list after the whole Raft log has been applied. */
   readonly members: readonly ListedMember[];
-  /** From --new-addresses. If they have this member's own URL, the operator confirms that its original does not run. */
+  /**
+   * The URLs of --new-addresses. By including this member's own URL, the operator confirms that it no longer runs at
+   * its old address.
+   */
   readonly newUrls: readonly string[];
-  /** Further peer URLs at which members may be. */
+  /** Additional peer URLs at which other members may be listening. */
   readonly seeds: readonly string[];
-  /** The member that the join token of --join admits; null without one. */
+  /** The member ID in the join token of --join; null without a token. */
   readonly joinsAs: bigint | null;
-  /** Whether its certificate is valid at its present address. */
+  /** True if the member's certificate is valid for its current address. */
   readonly hasCertificate: boolean;
-  /** Is called before the first question, if there is one. From then on the member has to answer those of the others. */
+  /**
+   * Called before the first request to a peer, if any is sent. From then on the member must respond to its peers'
+   * requests.
+   */
   readonly begins: () => void;
-  /** Is called in each round of waiting, with a sentence for people. */
+  /** Called in each round of waiting, with a human-readable reason. */
   readonly waiting: (text: string) => void;
-  /** True once the member has been interrupted or told to stop. */
+  /** Returns true once the member has been interrupted or asked to stop. */
   readonly isEnding: () => boolean;
 }
 
-/** What the members have said in one round. */
+/** The witnesses' responses in one round of requests. */
 interface WitnessResults {
-  /** By the ID of the witness. */
+  /** Each witness's result, by the witness's member ID. */
   readonly findings: ReadonlyMap<string, MoveFinding>;
-  /** The highest number that a witness has recorded for this member. */
+  /** The highest incarnation number that any witness has recorded for this member. */
   readonly number: number;
 }
 
-/** A witness connects, shakes hands and asks at the old URL before it answers. */
+/** Before it responds, a witness connects to the old URL, completes a handshake and sends a request there. */
 const WITNESS_ROUND_TRIPS = 5;
 const QUERY_BACKOFF = new Backoff({ minMs: 100, maxMs: 1000 });
-/** Far more than the members of one cluster. */
+/** The limit on peer URLs learned from witnesses. Far more than a cluster has members. */
 const LEARNED_URLS_MAX = 64;
-/** Nothing listens at this port. A member is listed there for a moment if it swaps addresses with another. */
+/** An unused port. A member is briefly listed with this port while it swaps addresses with another member. */
 const PARKING_PORT = 1;
 
-/** The URLs that a member is leaving; none if it stays where it was. `members`: as in {@link MoveOptions}. */
+/**
+ * Returns the peer URLs that a member is leaving; empty if its address is unchanged. `members` is as in
+ * {@link MoveOptions}.
+ */
 export function oldUrlsOf({ record, peerUrl }: MemberIdentity, members: readonly ListedMember[]): readonly string[] {
   const { incarnation, memberId } = record;
   const listed = members.find(({ id }) => idText(id) === memberId)?.peerUrls ?? [];
   if (incarnation === null) return listed.includes(peerUrl) ? [] : listed;
   if (incarnation.peerUrl === peerUrl && incarnation.stage !== "claimed") return [];
   const old = [...new Set([incarnation.peerUrl, ...listed])].filter((url) => url !== peerUrl);
-  // A member that returns to its listed URL in the middle of a move has to be recorded there, too.
+  // A member that returns to its listed URL in the middle of an address change must have that URL recorded too.
   return old.length > 0 ? old : [peerUrl];
 }
 
-/** How many voters besides the moving member have to record its move. */
+/** Returns how many voters, besides the moving member, must record its address change. */
 export function witnessCountFor(voterCount: number, isVoter: boolean, isConfirmed: boolean): number {
   const quorum = Math.floor(voterCount / 2) + 1;
   const forQuorum = isVoter ? quorum - 1 : quorum;
@@ -83,7 +92,7 @@ export function witnessCountFor(voterCount: number, isVoter: boolean, isConfirme
 export class Move {
   readonly #options: MoveOptions;
   readonly #learnedUrls = new Set<string>();
-  /** The newest member list that is known, and the index of the entry up to which it counts. */
+  /** The newest known member list, and the Raft index as of which that list is current. */
   #members: readonly MemberEntry[];
   #membersIndex: number;
 
@@ -93,7 +102,10 @@ export class Move {
     this.#membersIndex = options.member.consensus.lastEntry.index;
   }
 
-  /** Call before the member starts. Resolves with why it must not start; otherwise with null, also if it is ending. */
+  /**
+   * Has the voters fence off the old address. Call before the member starts. Resolves with the reason why the member
+   * must not start, or with null if it may start or is stopping.
+   */
   async fenceOldAddress(): Promise<Interruption | null> {
     const { member, identity, members, isEnding, waiting } = this.#options;
     const { log, timers } = member.options;
@@ -134,13 +146,19 @@ export class Move {
     return null;
   }
 
-  /** Call when the member has started. Resolves when the member list has its URL, another member's entry is in the way, or it stops. */
+  /**
+   * Proposes the new peer URL. Call after the member has started. Resolves when the member list has the URL, another
+   * member's entry blocks the update, or the member stops.
+   */
   updateMemberList(): Promise<void> {
     if (this.#options.identity.record.incarnation?.stage !== "recorded") return Promise.resolve();
     return new Promise((settled) => void this.#proposeUntilListed(settled).then(settled));
   }
 
-  /** Why this machine has to become a new member instead, as the end of a sentence; null if the member may move. */
+  /**
+   * Returns why this machine must join as a new member instead, as the end of a sentence; null if the member may change
+   * its address.
+   */
   #obstacle(): string | null {
     const { joinsAs, hasCertificate, member, members } = this.#options;
     const isUsed = (id: bigint): boolean =>
@@ -151,7 +169,10 @@ export class Move {
       : "which cannot issue its certificate for the new address: it is a learner, or the log above names the error";
   }
 
-  /** A move that is not durable would be forgotten while the other members reject the old incarnation. */
+  /**
+   * Persists the incarnation. Otherwise a crash would lose the address change while the other members reject the old
+   * incarnation.
+   */
   #store(number: number, stage: MoveStage): void {
     const { identity } = this.#options;
     const isDurable = identity.update({ incarnation: { number, peerUrl: identity.peerUrl, stage } });
@@ -182,7 +203,7 @@ export class Move {
     const findings = new Map<string, MoveFinding>();
     let number = 0;
     for (const outcome of outcomes) {
-      // An earlier release admits any copy, whatever this member does.
+      // A member of an earlier release accepts any copy of a member, so waiting for it gains nothing.
       if (outcome.kind === "earlierRelease" && outcome.memberId !== null)
         findings.set(outcome.memberId, { kind: request.step === "look" ? "absent" : "recorded" });
       if (outcome.kind !== "answered" || outcome.answer.testimony === undefined) continue;
@@ -210,7 +231,9 @@ export class Move {
     return this.#members.filter(({ id, isLearner }) => !isLearner && id !== this.#options.identity.record.memberId);
   }
 
-  /** Null if enough voters have the `wanted` finding. */
+  /**
+   * Returns a message about the voters that are still needed; null if enough voters have returned the `wanted` result.
+   */
   #missingWitnessesText(findings: WitnessResults["findings"], wanted: MoveFinding["kind"]): string | null {
     const { identity, newUrls } = this.#options;
     const others = this.#otherVoters();
@@ -245,7 +268,7 @@ export class Move {
       if (outcome === "lost") continue;
       const holder = member.state.membership.members().find(({ peerUrls }) => peerUrls.includes(peerUrl));
       if (holder !== undefined && member.network.activeSinceMs(holder.id) !== null) {
-        // The holder has moved as well, and may be waiting for this member's old URL.
+        // The member listed at this URL has moved too, and may be waiting for this member's old URL.
         if (!isParked)
           isParked =
             (await this.#propose(peerUrl.replace(/\d+$/, `${PARKING_PORT}`), backoff.delayMs(1))) === "applied";
@@ -259,7 +282,10 @@ export class Move {
     }
   }
 
-  /** "lost": there was no outcome within `limitMs`. Raft drops a change of members while another is under way. */
+  /**
+   * Proposes `peerUrl` for this member. "lost" means no outcome within `limitMs`: Raft drops a membership change while
+   * another is in progress.
+   */
   #propose(peerUrl: string, limitMs: number): Promise<"applied" | "rejected" | "lost"> {
     const { member } = this.#options;
     return new Promise((resolve) => {

@@ -9,10 +9,10 @@
 import { assert } from "@quorate/platform";
 import type { Admission } from "../supervisor/state-machine.ts";
 
-/** Another `*.etcd` of the working directory that holds a member. */
+/** Another `*.etcd` data directory in the working directory that contains a member. */
 export interface Sibling {
   readonly path: string;
-  /** Null if it is not known. */
+  /** The ID of the member in that directory; null if it is unknown. */
   readonly memberId: bigint | null;
   readonly isRunning: boolean;
   /**
@@ -23,13 +23,16 @@ export interface Sibling {
 }
 
 export type DirectoryChoice =
-  /** `beside`: the siblings, which the log should name. */
+  /** Use the default directory. `beside` lists the sibling directories, which the log output should name. */
   | { readonly kind: "default"; readonly beside: readonly Sibling[] }
   | { readonly kind: "sibling"; readonly sibling: Sibling }
-  /** Only the operator knows whether one of `candidates` is meant, or a new cluster. */
+  /** Only the operator knows whether to use one of `candidates` or to create a new cluster. */
   | { readonly kind: "ambiguous"; readonly candidates: readonly Sibling[] };
 
-/** Call if the default directory holds no member. `tokenMemberId`: the member that the join token of --join admits; null without one. */
+/**
+ * Chooses a data directory when the default one contains no member. `tokenMemberId` is the member ID in the join token
+ * of --join; null without a token.
+ */
 export function chooseDirectory(
   siblings: readonly Sibling[],
   admission: Admission,
@@ -52,14 +55,14 @@ function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberI
   if (same.length > 1) return { kind: "ambiguous", candidates: same };
   if (same.length === 1) return { kind: "sibling", sibling: same[0]! };
   if (admission === "token") {
-    // A join token founds no cluster. An unused one asks for a new member.
+    // A join token never bootstraps a cluster. An unused token means that the operator wants a new member.
     const own = stopped.find(
       ({ address, memberId }) => address === "gone" && memberId !== null && memberId === tokenMemberId,
     );
     return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
   }
   if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
-  // A machine with a join secret joins the members that run.
+  // A machine with a join secret joins the cluster of the running members.
   const joins = admission === "secret" && stopped.length < addressed.length;
   return stopped.length === 0 || joins
     ? { kind: "default", beside: siblings }

@@ -1,4 +1,6 @@
-/** The configured members of a cluster, and the checks that a new cluster and a running one have in common. */
+/**
+ * The configured members of a cluster, and the startup checks that apply both to a new cluster and to an existing one.
+ */
 
 import { isIP } from "node:net";
 import { BootstrapError, fanOut } from "@quorate/member";
@@ -9,10 +11,10 @@ import type { DiscoveryDeps, MemberList, NameService } from "./discovery-deps.ts
 import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";
 import { replaceAdvice } from "./operator-advice.ts";
 
-/** How long a member may take to list the members if a start can do without its answer. */
+/** The timeout for a peer's member list, when startup can proceed without the response. */
 const LIST_TIMEOUT_MS = 1_000;
 
-/** The part of the configuration that says who the members are and how to find them. */
+/** The part of the configuration that names the members and specifies how to discover them. */
 export interface ClusterConfig extends BootstrapConfig {
   readonly name: string;
   readonly advertisePeerUrls: readonly string[];
@@ -21,9 +23,9 @@ export interface ClusterConfig extends BootstrapConfig {
   readonly electionTicks: number;
 }
 
-/** This member in the list. Throws {@link BootstrapError} if the list does not have it. */
+/** Returns this member's entry in `cluster`. Throws {@link BootstrapError} if there is none. */
 export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly ClusterMember[]): ClusterMember {
-  // A list written over several lines has blanks before its names. They do not count towards ids.
+  // A multi-line --initial-cluster has whitespace before its names. The whitespace does not affect member IDs.
   const own =
     cluster.find((each) => each.name === config.name) ?? cluster.find((each) => each.name.trim() === config.name);
   if (own !== undefined) return own;
@@ -33,8 +35,8 @@ export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly
 }
 
 /**
- * Throws {@link BootstrapError} if the cluster knows this member as one that has run: its log is lost then, or an old copy, and with
- * it the memory of its votes and entries. A member publishes its client URLs only once its log has entries.
+ * Throws {@link BootstrapError} if the cluster lists this member as already started. Its WAL is then lost or stale, and
+ * so are its votes and entries. A member publishes its client URLs only once its Raft log has entries.
  */
 export function rejectIfAlreadyStarted(
   members: readonly Member[],
@@ -49,8 +51,8 @@ export function rejectIfAlreadyStarted(
 }
 
 /**
- * Refuses the start if another member knows this one as running. Silence counts as no: a member that does not answer must not keep
- * a new cluster from beginning.
+ * Rejects the start if any peer lists this member as already started. Peers that do not respond are ignored, so that
+ * they cannot block the bootstrap of a new cluster.
  */
 export async function rejectIfKnownToPeers(
   memberId: bigint,
@@ -62,24 +64,24 @@ export async function rejectIfKnownToPeers(
   if (knowing !== undefined) rejectIfAlreadyStarted(knowing.members, memberId, own);
 }
 
-/** Whether the cluster knows `memberId` as a member that has run. */
+/** Returns true if `members` lists `memberId` as a member that has started at least once. */
 function isRunning(members: readonly Member[], memberId: bigint): boolean {
   return members.some((each) => each.id === memberId && each.clientUrls.length > 0);
 }
 
-/** What the members at these URLs say of their cluster. All are asked at once; those that do not answer soon are left out. */
+/** Fetches the member list from each of `urls` in parallel. Peers that do not respond in time are left out. */
 export async function listsOfMembers(urls: readonly string[], { peers }: DiscoveryDeps): Promise<MemberList[]> {
   const { answers } = await fanOut(urls, (url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null));
   return [...answers.values()];
 }
 
-/** Throws {@link BootstrapError} if a URL occurs twice. `what`: the list's name in the message. */
+/** Throws {@link BootstrapError} if a URL occurs twice. `what` names the list in the error message. */
 export function checkDuplicates(what: string, cluster: readonly ClusterMember[]): void {
   if (!hasDuplicateUrl(cluster)) return;
   throw new BootstrapError(`${what} ${formatClusterMap(cluster)} has duplicate url`);
 }
 
-/** The peer URLs of the other members, sorted, so that all members ask in the same order. */
+/** Returns the peer URLs of the other members, sorted so that all members query them in the same order. */
 export function otherUrls(cluster: readonly ClusterMember[], own: ClusterMember): string[] {
   return cluster
     .filter((each) => each !== own)
@@ -98,21 +100,24 @@ const LIMIT_MS = 30_000;
 const RETRY_MS = 1_000;
 
 /**
- * Compares two lists of URLs: first as they are written, and if they differ by the IP addresses of their hosts, because one list
- * may have a host's name and the other its address. All comparisons of a start share one time limit: when a cluster is just being
- * made, its names may need several tries to resolve.
+ * Compares two lists of URLs: first as text and, if they differ, by the IP addresses of their hosts, because one list
+ * may have a hostname and the other its address. All comparisons during a startup share one timeout: the DNS names of a
+ * new cluster may need several attempts to resolve.
  */
 export class UrlComparison {
   readonly #options: UrlComparisonOptions;
   readonly #endMs: number;
 
-  /** The time limit begins here. */
+  /** Starts the shared timeout. */
   constructor(options: UrlComparisonOptions) {
     this.#options = options;
     this.#endMs = options.clock.monotonicMs() + LIMIT_MS;
   }
 
-  /** Null if both lists lead to the same places, in any order; otherwise the first difference, in etcd's words. */
+  /**
+   * Returns null if both lists resolve to the same addresses, in any order; otherwise the first difference, in etcd's
+   * wording.
+   */
   async difference(a: readonly string[], b: readonly string[]): Promise<string | null> {
     if (a.length !== b.length) return `len(${quoted(a)}) != len(${quoted(b)})`;
     if (isWrittenTheSame(a, b)) return null;
@@ -131,7 +136,7 @@ export class UrlComparison {
     return at < 0 ? null : `resolved urls: ${JSON.stringify(left[at])} != ${JSON.stringify(right[at])}`;
   }
 
-  /** The URL with an address for its host; "localhost" and sockets stay as they are. */
+  /** Returns the URL with its host resolved to an IP address. "localhost" and Unix sockets are unchanged. */
   async #resolve(text: string): Promise<string | Error> {
     const url = parsed(text);
     if (url === null) return new Error(`failed to parse string to URL: ${JSON.stringify(text)}`);
@@ -173,7 +178,7 @@ export class UrlComparison {
   }
 }
 
-/** Compares without DNS. */
+/** Returns true if both lists have the same URLs, without resolving any hostname. */
 export function isWrittenTheSame(a: readonly string[], b: readonly string[]): boolean {
   if (a.length !== b.length) return false;
   const left = a.map(normalized).sort();
@@ -181,12 +186,14 @@ export function isWrittenTheSame(a: readonly string[], b: readonly string[]): bo
   return left.every((url, at) => url === right[at]);
 }
 
-/** The first IPv4 address, as Go prefers it, or else the first address. Every member must pick the same one. */
+/**
+ * Returns the first IPv4 address, which Go prefers, or else the first address. Every member must pick the same address.
+ */
 export function preferred(addresses: readonly string[]): string {
   return addresses.find((each) => isIP(each) === 4) ?? addresses[0]!;
 }
 
-/** The URL with an IPv6 address in its usual spelling; other URLs stay as they are. */
+/** Returns the URL with its IPv6 address in canonical form. Other URLs are unchanged. */
 function normalized(text: string): string {
   const url = parsed(text);
   if (url === null || isIP(url.host) !== 6 || url.host.includes("%")) return text;
@@ -201,7 +208,7 @@ function parsed(text: string): ReturnType<typeof parseUrl> | null {
   }
 }
 
-/** As Go shows a list of strings. */
+/** Formats a list of strings as Go does. */
 function quoted(urls: readonly string[]): string {
   return `[${urls.map((url) => JSON.stringify(url)).join(" ")}]`;
 }

@@ -37,11 +37,14 @@ import { type ClusterMember, formatClusterMap, parseClusterMap } from "./initial
 import { joinCluster } from "./join-existing-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
 
-/** A member with an empty log asks so often who the others are, and then starts without an answer. */
+/** How many times a member with an empty WAL requests the member list before it starts without one. */
 const LIST_ATTEMPTS = 10;
 const LIST_PAUSE_MS = 1_000;
 
-/** Rejects with {@link BootstrapError} or DiscoveryError. */
+/**
+ * Determines the members and their IDs at a member's first start. Rejects with {@link BootstrapError} or
+ * DiscoveryError.
+ */
 export async function discoverCluster(config: ClusterConfig, deps: DiscoveryDeps): Promise<Bootstrap> {
   const cluster = await initialCluster(config, deps);
   return config.initialClusterState === "existing"
@@ -50,9 +53,10 @@ export async function discoverCluster(config: ClusterConfig, deps: DiscoveryDeps
 }
 
 /**
- * For a member whose log is there and has no entries. The log decides whether it joins or begins a cluster, whatever the flags say
- * by now. A member that joins needs no answer: the leader knows it, and will call. But one answer that it has been running is
- * enough to refuse it. Rejects as {@link discoverCluster} does.
+ * Repeats discovery for a member whose WAL exists but has no entries. The WAL decides whether the member joins or
+ * bootstraps a cluster, whatever the current flags are. A joining member needs no response, because the leader knows it
+ * and will connect. But a single peer that lists it as already started rejects the start. Rejects as
+ * {@link discoverCluster} does.
  */
 export async function discoverAgain(
   stored: WalIdentity,
@@ -65,12 +69,12 @@ export async function discoverAgain(
   const lists = (await memberListsWithRetry(urls, deps)).filter(({ clusterId }) => clusterId === stored.clusterId);
   const own = { name: config.name, peerUrls: config.advertisePeerUrls };
   for (const { members } of lists) rejectIfAlreadyStarted(members, stored.memberId, own, "an empty log");
-  // One that lags may not have heard of this member yet.
+  // A lagging peer may not list this member yet.
   const known = lists.find(({ members }) => members.some(({ id }) => id === stored.memberId)) ?? lists[0];
   return { ...stored, members: known?.members ?? [], token: config.initialClusterToken };
 }
 
-/** What the others say of their cluster, of whom the first may need a moment if all were started together. */
+/** Fetches the peers' member lists, with retries: if all members were started together, none may respond at first. */
 async function memberListsWithRetry(urls: readonly string[], deps: DiscoveryDeps): Promise<MemberList[]> {
   for (let attempt = 1; ; attempt++) {
     const lists = await listsOfMembers(urls, deps);
@@ -79,7 +83,10 @@ async function memberListsWithRetry(urls: readonly string[], deps: DiscoveryDeps
   }
 }
 
-/** The members by name and URL, as flags or DNS name them. With v3 discovery only this member is known yet. */
+/**
+ * Returns the members' names and URLs from the flags or DNS. With v3 discovery, only this member is known at this
+ * point.
+ */
 async function initialCluster(config: ClusterConfig, deps: DiscoveryDeps): Promise<readonly ClusterMember[]> {
   const { name, advertisePeerUrls, discoverySrv: domain } = config;
   if (config.discovery !== null) return [{ name, peerUrls: advertisePeerUrls }];
@@ -102,10 +109,9 @@ async function initialCluster(config: ClusterConfig, deps: DiscoveryDeps): Promi
 }
 
 /**
- * The first start of a new cluster's member: checks the configured members, finds the others by v3 discovery if asked to, and
- * gives every member its id. The ids depend on URLs and the token alone, so that all members come to the same ones.
- *
- * For tools: a member of a new cluster by its configuration alone. Asks no other member. Rejects with {@link BootstrapError}.
+ * Derives the IDs of a new cluster's member from its configuration alone, without contacting any peer, for offline
+ * tools. The IDs depend only on the URLs and the token, so all members compute the same ones. Rejects with
+ * {@link BootstrapError}.
  */
 export async function configuredMember(
   config: Pick<ClusterConfig, "name" | "advertisePeerUrls" | "initialCluster" | "initialClusterToken">,
@@ -123,7 +129,10 @@ export async function configuredMember(
   };
 }
 
-/** `cluster`: the members that the configuration or DNS names. Rejects with {@link BootstrapError} or DiscoveryError. */
+/**
+ * Bootstraps a new cluster: checks the configured members, runs v3 discovery if it is enabled, and assigns the IDs.
+ * `cluster` has the members from the configuration or DNS. Rejects with {@link BootstrapError} or DiscoveryError.
+ */
 async function bootstrapNewCluster(
   config: ClusterConfig,
   cluster: readonly ClusterMember[],
@@ -149,7 +158,7 @@ async function bootstrapNewCluster(
   }
   checkDuplicates("discovery cluster", met);
   const found = withIds(met, token);
-  // Two members of one name look like one with the URLs of both.
+  // Two members with the same name are parsed as one member with the URLs of both.
   if (!found.members.some((each) => each.id === memberId)) {
     throw new BootstrapError(
       `discovery cluster ${formatClusterMap(met)} has another member of the name ${JSON.stringify(config.name)}`,
@@ -158,7 +167,9 @@ async function bootstrapNewCluster(
   return { kind: "new", memberId, token, ...found };
 }
 
-/** Rejects with {@link BootstrapError} unless the URLs that this member advertises are those that the list has for it. */
+/**
+ * Rejects with {@link BootstrapError} unless this member's advertised peer URLs match its entry in the initial cluster.
+ */
 async function checkAdvertised(
   config: Pick<ClusterConfig, "name" | "advertisePeerUrls">,
   own: ClusterMember,
@@ -176,7 +187,7 @@ async function checkAdvertised(
     );
   }
   const extra = advertised.filter((url) => !own.peerUrls.includes(url));
-  // etcd shows what is advertised in these two, not what --initial-cluster says.
+  // In these two messages etcd prints the advertised URLs, not those of --initial-cluster.
   if (extra.length === 0) {
     throw new BootstrapError(
       `failed to resolve ${advertised.join(",")} to match --initial-cluster=${listed(advertised)} (${difference})`,

@@ -1,5 +1,6 @@
 /**
- * The outside as discovery sees it, real or in a test: other members, DNS, and the cluster that v3 discovery keeps its keys in.
+ * The dependencies of cluster discovery, real or fake: the peers, DNS, and the cluster in which v3 discovery stores its
+ * keys.
  */
 
 import type { Member } from "@quorate/membership";
@@ -9,7 +10,10 @@ import type { DiscoveryConfig } from "./initial-cluster.ts";
 export interface DiscoveryDeps {
   readonly peers: PeerQueries;
   readonly names: NameService;
-  /** A client of the cluster that v3 discovery keeps its keys in. Throws BootstrapError for a bad configuration. */
+  /**
+   * Opens a client of the cluster in which v3 discovery stores its keys. Throws BootstrapError for an invalid
+   * configuration.
+   */
   openRegistry(discovery: DiscoveryConfig): Registry;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -17,13 +21,13 @@ export interface DiscoveryDeps {
 }
 
 /**
- * Single requests to the peer port of another member. They reject if no good answer comes in time. Redirects are never followed:
- * a stranger's answer could otherwise make this member send requests to any address.
+ * Single requests to another member's peer port. Each rejects if no valid response arrives in time. Redirects are never
+ * followed, because an untrusted response could otherwise direct this member's requests to any address.
  */
 export interface PeerQueries {
-  /** GET /members, and the cluster's id from the header of the answer. */
+  /** GET /members, with the cluster ID from the response header. */
   members(url: string, timeoutMs: number): Promise<MemberList>;
-  /** GET /version, as the server writes it; `cluster` may be "not_decided". */
+  /** GET /version, unparsed. `cluster` may be "not_decided". */
   version(url: string, timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string }>;
   /** GET /downgrade/enabled. */
   downgradeEnabled(url: string, timeoutMs: number): Promise<boolean>;
@@ -42,20 +46,20 @@ export interface NameService {
 }
 
 export interface ServiceRecord {
-  /** With or without the dot at its end. */
+  /** The target host, with or without a trailing dot. */
   readonly target: string;
   readonly port: number;
-  /** As in RFC 2782. Default of both: 0. */
+  /** Priority and weight as in RFC 2782. Both default to 0. */
   readonly priority?: number;
   readonly weight?: number;
 }
 
-/** The other cluster's API, as far as v3 discovery uses it. Calls reject if the cluster does not answer. */
+/** The part of the discovery cluster's API that v3 discovery uses. Calls reject if that cluster does not respond. */
 export interface Registry {
-  /** The row of a key, or all rows of [key, rangeEnd). */
+  /** Reads one key, or all keys in [key, rangeEnd). */
   range(key: string, rangeEnd?: string): Promise<RegistryView>;
   put(key: string, value: string): Promise<void>;
-  /** Watches puts into [key, rangeEnd) from a revision on. */
+  /** Watches puts in [key, rangeEnd), starting at `fromRevision`. */
   watch(key: string, rangeEnd: string, fromRevision: number): RegistryWatch;
   close(): void;
 }
@@ -72,7 +76,7 @@ export interface RegistryView {
 }
 
 export interface RegistryWatch {
-  /** Resolves with the rows that were put since the last call, at least one. Rejects when the watch has broken. */
+  /** Resolves with the rows that were put since the last call, at least one. Rejects if the watch has failed. */
   next(): Promise<readonly RegistryRow[]>;
   cancel(): void;
 }

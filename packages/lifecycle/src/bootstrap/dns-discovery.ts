@@ -12,7 +12,7 @@ import type { NameService } from "./discovery-deps.ts";
 
 export interface DnsDiscoveryOptions {
   readonly domain: string;
-  /** Suffix of the services' names; may be empty. */
+  /** The suffix of the SRV service names; may be empty. */
   readonly serviceName: string;
   /** This member's name. */
   readonly name: string;
@@ -22,9 +22,9 @@ export interface DnsDiscoveryOptions {
 }
 
 export interface DnsDiscovery {
-  /** `name=url` each. */
+  /** The discovered members, each as `name=url`. */
   readonly nodes: readonly string[];
-  /** Why a service gave no members, in the order in which they were asked. */
+  /** The error of each SRV service that yielded no members, in query order. */
   readonly problems: readonly string[];
 }
 
@@ -54,7 +54,7 @@ export async function discoverByDns(options: DnsDiscoveryOptions): Promise<DnsDi
   return { nodes, problems };
 }
 
-/** The nodes of one service, or why there are none. */
+/** Returns the members in one service's SRV records, or an error message if there are none. */
 async function nodesOf(
   service: string,
   scheme: "http" | "https",

@@ -15,13 +15,13 @@ import { assert } from "@quorate/platform";
 import { decodeJoinToken, peerOf } from "../join/join-token.ts";
 import type { EmptyStatus, PeerStatus } from "./peer-status.ts";
 
-/** The result of one handshake with each address. */
+/** The results of one round of discovery handshakes, one handshake per address. */
 export interface Round {
-  /** One for each address that has answered, this machine's own included. */
+  /** The status of each address that responded, including this machine's own. */
   readonly statuses: readonly PeerStatus[];
-  /** For people, one for each name that does not resolve and each address that does not answer. */
+  /** A human-readable message for each name that does not resolve and each address that does not respond. */
   readonly doubts: readonly string[];
-  /** So many machines have to be there, and among them those with these names. */
+  /** A bootstrap requires `count` machines, which must include those in `names`. */
   readonly count: number;
   readonly names: readonly string[];
 }
@@ -29,7 +29,7 @@ export interface Round {
 export type Decision =
   | { readonly kind: "join"; readonly token: string }
   | { readonly kind: "bootstrap" }
-  /** `why`: for people. */
+  /** `why` is the human-readable reason to wait. */
   | { readonly kind: "wait"; readonly why: string };
 
 type Identity = Pick<EmptyStatus, "name" | "peerUrl" | "run">;
@@ -40,7 +40,7 @@ export class BootstrapElection {
   #candidacyCount = 0;
   #vote: { readonly peerUrl: string; readonly candidacy: string } | null = null;
 
-  /** `knowsCluster`: this machine's files show that there is one. */
+  /** `knowsCluster` is true if this machine's files show that a cluster exists. */
   constructor(own: Identity, knowsCluster: boolean) {
     this.#own = own;
     this.#knowsCluster = knowsCluster;
@@ -57,7 +57,7 @@ export class BootstrapElection {
     };
   }
 
-  /** A round has to begin after the decision on the one before. */
+  /** Decides whether to join, bootstrap or wait. Each round must start after the decision on the previous round. */
   decide(round: Round): Decision {
     this.#knowsCluster ||= round.statuses.some(({ kind }) => kind === "cluster");
     if (this.#knowsCluster) return joinOrWait(round);
@@ -102,7 +102,7 @@ export class BootstrapElection {
     if (isOver) this.#vote = null;
   }
 
-  /** Why these machines must not bootstrap a cluster; null if they may. */
+  /** Returns why these machines must not bootstrap a cluster; null if they may. */
   #obstacle(machines: readonly EmptyStatus[], { doubts, count, names }: Round): string | null {
     if (doubts.length > 0) return `no cluster begins while a machine may have data: ${doubts.join("; ")}`;
     if (!machines.some(({ run, peerUrl }) => run === this.#own.run && peerUrl === this.#own.peerUrl))
@@ -118,7 +118,7 @@ export class BootstrapElection {
   }
 }
 
-/** The decision of a machine that knows of a cluster. */
+/** Decides for a machine that knows that a cluster exists: join with a token from the handshakes, or wait. */
 export function joinOrWait({ statuses, doubts }: Pick<Round, "statuses" | "doubts">): Decision {
   const tokens = statuses.flatMap((each) => (each.kind === "cluster" ? (each.invitation ?? []) : []));
   const fingerprints = new Set(tokens.map((each) => decodeJoinToken(each).authority.toString("hex")));

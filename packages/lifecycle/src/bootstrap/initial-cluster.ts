@@ -1,22 +1,25 @@
-/** How a member is told to find the others at its first start, and the text form of a list of members. */
+/** The settings with which a member discovers its peers at its first start, and the text format of a member list. */
 import { parseUrl } from "@quorate/membership";
 
 export interface BootstrapConfig {
-  /** Empty if DNS or v3 discovery will name the members. */
+  /** Empty if DNS or v3 discovery provides the members. */
   readonly initialCluster: readonly ClusterMember[];
   readonly initialClusterState: "new" | "existing";
   readonly initialClusterToken: string;
-  /** Domain whose SRV records name the members; null: do not ask. */
+  /** The domain whose SRV records list the members; null disables DNS discovery. */
   readonly discoverySrv: string | null;
-  /** Suffix of the service's name in those records; may be empty. */
+  /** The suffix of the service name in the SRV records; may be empty. */
   readonly discoverySrvName: string;
-  /** v3 discovery: members find each other through keys in another cluster; null: not used. */
+  /**
+   * The settings of v3 discovery, in which members find each other through keys in another cluster; null if it is
+   * disabled.
+   */
   readonly discovery: DiscoveryConfig | null;
 }
 
 export interface DiscoveryConfig {
   readonly token: string;
-  /** As given: with or without a scheme. */
+  /** The discovery cluster's endpoints as configured, with or without a scheme. */
   readonly endpoints: readonly string[];
   readonly dialTimeoutMs: number;
   readonly requestTimeoutMs: number;
@@ -34,15 +37,16 @@ export interface DiscoveryConfig {
 
 export interface ClusterMember {
   readonly name: string;
-  /** Sorted. */
+  /** The member's peer URLs, sorted. */
   readonly peerUrls: readonly string[];
 }
 
 /**
- * Reads and writes the members of a cluster as text, `name=url,name=url2,other=url`, for --initial-cluster and v3 discovery.
- * A name that is repeated is one member with several URLs.
+ * Parses a member list of the form `name=url,name=url2,other=url`, as used by --initial-cluster and v3 discovery. A
+ * repeated name is one member with several URLs.
  *
- * Members in order of first mention; none for an empty text. Throws Error with etcd's text if a URL is not valid.
+ * Returns the members in order of first appearance; none for empty text. Throws an Error with etcd's message if a URL
+ * is invalid.
  */
 export function parseClusterMap(text: string): ClusterMember[] {
   const members = new Map<string, string[]>();
@@ -58,7 +62,7 @@ export function parseClusterMap(text: string): ClusterMember[] {
   return [...members].map(([name, urls]) => ({ name, peerUrls: urls.sort() }));
 }
 
-/** Sorted, as etcd shows a cluster in messages and stores it for discovery. */
+/** Formats the members as sorted `name=url` pairs, as etcd does in messages and in the discovery registry. */
 export function formatClusterMap(cluster: readonly ClusterMember[]): string {
   return cluster
     .flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`))

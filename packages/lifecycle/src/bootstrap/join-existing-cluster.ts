@@ -1,6 +1,6 @@
 /**
- * The first start of a member that joins a running cluster: asks the others who the members are, finds itself among them, and
- * checks that it can work with their version. Ids come from the cluster, not from the configuration.
+ * The first start of a member that joins an existing cluster: fetches the member list from its peers, finds its own
+ * entry, and checks version compatibility. The IDs come from the cluster, not from the configuration.
  */
 
 import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
@@ -20,10 +20,13 @@ import type { DiscoveryDeps } from "./discovery-deps.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
 import { addAdvice } from "./operator-advice.ts";
 
-/** How long a member may take to list the members. */
+/** The timeout for a peer's member list. */
 const MEMBERS_TIMEOUT_MS = 10_000;
 
-/** `cluster`: the members that the configuration or DNS names. Rejects with {@link BootstrapError}. */
+/**
+ * Joins an existing cluster. `cluster` has the members from the configuration or DNS. Rejects with
+ * {@link BootstrapError}.
+ */
 export async function joinCluster(
   config: ClusterConfig,
   cluster: readonly ClusterMember[],
@@ -36,9 +39,9 @@ export async function joinCluster(
   }
   const { clusterId, members, matched } = await runningCluster(cluster, own, deps);
   const memberId = matched.get(own)!;
-  // etcd continues here, and the member may vote a second time in a term. It has to be removed and added again instead.
+  // etcd would continue here, and the member could vote twice in one term. It must be removed and added again instead.
   rejectIfAlreadyStarted(members, memberId, own);
-  // The member that answered may lag behind the entry which says that this one has run.
+  // The peer that responded may lag, and not yet have the entry that marks this member as started.
   await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
   await checkVersions(
     config,
@@ -59,8 +62,9 @@ function checkLearnerCount(members: readonly Member[], maxLearners: number): voi
 }
 
 /**
- * The cluster as the first member describes it whose list fits the configured one. Those before it may lag, or be newcomers that list
- * nobody, and cannot catch up while a leader needs this member's vote. Rejects with {@link BootstrapError} if no list fits.
+ * Returns the first peer's member list that matches the configured one. Earlier peers may lag, or be joining members
+ * with an empty list, and cannot catch up while electing a leader needs this member's vote. Rejects with
+ * {@link BootstrapError} if no list matches.
  */
 async function runningCluster(
   cluster: readonly ClusterMember[],
@@ -90,7 +94,10 @@ async function runningCluster(
   throw mismatch ?? new BootstrapError(`cannot fetch cluster info from peer urls: ${problem}`);
 }
 
-/** The running members' ids by configured member; or the reason, in etcd's words, why the two lists do not match. */
+/**
+ * Maps each configured member to its ID in the running cluster, or returns why the two lists do not match, in etcd's
+ * wording.
+ */
 async function matchMembers(
   cluster: readonly ClusterMember[],
   running: readonly Member[],
@@ -126,16 +133,17 @@ async function matchMembers(
       );
     }
   }
-  // There are as many running members as configured ones, and each has found one of its own.
+  // Both lists have the same length, so each running member must have matched a different configured member.
   return ids.size === cluster.length ? ids : "member count is unequal";
 }
 
 /**
- * Refuses to join unless at least one of the `others`, given with their ids, answers, and none runs at a version that this server
- * does not support.
+ * Rejects the join unless at least one of `others` (members with their IDs) responds, and none runs a cluster version
+ * that this server does not support.
  *
- * A downgrade may be under way, which only members with a quorum can tell; no answer counts as no. If the others are no quorum
- * without us, as a single member that has just added us, they are not asked: they would wait for us, and we for them.
+ * Only members with a quorum can report whether a downgrade is in progress; no response counts as no downgrade. If the
+ * others have no quorum without this member, as when a single member has just added it, they are not queried: both
+ * sides would wait for each other.
  */
 export async function checkVersions(
   config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,
@@ -175,7 +183,7 @@ function hasQuorum(members: readonly Member[], there: ReadonlySet<bigint>): bool
   return voters.filter(({ id }) => there.has(id)).length > voters.length / 2;
 }
 
-/** Asks one URL after the other; null if none answers. */
+/** Tries each URL in order and returns the first response; null if none responds. */
 async function firstAnswer<T>(urls: readonly string[], ask: (url: string) => Promise<T>): Promise<T | null> {
   for (const url of urls) {
     try {
@@ -185,7 +193,7 @@ async function firstAnswer<T>(urls: readonly string[], ask: (url: string) => Pro
   return null;
 }
 
-/** The cluster as etcd writes it in this message. */
+/** Formats the cluster as etcd does in the "error validating peerURLs" message. */
 function clusterText(clusterId: bigint, members: readonly Member[]): string {
   const texts = members.map(
     ({ id, peerUrls, isLearner, name, clientUrls }) =>

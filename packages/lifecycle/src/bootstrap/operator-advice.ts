@@ -1,18 +1,21 @@
 /**
- * Tells an operator the exact commands that bring a member into its cluster: one that was never added, was removed, or has lost its
- * data. Names and URLs in them come from configurations, also those of other members, and are quoted so that a shell takes each as one
- * word.
+ * Builds the exact commands with which an operator brings a member into its cluster: a member that was never added, was
+ * removed, or has lost its data. Names and URLs come from configurations, including those of other members, so each is
+ * shell-quoted.
  */
 import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "./initial-cluster.ts";
 
-/** The way into a cluster with an authority of its own, whatever has happened to a machine. */
+/** The advice for a cluster with the built-in CA, whatever has happened to the machine: use a join token. */
 export const JOIN_TOKEN_ADVICE =
   'run "quorate cluster invite" on the machine of another member, and start this one with the --join that it prints';
 
 const RESIZE = '"quorate cluster resize" with the addresses of all members';
 
-/** For `own`, which has run as `memberId` and has lost its data, or all but an empty log: how to replace it. */
+/**
+ * Returns advice on replacing `own`, which has run as `memberId` and has lost its data, or everything except an empty
+ * WAL.
+ */
 export function replaceAdvice(
   own: ClusterMember,
   memberId: bigint,
@@ -39,7 +42,10 @@ export function replaceAdvice(
   );
 }
 
-/** For `own`, whose --initial-cluster differs from the running cluster's `members`: how to add it, or the right list. */
+/**
+ * Returns advice for `own`, whose --initial-cluster differs from the running cluster's `members`: how to add it, or the
+ * correct list.
+ */
 export function addAdvice(own: ClusterMember, members: readonly Member[]): string {
   const isOwn = ({ peerUrls }: Member): boolean => own.peerUrls.some((url) => peerUrls.includes(url));
   if (!members.some(isOwn)) {
@@ -48,15 +54,16 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
       `${addCommand(own, members, false)}; then start it with the ETCD_INITIAL_CLUSTER that this prints${tlsNote(members)}`
     );
   }
-  // A member that has not started yet has no name; any will do.
+  // A member that has not started yet has no name, and any name works for it.
   const nameOf = (member: Member): string => (isOwn(member) ? own.name : member.name || idText(member.id));
   const list = members.flatMap((member) => member.peerUrls.map((url) => `${nameOf(member)}=${url}`)).join(",");
   return `the cluster's members are --initial-cluster=${word(list)}`;
 }
 
 /**
- * For `own`, which was removed; `others` are left: how to let it in again. Its data is of no more use if its own log has the removal,
- * which a majority has committed. Others say the same after --force-new-cluster, and then the newest writes may be here alone.
+ * Returns advice on re-adding `own`, a removed member; `others` are the remaining members. Its data is obsolete if its
+ * own Raft log has the removal, which a quorum has committed. But peers also report a removal after
+ * --force-new-cluster, and then only this member may have the newest writes.
  */
 export function returnAdvice(
   own: ClusterMember & { readonly isInvited?: boolean },
@@ -78,7 +85,10 @@ export function returnAdvice(
   );
 }
 
-/** For `own`, an observer that has to be a learner and may not add itself. `former` is the learner that it was before it lost its data. */
+/**
+ * Returns advice for `own`, an observer that must join as a learner and is not permitted to add itself. `former` is its
+ * learner entry from before it lost its data.
+ */
 export function learnerAdvice(own: ClusterMember, others: readonly Member[], former: Member | undefined): string {
   const removal = former === undefined ? "" : `${ctl(others)} member remove ${idText(former.id)} && `;
   return `it goes on when you have run: ${removal}${addCommand(own, others, true)}${tlsNote(others)}`;
@@ -86,7 +96,7 @@ export function learnerAdvice(own: ClusterMember, others: readonly Member[], for
 
 function addCommand({ name, peerUrls }: ClusterMember, others: readonly Member[], isLearner: boolean): string {
   const learner = isLearner ? " --learner" : "";
-  // After "--" a name that begins with a dash is not taken for a flag.
+  // After "--", a name that begins with a dash is not parsed as a flag.
   const named = `${name.startsWith("-") ? "-- " : ""}${word(name)}`;
   return `${ctl(others)} member add${learner} --peer-urls=${word(peerUrls.join(","))} ${named}`;
 }
@@ -95,7 +105,10 @@ function ctl(members: readonly Member[]): string {
   return `quorate ctl ${endpoints(members)}`;
 }
 
-/** A member that was removed before the leader could tell it of the others does not know where they serve clients. */
+/**
+ * Returns the --endpoints flag. It has a placeholder if this member was removed before it learned the other members'
+ * client URLs.
+ */
 function endpoints(members: readonly Member[]): string {
   const urls = members.flatMap((each) => each.clientUrls);
   return `--endpoints=${urls.length === 0 ? "ANOTHER-MEMBER:2379" : word(urls.join(","))}`;
@@ -106,10 +119,13 @@ function tlsNote(members: readonly Member[]): string {
   return isSecure ? " (these commands need the cluster's --cacert, and perhaps --cert, --key and --user)" : "";
 }
 
-/** Quoted as one word of a shell command, if it needs quotes. */
+/** Returns `text` as a single shell word, quoted if necessary. */
 function word(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-/** How a member begins its answer to a new member that it cannot call back. The new member adds advice about its own flags. */
+/**
+ * The start of a member's response to a joining member that it cannot connect back to. The joining member adds advice
+ * about its own flags.
+ */
 export const UNREACHABLE_JOINER = "the cluster cannot reach this machine at";

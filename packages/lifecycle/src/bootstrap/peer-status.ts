@@ -1,22 +1,22 @@
 /**
- * What machines with the same --join-secret tell each other in the discovery handshake. A status travels as JSON, also to and from
- * other releases, so the names of its fields are fixed.
+ * The status that machines with the same --join-secret exchange in the discovery handshake. It is sent as JSON, also
+ * between different releases, so its field names are fixed.
  */
 import type { Clock } from "@quorate/platform";
 import type { JoinHost } from "../join/join-service.ts";
 
 export type PeerStatus = ClusterStatus | EmptyStatus;
 
-/** A machine that has data, or knows that a cluster exists. */
+/** The status of a machine that has data, or knows that a cluster exists. */
 export interface ClusterStatus {
   readonly kind: "cluster";
-  /** A join token; null if the machine cannot admit another now. */
+  /** A join token; null if the machine cannot admit a new member at the moment. */
   readonly invitation: string | null;
-  /** The member that asks was removed from this cluster. Default false. */
+  /** True if the requesting member was removed from this cluster. Default: false. */
   readonly hasRemoved?: boolean;
 }
 
-/** A machine without data, which takes part in the election of election.ts. */
+/** The status of a machine without data, which takes part in the bootstrap election (election.ts). */
 export interface EmptyStatus {
   readonly kind: "empty";
   readonly name: string;
@@ -29,7 +29,7 @@ export interface EmptyStatus {
   readonly backs: string | null;
 }
 
-/** What a running member needs to answer the handshake. */
+/** The dependencies that a running member needs to respond to the discovery handshake. */
 export interface AnsweringMember {
   readonly host: Pick<JoinHost, "members" | "isConnected" | "isRemoved" | "leader">;
   /** The cluster's CA. */
@@ -45,7 +45,10 @@ export interface AnsweringMember {
 
 const TOKEN_TTL_MS = 24 * 60 * 60_000;
 
-/** A running member's answer. Only a voter with a leader issues a join token. `requesterId`: the id of the member that asks, or 0n. */
+/**
+ * Returns a running member's handshake response. Only a voter with a leader issues a join token. `requesterId` is the
+ * requesting member's ID, or 0n.
+ */
 export function statusOfMember(
   { host, authority, clock, isServing }: AnsweringMember,
   requesterId: bigint,

@@ -24,7 +24,7 @@ export interface RegistryDiscoveryOptions {
   readonly registry: Registry;
   readonly token: string;
   readonly memberId: bigint;
-  /** This member as the others will see it: `name=url[,name=url2]`. */
+  /** This member's registry entry: `name=url[,name=url2]`. */
   readonly ownNodes: string;
   readonly timers: Timers;
   readonly log: Log;
@@ -44,7 +44,7 @@ class RegistryDiscovery {
   readonly #ownKey: string;
   #size = 0;
   #revision = 0;
-  /** By key. */
+  /** The registered members, by registry key. */
   #members = new Map<string, RegistryRow>();
   #retries = 0;
 
@@ -54,7 +54,7 @@ class RegistryDiscovery {
     this.#ownKey = `${this.#membersKey}/${idText(options.memberId)}`;
   }
 
-  /** Reads the registered members. Throws {@link DiscoveryError} if others have taken all places. */
+  /** Reads the registered members. Throws {@link DiscoveryError} if the cluster is already full without this member. */
   async check(): Promise<void> {
     const { registry, token } = this.#options;
     await this.#retryUntilSuccess("cluster status check", async () => {
@@ -124,12 +124,14 @@ class RegistryDiscovery {
     }
   }
 
-  /** A member's key for the log. Whoever knows the token in it can join the cluster. */
+  /**
+   * Returns a member's key with the token redacted, for log output. Anyone who knows the token can join the cluster.
+   */
   #redacted(key: string): string {
     return `${PREFIX}/${HIDDEN}/members${key.slice(this.#membersKey.length)}`;
   }
 
-  /** By the order of registration. If too many members register at once, the first ones are in. */
+  /** Returns the members in order of registration. If too many register, the earliest ones form the cluster. */
   #inOrder(): RegistryRow[] {
     return [...this.#members.values()].sort((a, b) => a.createRevision - b.createRevision);
   }
@@ -171,7 +173,7 @@ function refusal(problem: string, cause?: unknown): DiscoveryError {
   return new DiscoveryError(`failed to join discovery cluster (discovery: ${problem})`, { cause });
 }
 
-/** The first key after all that begin with `prefix`, which ends in a letter. */
+/** Returns the range end for `prefix`, which must end in a letter. */
 function prefixEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }

@@ -15,51 +15,64 @@ import type { Pod } from "../stateful-set/pod.ts";
 import { BootstrapElection, type Decision, joinOrWait, type Round } from "./election.ts";
 import type { PeerStatus } from "./peer-status.ts";
 
-/** A peer port. */
+/** The address of a peer port. */
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
 }
 
-/** How a machine reaches the others that have its secret. */
+/** The network operations with which a machine reaches other machines that have the same join secret. */
 export interface DiscoveryNetwork {
-  /** Resolves a name, or an address to itself. May reject. */
+  /** Resolves a hostname to IP addresses; an IP address resolves to itself. May reject. */
   addresses(host: string): Promise<readonly string[]>;
   /**
-   * Asks the machine at an address for its status. `requesterId`: this machine's member id, or 0n. Settles within a time limit, and rejects
-   * unless a machine with the same secret answers; the error's `code` or `message` is shown to people.
+   * Requests the status of the machine at an address. `requesterId` is this machine's member ID, or 0n. Settles within
+   * a timeout, and rejects unless a machine with the same secret responds. The error's `code` or `message` is shown to
+   * the operator.
    */
   handshake(endpoint: Endpoint, requesterId: bigint): Promise<PeerStatus>;
 }
 
-/** The peer port of a machine that is no member yet. */
+/** The peer-port listener of a machine that is not a member yet. */
 export interface DiscoveryListener {
   /** Answers each handshake with `status()` until {@link close}. Rejects if the port cannot be bound. */
   open(status: () => PeerStatus): Promise<void>;
-  /** The last connection from a member that takes this machine for its peer: its address, and monotonic time. Null if there was none. */
+  /**
+   * The source address and monotonic time of the last connection from a member that considers this machine its peer;
+   * null if there was none.
+   */
   readonly lastCall: { readonly from: string; readonly atMs: number } | null;
-  /** Is called once, also if {@link open} has rejected. */
+  /** Called exactly once, even if {@link open} has rejected. */
   close(): void;
 }
 
 export interface SecretDiscoveryOptions {
   readonly name: string;
   readonly peerUrl: string;
-  /** Random, and different at each start. */
+  /** Identifies this process: random, and different at each start. */
   readonly run: string;
-  /** What --join names. A name may stand for many machines. */
+  /** The endpoints of --join. One name may resolve to many machines. */
   readonly endpoints: readonly Endpoint[];
-  /** So many machines without data have to find each other before one of them bootstraps a cluster. */
+  /** The number of machines without data that must find each other before one of them bootstraps a cluster. */
   readonly count: number;
   /** Null unless this machine is a pod of a StatefulSet. */
   readonly pod: Pod | null;
-  /** This machine's files show that a cluster exists. */
+  /** True if this machine's files show that a cluster exists. */
   readonly knowsCluster: boolean;
-  /** The join token of an unfinished join. Its peers are asked too, because after `cluster rejoin` --join may name none of them. Default: none. */
+  /**
+   * The join token of an unfinished join. Its peers are queried too, because after `cluster rejoin` --join may name
+   * none of them. Default: none.
+   */
   readonly storedToken?: string | null;
-  /** Gets this machine's certificate with a join token. Rejects with BootstrapError if the cluster rejects that; discovery goes on then. */
+  /**
+   * Obtains this machine's certificate with a join token. Rejects with BootstrapError if the cluster rejects the token;
+   * discovery then continues.
+   */
   readonly redeem: (token: string) => Promise<void>;
-  /** The replicas of the pod's StatefulSet; null if Kubernetes does not answer. Needs `pod`. Default: Kubernetes is not asked. */
+  /**
+   * Returns the StatefulSet's replica count; null if Kubernetes does not respond. Requires `pod`. Default: Kubernetes
+   * is not queried.
+   */
   readonly replicas?: () => Promise<number | null>;
 }
 
@@ -74,7 +87,7 @@ export interface SecretDiscoveryDeps {
 /** The pause between rounds grows while the reason to wait stays the same. */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 2000, factor: 1.1 });
 const LOG_EVERY_MS = 30_000;
-/** Members dial a peer that is down more often than this. */
+/** Members redial a peer that is down at intervals shorter than this. */
 const REDIAL_MS = 2000;
 
 /**
@@ -125,8 +138,9 @@ export async function discoverBySecret(
 }
 
 /**
- * Whether a voter with a leader reports that the member `id` was removed from the cluster whose CA has this `fingerprint`. A member
- * believes its peers only if most of them say so, and after a cluster has shrunk most of the peers that an old volume knows are gone.
+ * Resolves with true if a voter with a leader reports that member `id` was removed from the cluster whose CA has this
+ * `fingerprint`. A member normally accepts its removal only from a majority of its peers, but after a scale-down most
+ * peers that an old volume lists are gone.
  */
 export async function wasRemoved(
   id: bigint,
@@ -141,7 +155,10 @@ export async function wasRemoved(
   });
 }
 
-/** One round without the election, for an observer or a member that rejoins. Resolves with a join token, or with why there is none. */
+/**
+ * Runs one round of handshakes without the election, for an observer or a rejoining member. Resolves with a join token,
+ * or with the reason to wait.
+ */
 export async function askForJoinToken(
   endpoints: readonly Endpoint[],
   network: DiscoveryNetwork,
@@ -152,7 +169,10 @@ export async function askForJoinToken(
   return { kind: "wait", why: [`no cluster is found at ${where}`, ...round.doubts].join("; ") };
 }
 
-/** A StatefulSet that grows may have enough new pods for a second cluster. The pods with the data have the lowest ordinals. */
+/**
+ * Returns the machines required for a bootstrap. A scaled-up StatefulSet may have enough new pods for a second cluster,
+ * so the lowest ordinals, which hold the data, must be among them.
+ */
 export function requiredMachines(
   { count, pod }: Pick<SecretDiscoveryOptions, "count" | "pod">,
   replicas: number | null,
@@ -186,7 +206,10 @@ async function handshakeAll(
   return { statuses, doubts: [...answers.values()].flat().sort() };
 }
 
-/** Null if the token was accepted. No operator watches this start, and the next token may come from another member. */
+/**
+ * Resolves with the rejection message, or null if the token was accepted. A rejection is not fatal: this start is
+ * unattended, and the next token may come from another member.
+ */
 async function rejectionOf(redeemed: Promise<void>): Promise<string | null> {
   try {
     await redeemed;

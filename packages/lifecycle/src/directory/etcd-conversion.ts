@@ -37,7 +37,7 @@ const WAL_FILE = /\.(wal|tmp|broken)($|\.)/;
 const OUTGOING = "outgoing.";
 const INCOMING = "incoming";
 
-/** The paths that were given are not those with which the conversion began. Nothing has changed. */
+/** The given paths differ from those with which the conversion began. Nothing was changed. */
 export class ConversionPathError extends Error {
   readonly kind = "ConversionPath";
 }
@@ -52,7 +52,7 @@ export function hasEtcdSnapshot(disk: Disk, memberDirectory: string): boolean {
   return namesIn(disk, `${memberDirectory}/snap`).some((name) => ETCD_SNAPSHOT.test(name));
 }
 
-/** Whether a conversion has begun, and {@link finishConversion} has not run to its end since. */
+/** Returns true if a conversion has begun and {@link finishConversion} has not completed since. */
 export function isConversionUnfinished(disk: Disk, dataDirectory: string): boolean {
   return disk.exists(conversionPath(dataDirectory));
 }
@@ -66,8 +66,9 @@ export function beginConversion({ dataDirectory }: MemberPaths, files: Files): s
 }
 
 /**
- * Commits the built files, which must be durable, and returns the directory to which {@link finishConversion} moves the old ones.
- * `verify` runs behind the fence, and throws if the old program has used the old files since they were read.
+ * Commits the built files, which must be durable, and returns the directory to which {@link finishConversion} moves the
+ * old files. `verify` runs after the fence is in place, and throws if the old program has used the old files since they
+ * were read.
  */
 export function commitConversion(
   paths: MemberPaths,
@@ -84,15 +85,15 @@ export function commitConversion(
   files.makeDurably(`${walDirectory}/${FENCE_NAME}`);
   verify();
   const name = unusedName(disk, `${dataDirectory}/aside`, asideName(from, files));
-  // A data directory that cannot take the old files fails here, before the commit.
+  // If the quarantine directory cannot be created, fail here, before the commit.
   files.makeDurably(quarantinePath(dataDirectory, name));
   disk.rename(built, `${conversionPath(dataDirectory)}/${OUTGOING}${name}`);
   return quarantinePath(dataDirectory, name);
 }
 
 /**
- * Completes a conversion that was committed, and undoes one that was not. Does nothing if none has begun. The caller holds the lock.
- * Throws {@link ConversionPathError} or the system's error; another call takes the remaining steps.
+ * Completes a committed conversion, or rolls back an uncommitted one. Does nothing if none has begun. The caller holds
+ * the lock. Throws {@link ConversionPathError} or the system's error; calling it again performs the remaining steps.
  */
 export function finishConversion(paths: MemberPaths, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
@@ -104,7 +105,8 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
   const outgoing = disk.readDirectory(conversion).find((name) => name.startsWith(OUTGOING));
   const isCommitted = outgoing !== undefined || disk.exists(incoming);
   if (isCommitted && !disk.exists(fence)) throw wrongWalDirectory(paths);
-  // Before the commit and after the last move, too, the fence may stand in another directory, where it would stay for ever.
+  // A wrong --wal-dir also matters before the commit and after the last move: the fence in the real WAL directory would
+  // never be removed.
   const hasWal = namesIn(disk, walDirectory).some((name) => name.endsWith(".wal"));
   if (!hasWal && hasDatabase(disk, `${dataDirectory}/member`)) throw wrongWalDirectory(paths);
   // A killed process may have left a rename that is not durable yet.
@@ -156,7 +158,7 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
   for (const directory of [aside, member]) disk.syncDirectory(directory);
 }
 
-/** `to` gets a fence first. */
+/** Moves the WAL files from `from` to `to`, after creating a fence in `to`. */
 function moveWalOut(from: string, to: string, files: Files): void {
   const { disk } = files;
   for (const directory of [to, `${to}/${FENCE_NAME}`]) files.makeDurably(directory);
@@ -168,8 +170,8 @@ function moveWalOut(from: string, to: string, files: Files): void {
 }
 
 /**
- * What to do if the destination exists. An etcd that is started meanwhile creates an empty snap/db before it meets the fence, and that
- * file must replace neither the old database ("keep") nor the new one ("replace").
+ * What to do if the destination exists. An etcd that is started during the conversion creates an empty snap/db before
+ * it fails on the fence, and that file must replace neither the old database ("keep") nor the new one ("replace").
  */
 type IfExists = "keep" | "replace";
 
@@ -178,7 +180,7 @@ function move(from: string, to: string, ifExists: IfExists, files: Files): void 
   const { disk } = files;
   if (isDirectory(disk, from)) {
     moveContents(from, to, ifExists, files);
-    // An empty mount point stays.
+    // An empty mount point cannot be removed, and stays.
     succeeds(() => disk.remove(from), "EBUSY");
     return;
   }
@@ -215,7 +217,7 @@ function succeeds(call: () => unknown, ...codes: string[]): boolean {
   }
 }
 
-/** The directory that exists while a conversion is under way. */
+/** Returns the path of the directory that exists while a conversion is in progress. */
 export function conversionPath(dataDirectory: string): string {
   return `${dataDirectory}/member/conversion`;
 }

@@ -34,10 +34,10 @@ import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 const JOURNAL = "swap";
 const UNFINISHED = "swap.unfinished";
-/** These are not moved in or out. snap/ holds nothing that outlasts a process. */
+/** Entries of member/ that a swap never moves. snap/ holds only temporary files. */
 const STAYING: readonly string[] = [JOURNAL, UNFINISHED, "aside", "lost+found", "snap"];
 
-/** Whether member/ has to stay where it is. */
+/** Returns true if member/ cannot be renamed, because it or member/wal is a mount point or a symbolic link. */
 export function needsSwap({ dataDirectory }: MemberPaths, { mounts }: Pick<Files, "mounts">): boolean {
   return ["member", "member/wal"].some((name) => (mounts?.kindOf(`${dataDirectory}/${name}`) ?? null) !== null);
 }
@@ -46,7 +46,7 @@ export function isSwapUnfinished(dataDirectory: string, disk: Disk): boolean {
   return disk.exists(`${dataDirectory}/member/${JOURNAL}`);
 }
 
-/** Where quarantined members are kept: on the volume that has member/. */
+/** Returns the directory for quarantined members, which is on the same volume as member/. */
 export function quarantineDirectoryOf(dataDirectory: string, { mounts }: Pick<Files, "mounts">): string {
   const member = `${dataDirectory}/member`;
   return `${(mounts?.kindOf(member) ?? null) === null ? dataDirectory : member}/aside`;
@@ -66,8 +66,8 @@ export function layoutProblem(paths: MemberPaths, files: Files): string | null {
 }
 
 /**
- * Writes the journal, by which {@link finishSwap} quarantines the member as `asideName`, and puts a copy of `staged` in its place unless
- * that is null. The caller holds the member's lock. If it throws, the member is as it was.
+ * Writes the journal from which {@link finishSwap} quarantines the member as `asideName` and, unless `staged` is null,
+ * replaces it with a copy of `staged`. The caller holds the member's lock. If this throws, the member is unchanged.
  */
 export function beginSwap(paths: MemberPaths, staged: string | null, asideName: string, files: Files): void {
   const { disk, mounts } = files;
@@ -103,7 +103,7 @@ export function beginSwap(paths: MemberPaths, staged: string | null, asideName: 
   disk.syncDirectory(member);
 }
 
-/** Takes the steps that the journal still asks for. The caller holds the member's lock. */
+/** Performs the remaining steps of the swap journal. The caller holds the member's lock. */
 export function finishSwap(paths: MemberPaths, files: Files): void {
   const { disk } = files;
   const member = `${paths.dataDirectory}/member`;
@@ -156,7 +156,7 @@ function moveOut(paths: MemberPaths, asideName: string, files: Files): void {
   logQuarantined(kept, files.log);
 }
 
-/** The names in member/ that belong to the member which goes. */
+/** Returns the entries of member/ that belong to the member being replaced. */
 function outgoing(paths: MemberPaths, files: Files): string[] {
   const stays = (name: string): boolean =>
     STAYING.includes(name) || (holdsWal(paths, name) && doesWalStay(paths, files));
@@ -168,7 +168,7 @@ function doesWalStay(paths: MemberPaths, { mounts }: Files): boolean {
   return hasWalElsewhere(paths) || (mounts?.kindOf(`${paths.dataDirectory}/member/wal`) ?? null) !== null;
 }
 
-/** Copies durably, without locks, into a directory that exists. */
+/** Durably copies a directory tree, except lock files, into an existing directory. */
 function copyTree(from: string, to: string, files: Files, mounts: MountFiles): void {
   for (const name of files.disk.readDirectory(from).filter((each) => !files.isLockName(each))) {
     if (mounts.isDirectory(`${from}/${name}`)) {

@@ -1,4 +1,7 @@
-/** Reads what a data directory holds as one value, by which the state machine decides what a start does. Nothing is changed. */
+/**
+ * Classifies the contents of a data directory, from which the supervisor's state machine decides how to start.
+ * Read-only.
+ */
 import { databasesIn, isRepairUnfinished } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
@@ -7,11 +10,11 @@ import { type Marker, type MemberPaths, markerPath, observerFilePath } from "./l
 import { readMarker } from "./markers.ts";
 import { type StagedKind, stagedIn } from "./staging.ts";
 
-/** If several kinds apply, the one that is listed first wins. */
+/** The state of a data directory. If several kinds apply, the first one listed wins. */
 export type Contents =
   /** The data directory does not exist. */
   | { readonly kind: "absent" }
-  /** A conversion from or to etcd's format was interrupted, or another process is at it. */
+  /** A conversion from or to etcd's format was interrupted, or another process is running it. */
   | { readonly kind: "conversionUnfinished" }
   | { readonly kind: "staged"; readonly staged: StagedKind }
   /** The member holds committed entries that its cluster has lost. */
@@ -24,18 +27,18 @@ export type Contents =
   | { readonly kind: "databaseWithoutWal" }
   /** A crash has interrupted the repair of the database. */
   | { readonly kind: "repairUnfinished" }
-  /** There is a WAL, which says who the member is. */
+  /** There is a WAL, which holds the member's identity. */
   | { readonly kind: "member" }
-  /** There are files of etcd, and none of ours. */
+  /** The directory has etcd's files and none of Quorate's. */
   | { readonly kind: "etcd" }
   /** No member has started here. */
   | { readonly kind: "empty" }
-  /** Reading has failed, for example for lack of permission. Opening the member names the cause. */
+  /** The directory cannot be read, for example for lack of permission. Opening the member reports the cause. */
   | { readonly kind: "unreadable" };
 
 export type Inspection = Contents & { readonly isObserver: boolean };
 
-/** Takes no lock, and does not throw. */
+/** Classifies the data directory. Takes no lock, and does not throw. */
 export function inspect(disk: Disk, paths: MemberPaths): Inspection {
   try {
     return { ...contentsOf(disk, paths), isObserver: disk.exists(observerFilePath(paths.dataDirectory)) };
@@ -46,8 +49,8 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
 }
 
 /**
- * Why the member must not be exported to etcd, with advice; null if nothing is known against it. etcd would not see a marker or a staged
- * directory, and would serve and vote with a stale history.
+ * Returns why the member must not be exported to etcd, with advice; null if there is no known reason. etcd would ignore
+ * a marker file or a staged directory, and would serve and vote with a stale history.
  */
 export function exportObstacle({ kind }: Contents): string | null {
   const start = 'start "quorate serve" on it, which repairs it or says why';
@@ -105,7 +108,10 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   return { kind: hasEtcdState || hasEtcdWal(disk, walDirectory) ? "etcd" : "empty" };
 }
 
-/** The marker counts even if its text cannot be read: a superseded or diverged member must not start. */
+/**
+ * Returns a marker file's text, or a fallback if it is unreadable: a superseded or diverged member must not start in
+ * either case.
+ */
 function markerText(disk: Disk, dataDirectory: string, marker: Marker, meaning: string): string {
   try {
     return readMarker(dataDirectory, marker, disk) ?? "";

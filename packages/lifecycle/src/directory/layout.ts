@@ -23,7 +23,7 @@
  */
 import { posix } from "node:path";
 
-/** Where a member's files are. */
+/** The locations of a member's data directory and WAL. */
 export interface MemberPaths {
   readonly dataDirectory: string;
   readonly walDirectory: string;
@@ -41,7 +41,7 @@ export const MARKER_FILES = {
   identity: "identity",
 } as const;
 
-/** A fact about the member that outlasts its process. */
+/** The name of a marker file, which persists a fact about the member across restarts. */
 export type Marker = keyof typeof MARKER_FILES;
 
 export function markerPath(dataDirectory: string, marker: Marker): string {

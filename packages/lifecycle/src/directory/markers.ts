@@ -5,10 +5,13 @@ import { type Marker, markerPath } from "./layout.ts";
 
 type MarkerDeps = Pick<Platform, "disk" | "log">;
 
-/** A marker's text is a few sentences, or a short record for each member. */
+/** The size limit of a marker file, which holds a few sentences or a short record per member. */
 const MARKER_BYTES_MAX = 64 * 1024;
 
-/** Atomically and durably. A failure is a warning and returns false, because the member is about to exit anyway, or finds the fact out again. */
+/**
+ * Writes a marker file atomically and durably. On failure it logs a warning and returns false, because the member is
+ * about to exit anyway, or will detect the condition again.
+ */
 export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerDeps): boolean {
   const path = markerPath(dataDirectory, marker);
   const temporary = `${path}.new`;
@@ -45,7 +48,7 @@ export function readMarker(dataDirectory: string, marker: Marker, disk: Disk): s
   }
 }
 
-/** The marker may be missing. A failure is a warning: the next start believes the marker. */
+/** Removes a marker file if it exists. A failure only logs a warning, and the next start then acts on the marker. */
 export function removeMarker(dataDirectory: string, marker: Marker, { disk, log }: MarkerDeps): void {
   const path = markerPath(dataDirectory, marker);
   try {

@@ -1,4 +1,7 @@
-/** A member's ids and its list of members, as `member/roster.json` caches them for when the WAL or the database cannot be read. */
+/**
+ * The cached member list in `member/roster.json`: a member's IDs and its cluster's members, for when the WAL or the
+ * database is unreadable.
+ */
 import type { MemberView } from "@quorate/member";
 import { decodeMember, encodeMember, idText, type Member } from "@quorate/membership";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
@@ -8,9 +11,9 @@ const ID_TEXT = /^[0-9a-f]{1,16}$/;
 export interface CachedMemberList {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** This one included, unless it was removed. */
+  /** All members, including this member unless it was removed. */
   readonly members: readonly Member[];
-  /** The ids of the clusters whose place this one has taken, hexadecimal, the latest first. */
+  /** The hexadecimal IDs of the clusters that this cluster has replaced, most recent first. */
   readonly replaces: readonly string[];
 }
 
@@ -31,7 +34,7 @@ export function encodeCachedMemberList({ clusterId, memberId, members, replaces 
   return `${JSON.stringify({ ...ids, members: members.map(encodeMember), replaces })}\n`;
 }
 
-/** Null if the text is no roster. */
+/** Parses the contents of `member/roster.json`; null if they are malformed. */
 export function decodeCachedMemberList(text: string): CachedMemberList | null {
   try {
     const { clusterId, memberId, members, replaces } = JSON.parse(text) as {

@@ -13,7 +13,10 @@ import { asideName, copyWal, type Files, logQuarantined } from "./file-operation
 import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-swap.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
-/** "following": an empty WAL with the identity by which a member is expected in a new cluster. */
+/**
+ * The kinds of staged directory. "following" is an empty WAL with the identity under which a new cluster expects this
+ * member.
+ */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
 const UNFINISHED = "member.unfinished";
@@ -22,14 +25,17 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
   return `${dataDirectory}/member.${kind}`;
 }
 
-/** The staged directory that waits in the data directory; null if none does. */
+/** Returns the kind of the pending staged directory; null if there is none. */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
-  // The journal appears before the staged directory goes, so in this order another process never misses both.
+  // The swap journal is created before the staged directory is removed, so checking in this order never misses both.
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 
-/** Removes a staged directory in one step. False if it is not there, perhaps because it has been adopted. */
+/**
+ * Atomically removes a staged directory. Returns false if it does not exist, perhaps because it has already replaced
+ * the member.
+ */
 export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Files, "disk" | "removeAll">): boolean {
   const withdrawn = `${dataDirectory}/member.withdrawn`;
   files.removeAll(withdrawn);
@@ -45,7 +51,9 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
   return true;
 }
 
-/** Makes the directory of a member that will get its data from the leader, and returns its path, for {@link stage}. */
+/**
+ * Creates the directory of a member that will receive its data from the leader, and returns its path for {@link stage}.
+ */
 export function buildFollower(
   dataDirectory: string,
   { clusterId, memberId }: Omit<WalIdentity, "kind">,
@@ -60,12 +68,12 @@ export function buildFollower(
   return directory;
 }
 
-/** Removes what {@link buildFollower} has made, unless it was staged. */
+/** Removes the directory that {@link buildFollower} created, unless it was staged. */
 export function discardFollower(dataDirectory: string, files: Pick<Files, "removeAll">): void {
   files.removeAll(`${dataDirectory}/${UNFINISHED}`);
 }
 
-/** Makes `directory`, which has to be durable and on the same file system, the only staged one. */
+/** Stages `directory`, replacing any other staged directory. It must be durable and on the same file system. */
 export function stage(directory: string, dataDirectory: string, kind: StagedKind, files: Files): void {
   for (const each of STAGED_KINDS) withdraw(dataDirectory, each, files);
   files.disk.rename(directory, stagedPath(dataDirectory, kind));
@@ -73,8 +81,9 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 }
 
 /**
- * The caller has made member/ if it was missing, and holds its lock. Does nothing if the staged directory has been withdrawn. If a swap
- * is unfinished, it only finishes that, and a staged directory may remain.
+ * Replaces the member with the staged directory. The caller has created member/ if it was missing, and holds its lock.
+ * Does nothing if the staged directory was withdrawn. If a swap is unfinished, only finishes that swap, and a staged
+ * directory may remain.
  */
 export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
@@ -86,10 +95,11 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
     return;
   }
   if (!disk.exists(staged)) return;
-  // The staged directory is claimed first, so that it is not withdrawn when the member is gone already.
+  // Claim the staged directory by renaming it first, so that it cannot be withdrawn after the member is already
+  // quarantined.
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
-  // A --force-new-cluster that was forgotten in a unit file stays disarmed.
+  // Carry the marker over, so that a --force-new-cluster left in a unit file still has no effect.
   if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
     new ForceNewClusterMarker(claimed, files).write();
   const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";
@@ -111,7 +121,10 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
   disk.syncDirectory(dataDirectory);
 }
 
-/** Leaves the directory without a member. The caller holds the lock, as for {@link adopt}. */
+/**
+ * Moves the member's files to aside/, leaving the data directory without a member. The caller holds the lock, as for
+ * {@link adopt}.
+ */
 export function quarantine(paths: MemberPaths, why: string, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
@@ -123,7 +136,7 @@ export function quarantine(paths: MemberPaths, why: string, files: Files): void 
   if (disk.readDirectory(member).every(files.isLockName)) return files.removeAll(member);
   if (hasWalElsewhere(paths) && disk.exists(walDirectory)) {
     files.makeDurably(`${member}/wal`);
-    // The oldest first: what a crash leaves of the WAL still has its end.
+    // Delete the oldest segments first, so that the WAL that remains after a crash still has its newest entries.
     for (const name of copyWal(walDirectory, `${member}/wal`, files)) disk.remove(posix.join(walDirectory, name));
     disk.syncDirectory(walDirectory);
   }

@@ -1,6 +1,6 @@
 /**
- * A discovery world for tests: peers, DNS names and a registry in memory. Whatever a test has not added does not answer. Time jumps
- * to the next timer when nothing else can happen.
+ * Fake discovery dependencies for tests: in-memory peers, DNS names and a registry. Anything that a test has not added
+ * is unreachable. The clock jumps to the next timer when no other work is pending.
  */
 import { setImmediate } from "node:timers/promises";
 import type { Member } from "@quorate/membership";
@@ -25,7 +25,7 @@ export interface FakePeer {
 }
 
 export class FakeDiscoveryDeps implements DiscoveryDeps {
-  /** By URL. */
+  /** The fake peers, by URL. */
   readonly fakePeers: Map<string, FakePeer> = new Map();
   readonly hosts: Map<string, readonly string[]> = new Map();
   readonly services: Map<string, readonly ServiceRecord[]> = new Map();
@@ -33,9 +33,9 @@ export class FakeDiscoveryDeps implements DiscoveryDeps {
   readonly clock: ManualPlatform = new ManualPlatform();
   readonly timers: ManualPlatform = this.clock;
   readonly warnings: string[] = [];
-  /** The fields of all lines in the log. */
+  /** The fields of every log line. */
   readonly logged: LogFields[] = [];
-  /** Questions to peers: "path url timeoutMs". */
+  /** The requests sent to peers, each as "path url timeoutMs". */
   readonly asked: string[] = [];
   readonly lookedUp: string[] = [];
 
@@ -85,7 +85,7 @@ export class FakeDiscoveryDeps implements DiscoveryDeps {
     return this.registry;
   }
 
-  /** Lets time pass until the work is done. */
+  /** Advances the fake clock until `work` settles. */
   async run<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const done = (): void => {
@@ -114,7 +114,7 @@ export class FakeRegistry implements Registry {
   /** How many of the next calls fail. */
   failures = 0;
   isClosed = false;
-  /** Called when somebody waits for puts. */
+  /** Called when a watcher starts to wait for puts. */
   onWait: () => void = () => {};
   #watchers: Set<(row: RegistryRow) => void> = new Set();
   #breakers: Set<(error: Error) => void> = new Set();
