@@ -9,7 +9,7 @@
 import { spawn } from "node:child_process";
 import { CompareResult } from "@quorate/api";
 import { ClosedLoop, type LoadResult, sleep } from "./load/closed-loop.ts";
-import { type ByServer, figure, inTurns, median, roundsOr, rowsOf } from "./load/compare.ts";
+import { type ByServer, figure, interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
 import { keyOf, noiseOf, putCall, txnCall } from "./load/requests.ts";
 import { KINDS, MeasuredCluster, MeasuredServer, type ServerKind, withServer } from "./load/servers.ts";
 
@@ -19,7 +19,7 @@ const SECONDS = 8;
 const SECOND_MS = 1000;
 const CLIENT_WARMUP_MS = 3000;
 /** How long the old leader of a cluster has served when it is killed. */
-const REIGN_MS = 2000;
+const LEADER_UPTIME_MS = 2000;
 const LOOPS = 6;
 const LOOPS_WARMUP_MS = 6000;
 /** Seconds of processor time after which a loop ends by itself, should nobody be left to end it. */
@@ -38,10 +38,10 @@ await warmClient();
 for (const write of WRITES) {
   await rows(
     `${write} by 1 client, a member's first ${SECONDS} s`,
-    await inTurns(ROUNDS, (kind) => started(kind, write)),
+    await interleaved(ROUNDS, (kind) => started(kind, write)),
   );
 }
-await rows(`put by 1 client, a new leader's first ${SECONDS} s`, await inTurns(ROUNDS, succeeded));
+await rows(`put by 1 client, a new leader's first ${SECONDS} s`, await interleaved(ROUNDS, succeeded));
 for (const write of WRITES) await rows(`${write} by 1 client beside ${LOOPS} busy loops`, await besideLoops(write));
 
 async function warmClient(): Promise<void> {
@@ -58,7 +58,7 @@ function started(kind: ServerKind, write: WriteKind): Promise<LoadResult[]> {
 function succeeded(kind: ServerKind): Promise<LoadResult[]> {
   return MeasuredCluster.with(kind, async (cluster) => {
     const old = await cluster.leader();
-    await writeFor(old.port, "put", 1, REIGN_MS);
+    await writeFor(old.port, "put", 1, LEADER_UPTIME_MS);
     await old.end("SIGKILL");
     const successor = await cluster.leader();
     await successor.untilReady();
@@ -80,7 +80,7 @@ async function besideLoops(write: WriteKind): Promise<Seen> {
   };
   process.once("exit", endLoops);
   try {
-    return await inTurns(TURNS, (kind) => writeOn(writers.get(kind)!, 1, TURN_MS));
+    return await interleaved(TURNS, (kind) => writeOn(writers.get(kind)!, 1, TURN_MS));
   } finally {
     process.off("exit", endLoops);
     endLoops();

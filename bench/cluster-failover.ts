@@ -8,7 +8,7 @@
  * back each time.
  */
 import { sleep } from "./load/closed-loop.ts";
-import { inTurns, median, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
 import { OpenLoop } from "./load/open-loop.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 
@@ -24,7 +24,7 @@ type Signal = "SIGKILL" | "SIGTERM";
 
 for (const signal of ["SIGKILL", "SIGTERM"] as const) {
   const row = rowsOf(
-    await inTurns(ROUNDS, (kind) => MeasuredCluster.with(kind, (cluster) => measure(cluster, signal))),
+    await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, (cluster) => measure(cluster, signal))),
   );
   const what =
     signal === "SIGKILL" ? "leader killed, until the next write" : "leader stopped, longest time without a write";

@@ -11,7 +11,7 @@ import { RangeRequest, RangeResponse, WatchRequest } from "@quorate/api/messages
 import { SeededRandom } from "@quorate/platform/simulated";
 import { sleep } from "./load/closed-loop.ts";
 import { compactRepeatedly } from "./load/compactions.ts";
-import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce, LoadConnection } from "./load/connection.ts";
 import { LEASES } from "./load/lease-resource.ts";
 import { Objects } from "./load/objects.ts";
@@ -32,7 +32,7 @@ const PAGE_PODS = 500;
 const SHARE_DONE_MIN = 0.9;
 const MEGABYTE = 1e6;
 
-const row = rowsOf(await inTurns(roundsOr(2), (kind) => MeasuredCluster.with(kind, measure, { isTls: true })));
+const row = rowsOf(await interleaved(roundsOr(2), (kind) => MeasuredCluster.with(kind, measure, { isTls: true })));
 for (const [i, which] of ["highest", "middle", "lowest"].entries()) {
   await row(
     `three TLS members under Kubernetes' load: peak RSS, ${which}`,

@@ -9,7 +9,7 @@ import { randomBytes } from "node:crypto";
 import { RangeRequest, TxnRequest } from "@quorate/api/messages";
 import { countedLoop, sleep } from "./load/closed-loop.ts";
 import { type ColdReads, readCold } from "./load/cold-loop.ts";
-import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { type Call, keyOf, PATHS, rangeCall } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
@@ -28,7 +28,7 @@ interface Seen extends ColdReads {
 }
 
 const scattered = shuffled(KEYS - RANGE_KEYS, 1);
-const seen = await inTurns(roundsOr(2), (kind) => withServer(kind, measure));
+const seen = await interleaved(roundsOr(2), (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const single = `cold read of one key out of ${KEYS.toLocaleString("en-US")}`;
 const range = `cold range of ${RANGE_KEYS.toLocaleString("en-US")} keys`;

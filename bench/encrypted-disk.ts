@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { countedLoop } from "./load/closed-loop.ts";
 import { revisionOf } from "./load/compactions.ts";
-import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { databaseBytes, idleDiskBytes } from "./load/disk-use.ts";
 import { POD_BYTES } from "./load/pod-resource.ts";
@@ -15,7 +15,7 @@ import { type MeasuredServer, withServer } from "./load/servers.ts";
 const COUNT = Number(process.env.BENCH_PODS ?? 30_000);
 const MEGABYTE = 1e6;
 
-const row = rowsOf(await inTurns(roundsOr(1), (kind) => withServer(kind, measure)));
+const row = rowsOf(await interleaved(roundsOr(1), (kind) => withServer(kind, measure)));
 const disk = `disk for ${Math.round((COUNT * POD_BYTES) / MEGABYTE)} MB of encrypted values after a defragmentation`;
 await row(`${disk}, log included`, 1, 1, (each) => each.totalBytes / MEGABYTE, " MB");
 await row(`${disk}, database alone`, 0.95, 1, (each) => each.databaseBytes / MEGABYTE, " MB");

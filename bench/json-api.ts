@@ -22,13 +22,13 @@ const BODIES = {
 } as const;
 
 for (const name of ["put", "range"] as const) {
-  const question = {
+  const benchmark = {
     name: `JSON API: ${name} 256 B, 100 connections x 1`,
     least: 3,
     aim: 6,
     better: "higher",
   } as const;
-  await compare(question, (kind) => withServer(kind, (server) => measure(server, name)));
+  await compare(benchmark, (kind) => withServer(kind, (server) => measure(server, name)));
 }
 const watched = `put over gRPC beside ${WATCHES} JSON watches, percent of without`;
 await compare({ name: watched, least: 0.9, aim: 1, better: "higher" }, (kind) =>

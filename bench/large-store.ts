@@ -5,7 +5,7 @@
  */
 import type { LoadResult } from "./load/closed-loop.ts";
 import { type ColdReads, readCold } from "./load/cold-loop.ts";
-import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { idleDiskBytes } from "./load/disk-use.ts";
 import { Objects } from "./load/objects.ts";
 import { POD_BYTES, PODS } from "./load/pod-resource.ts";
@@ -29,7 +29,7 @@ interface Seen extends ColdReads {
   readonly memory: ReturnType<MeasuredServer["memory"]>;
 }
 
-const seen = await inTurns(roundsOr(1), (kind) => withServer(kind, measure, { quotaBytes: QUOTA_BYTES }));
+const seen = await interleaved(roundsOr(1), (kind) => withServer(kind, measure, { quotaBytes: QUOTA_BYTES }));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 for (const [i, gigabytes] of GIGABYTES.entries()) {
   const store = `${gigabytes} GB of pods`;

@@ -4,7 +4,7 @@
  * leases are keys; those of etcd's API are asked about in lease.ts.
  */
 import { closedLoop, type LoadResult } from "./load/closed-loop.ts";
-import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { LEASES } from "./load/lease-resource.ts";
 import { Objects } from "./load/objects.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
@@ -22,7 +22,7 @@ interface Seen {
 }
 
 const order = shuffled(COUNT, 1);
-const seen = await inTurns(roundsOr(2), (kind) => withServer(kind, measure));
+const seen = await interleaved(roundsOr(2), (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const what = `updates of ${COUNT.toLocaleString("en-US")} node leases`;
 await rate(`${what}, 1,000 in flight`, 3, 6.6, (each) => rateOf(each.thousand), "/s");

@@ -5,9 +5,9 @@
  *   node bench/observers.ts [fan-out] [idle-watchers] [leader] [join] [reads]      default: all
  */
 import { RangeResponse, TxnRequest } from "@quorate/api/messages";
-import { Audience, type AudienceOptions } from "./load/audience.ts";
+import { WatcherPool, type WatcherPoolOptions } from "./load/audience.ts";
 import { ClosedLoop, closedLoop, countedLoop, sleep } from "./load/closed-loop.ts";
-import { type Figures, inTurns, median, roundsOr, rowsOf } from "./load/compare.ts";
+import { type Figures, interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce, LoadConnection } from "./load/connection.ts";
 import { type Call, keyOf, noiseOf, PATHS, randomPut, rangeCall } from "./load/requests.ts";
 import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
@@ -55,14 +55,14 @@ for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys
 
 /** One put at the leader to all watchers of its key, until the last event has been read. CPU is the two servers', per event. */
 async function fanOut(): Promise<void> {
-  const seen = await inTurns(ROUNDS, (kind) =>
+  const seen = await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
       const readers = await twoReaders(cluster);
       const leader = await cluster.leader();
       const figures: Figures[] = [];
       for (const connections of CONNECTIONS) {
         const options = audienceAt(readers, connections, () => ({ key: WATCHED }));
-        figures.push(await Audience.with(options, (audience) => timePuts(audience, leader, readers)));
+        figures.push(await WatcherPool.with(options, (watcherPool) => timePuts(watcherPool, leader, readers)));
       }
       return figures;
     }),
@@ -73,7 +73,7 @@ async function fanOut(): Promise<void> {
   }
 }
 
-async function timePuts(audience: Audience, leader: MeasuredServer, readers: MeasuredServer[]): Promise<Figures> {
+async function timePuts(watcherPool: WatcherPool, leader: MeasuredServer, readers: MeasuredServer[]): Promise<Figures> {
   const writer = await LoadConnection.open(leader.port, { data: () => {}, ended: () => {} });
   const send = ({ path, message }: Call): void => {
     writer.call(path, message, true);
@@ -83,7 +83,7 @@ async function timePuts(audience: Audience, leader: MeasuredServer, readers: Mea
   const cpuSeconds: number[] = [];
   for (const endMs = performance.now() + FAN_OUT.ms; times.length < FAN_OUT.puts || performance.now() < endMs; ) {
     cpuSeconds.push(cpuSecondsOf(readers));
-    times.push(await audience.time(WATCHED, send));
+    times.push(await watcherPool.time(WATCHED, send));
   }
   writer.close();
   const first = Math.floor(times.length / 3);
@@ -104,7 +104,7 @@ async function idleWatchers(): Promise<void> {
     { name: "one key", keysOf: () => ({ key: WATCHED }) },
     { name: "as many keys and prefixes", keysOf: besidePutKey },
   ];
-  const seen = await inTurns(ROUNDS, (kind) =>
+  const seen = await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
       const readers = await twoReaders(cluster);
       const load = { ...PUTS, port: (await cluster.leader()).port };
@@ -122,7 +122,9 @@ async function idleWatchers(): Promise<void> {
       const visits = shapes.map((): { percent: number; cpuMicrosPerCall: number }[] => []);
       for (let visit = 0; visit < VISITS[kind]; visit++) {
         for (const [i, { keysOf }] of shapes.entries()) {
-          const { perSecond, cpuMicrosPerCall } = await Audience.with(audienceAt(readers, 1000, keysOf), () => spell());
+          const { perSecond, cpuMicrosPerCall } = await WatcherPool.with(audienceAt(readers, 1000, keysOf), () =>
+            spell(),
+          );
           without.push(await spell());
           const around = (without.at(-2)!.perSecond + without.at(-1)!.perSecond) / 2;
           visits[i]!.push({ percent: (100 * perSecond) / around, cpuMicrosPerCall });
@@ -142,7 +144,7 @@ async function idleWatchers(): Promise<void> {
 }
 
 /** A letter stands for the last digit of a key that is put, so that none matches. Every other watcher has a prefix. */
-function besidePutKey(watcher: number): ReturnType<AudienceOptions["keysOf"]> {
+function besidePutKey(watcher: number): ReturnType<WatcherPoolOptions["keysOf"]> {
   const endingIn = (letter: number): Buffer =>
     Buffer.concat([keyOf(watcher).subarray(0, -1), Buffer.of(0x61 + letter)]);
   const digit = watcher % 10;
@@ -161,14 +163,14 @@ async function leaderCost(): Promise<void> {
       await countedLoop({ ...load, total: HEAT_PUTS[cluster.kind] });
       return (await closedLoop({ ...load, warmupMs: SETTLE_MS, measureMs: 2 * SPELL_MS })).cpuMicrosPerCall;
     };
-    const seen = await inTurns(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { flags }));
+    const seen = await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { flags }));
     await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, 5, (micros) => micros, " us");
   }
 }
 
 /** From the start of a process without data until it has answered a linearizable read. For etcd it is a member that was added anew. */
 async function join(): Promise<void> {
-  const seen = await inTurns(ROUNDS, (kind) =>
+  const seen = await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
       await fill((await cluster.leader()).port);
       // Members notice within a second that the writes have ended, and then renew their checkpoints of the key index.
@@ -221,7 +223,7 @@ async function untilLastKeyIsRead(server: MeasuredServer): Promise<void> {
 /** One client's linearizable reads: as they are, and with all peer ports at a known distance, which makes round trips countable. */
 async function reads(): Promise<void> {
   for (const peerRoundTripMs of [0, ROUND_TRIP_MS]) {
-    const seen = await inTurns(ROUNDS, (kind) =>
+    const seen = await interleaved(ROUNDS, (kind) =>
       MeasuredCluster.with(
         kind,
         async (cluster) => {
@@ -259,8 +261,8 @@ async function twoReaders(cluster: MeasuredCluster): Promise<MeasuredServer[]> {
 function audienceAt(
   readers: MeasuredServer[],
   connections: number,
-  keysOf: AudienceOptions["keysOf"],
-): AudienceOptions {
+  keysOf: WatcherPoolOptions["keysOf"],
+): WatcherPoolOptions {
   return { ports: readers.map(({ port }) => port), connections, watchers: WATCHERS, keysOf };
 }
 

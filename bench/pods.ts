@@ -8,7 +8,7 @@
 import { SeededRandom } from "@quorate/platform/simulated";
 import { ClosedLoop, countedLoop, type LoadResult, type LoopOptions, sleep } from "./load/closed-loop.ts";
 import { compactRepeatedly, revisionOf } from "./load/compactions.ts";
-import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { idleDiskBytes, steadyDiskBytes } from "./load/disk-use.ts";
 import { Objects } from "./load/objects.ts";
@@ -31,7 +31,7 @@ interface Seen {
   readonly defragmentedBytes: number;
 }
 
-const seen = await inTurns(roundsOr(2), (kind) => withServer(kind, measure));
+const seen = await interleaved(roundsOr(2), (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const share = ({ alone, compacting }: Seen): number => (100 * compacting.perSecond) / alone.perSecond;
 const disk = `disk for ${Math.round((COUNT * POD_BYTES) / MEGABYTE)} MB of pods`;

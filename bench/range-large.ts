@@ -1,7 +1,7 @@
 /** How long does a range of 100,000 keys of 256 B take, until its first byte and until its end? */
 import { RangeRequest } from "@quorate/api/messages";
 import { preload } from "./load/closed-loop.ts";
-import { inTurns, ROUNDS, rowsOf } from "./load/compare.ts";
+import { interleaved, ROUNDS, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { ALL_KEYS, KEYS, PATHS } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
@@ -13,7 +13,7 @@ interface Times {
   readonly wallMs: number;
 }
 
-const row = rowsOf(await inTurns(ROUNDS, (kind) => withServer(kind, measure)));
+const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)));
 await row("range of 100k keys, wall", 2, 5, (each) => each.wallMs, " ms");
 await row("range of 100k keys, first byte", 10, 50, (each) => each.firstByteMs, " ms");
 

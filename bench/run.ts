@@ -28,7 +28,7 @@ import { join } from "node:path";
 import { type Answer, cellOf, figure, median, OTHERS, ratioTo } from "./load/compare.ts";
 import { KINDS, otherVersions } from "./load/servers.ts";
 
-const QUESTIONS = [
+const BENCHMARKS = [
   "put",
   "range",
   "txn",
@@ -60,7 +60,7 @@ const ANSWERS = join(OUT, "answers.jsonl");
 const TABLES = join(OUT, "tables.md");
 const RESULTS = join(import.meta.dirname, "RESULTS.md");
 
-const asked = process.argv.length > 2 ? process.argv.slice(2) : QUESTIONS;
+const asked = process.argv.length > 2 ? process.argv.slice(2) : BENCHMARKS;
 // A server that is not there shows before anything is measured.
 const heading = circumstances();
 mkdirSync(OUT, { recursive: true });
@@ -80,11 +80,11 @@ if (outcomes.every(({ isAnswered }) => isAnswered)) {
   process.exitCode = 1;
 }
 
-function ask(question: string): { readonly isAnswered: boolean; readonly text: string } {
+function ask(benchmark: string): { readonly isAnswered: boolean; readonly text: string } {
   const startedMs = performance.now();
-  const { status } = spawnSync(process.execPath, [join(import.meta.dirname, `${question}.ts`)], { stdio: "inherit" });
+  const { status } = spawnSync(process.execPath, [join(import.meta.dirname, `${benchmark}.ts`)], { stdio: "inherit" });
   const seconds = Math.round((performance.now() - startedMs) / 1000);
-  const text = `${question} ${status === 0 ? "took" : "failed after"} ${seconds} s`;
+  const text = `${benchmark} ${status === 0 ? "took" : "failed after"} ${seconds} s`;
   console.log(`bench: ${text}`);
   return { isAnswered: status === 0, text };
 }
@@ -122,14 +122,14 @@ function table(rows: readonly Answer[]): string {
     ...(hasEtcd ? ["at least", "goal"] : []),
   ];
   const body = rows.map((answer) => {
-    const { question, seen } = answer;
+    const { question: benchmark, seen } = answer;
     const ratios = OTHERS.map((other) => {
       const { ofMedians, least, most } = ratioTo(other, answer);
-      const mark = other === "etcd" && ofMedians < question.least ? " **below**" : "";
+      const mark = other === "etcd" && ofMedians < benchmark.least ? " **below**" : "";
       return `**${figure(ofMedians)}x** (${figure(least)} to ${figure(most)})${mark}`;
     });
-    const owed = hasEtcd ? [`${question.least}x`, `${question.aim}x`] : [];
-    return [question.name, ...KINDS.map((kind) => cellOf(seen[kind])), ...ratios, ...owed];
+    const owed = hasEtcd ? [`${benchmark.least}x`, `${benchmark.aim}x`] : [];
+    return [benchmark.name, ...KINDS.map((kind) => cellOf(seen[kind])), ...ratios, ...owed];
   });
   return [head, head.map(() => "---"), ...body].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }

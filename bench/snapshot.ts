@@ -3,7 +3,7 @@
  * by, and how long puts wait meanwhile, against the same puts in quiet? 10 connections x 10. BENCH_SNAPSHOT_KEYS: fewer keys.
  */
 import { closedLoop, preload, sleep } from "./load/closed-loop.ts";
-import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
@@ -23,7 +23,7 @@ interface Seen {
 }
 
 const rounds = roundsOr(2);
-const row = rowsOf(await inTurns(rounds, (kind) => withServer(kind, measure)));
+const row = rowsOf(await interleaved(rounds, (kind) => withServer(kind, measure)));
 const keys = KEYS === 1_000_000 ? "1M keys" : `${KEYS} keys`;
 await row(`snapshot of ${keys}`, 0.33, 1, (each) => each.seconds, " s");
 await row(`RSS growth while ${keys} are streamed (at most 64 MB)`, 1, 1, (each) => each.grownBytes / MEGABYTE, " MB");

@@ -3,7 +3,7 @@
  * several members share their processors, or begin at once. Two rows are about a directory with little in it, one about a new member.
  */
 import { sleep } from "./load/closed-loop.ts";
-import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { KINDS, MeasuredServer, type ServerKind } from "./load/servers.ts";
 
 const ROUNDS = roundsOr(15);
@@ -18,7 +18,7 @@ interface Seen {
 
 // The first start after an installation keeps compiled code for the later ones.
 for (const kind of KINDS) if (kind !== "etcd") await measure(kind);
-const row = rowsOf(await inTurns(ROUNDS, measure));
+const row = rowsOf(await interleaved(ROUNDS, measure));
 await row("CPU of a first start", 0.2, 0.4, (each) => each.firstMs, " ms");
 await row("CPU of a start", 0.2, 0.4, (each) => each.againMs, " ms");
 await row("CPU of a start and the 5 s after it", 0.2, 0.4, (each) => each.laterMs, " ms");

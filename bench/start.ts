@@ -3,7 +3,7 @@
  * keys of 256 B? The page cache is warm, as after an upgrade.
  */
 import { preload, sleep } from "./load/closed-loop.ts";
-import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { MeasuredServer, type ServerKind } from "./load/servers.ts";
 
 const MILLION = 1_000_000;
@@ -19,7 +19,7 @@ interface Seen {
   readonly restartRss: number;
 }
 
-const row = rowsOf(await inTurns(roundsOr(2), measure));
+const row = rowsOf(await interleaved(roundsOr(2), measure));
 await row("start, empty", 1, 1, (each) => each.emptyReadyMs, " ms");
 await row("RSS idle, empty (at most 90 MB)", 0.33, 0.33, (each) => each.emptyRss / MEGABYTE, " MB");
 await row("RSS after loading 1M keys", 1, 2, (each) => each.loadedRss / MEGABYTE, " MB");

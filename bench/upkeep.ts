@@ -3,7 +3,7 @@
  * connections x 10, 150,000 keys of two revisions each, half of which the compaction removes.
  */
 import { closedLoop, type LoadResult, preload, sleep } from "./load/closed-loop.ts";
-import { type Figures, inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { type Figures, interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { type Call, compactionCall, NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
@@ -16,7 +16,7 @@ interface Seen {
   readonly defragment: LoadResult;
 }
 
-const row = rowsOf(await inTurns(ROUNDS, (kind) => withServer(kind, measure)));
+const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)));
 await row("longest put during a compaction", 1, 10, (each) => longestOf(each.compact), " ms");
 await row("longest put during a defragmentation", 1, 10, (each) => longestOf(each.defragment), " ms");
 

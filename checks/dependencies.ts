@@ -13,13 +13,13 @@ interface Manifest {
 
 export function* dependencies(repository: Repository): Generator<Finding> {
   for (const path of repository.endingIn("/package.json")) {
-    const folder = path.slice(0, -"package.json".length);
+    const directory = path.slice(0, -"package.json".length);
     const text = repository.text(path) ?? "";
     const { dependencies, devDependencies, optionalDependencies }: Manifest = JSON.parse(text);
     const declared = { ...dependencies, ...devDependencies, ...optionalDependencies };
     const imported = new Set<string>();
     for (const source of [".ts", ".tsx", ".js"].flatMap((ending) => [...repository.endingIn(ending)])) {
-      if (!source.startsWith(folder)) continue;
+      if (!source.startsWith(directory)) continue;
       for (const one of importsOf(repository, source)) {
         const name = packageOf(one);
         if (name === undefined || imported.has(name)) continue;
@@ -31,7 +31,7 @@ export function* dependencies(repository: Repository): Generator<Finding> {
     for (const name of Object.keys(declared)) {
       // Tools for building and testing may be run instead of imported.
       if (imported.has(name) || (!name.startsWith("@quorate/") && name in (devDependencies ?? {}))) continue;
-      yield findingAt(path, text, text.indexOf(`"${name}"`), `remove ${name}, which no file in ${folder} imports`);
+      yield findingAt(path, text, text.indexOf(`"${name}"`), `remove ${name}, which no file in ${directory} imports`);
     }
   }
 }

@@ -25,17 +25,17 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
 // Neither matches inside a longer word, a pattern (`*.ts`), an address (`https://…/x.md`) or a link, which is checked as such.
 // A folder's name in quotation marks is data.
 const FILE = /(?<![\w*/.<>{}$…:-]|\]\()(?:[\w@.-]+\/)*[\w-][\w.-]*\.(?:ts|md|json)\b/g;
-const FOLDER = /(?<![\w*/.<>{}$…:@"-]|\]\()([\w-]+)(?:\/[\w-]+)+(?![\w-]|[/.][\w*<{-]|\/?[*<{]|\]\()/g;
+const DIRECTORY = /(?<![\w*/.<>{}$…:@"-]|\]\()([\w-]+)(?:\/[\w-]+)+(?![\w-]|[/.][\w*<{-]|\/?[*<{]|\]\()/g;
 /** What a data directory holds has the name of a room: `member/wal`, `member/db`. */
 const DATA =
   /^member\/(?:aside|damaged|db|diverged|forgetful|identity|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
 const DECISION = /\bdecisions?[ /](\d{4})\b/g;
 /** A table that lists the folders of a folder, down to its last row. */
-const FOLDER_TABLE = /^\| directory of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;
+const DIRECTORY_TABLE = /^\| directory of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;
 const LINK = /\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g;
 
 export function* names(repository: Repository): Generator<Finding> {
-  const places = new Places(repository.paths);
+  const pathIndex = new PathIndex(repository.paths);
   for (const path of repository.paths) {
     const isPage = path.endsWith(".md");
     if (!isPage && !path.endsWith(".ts")) continue;
@@ -43,11 +43,19 @@ export function* names(repository: Repository): Generator<Finding> {
     const resolve = (relative: string): string => posix.join(posix.dirname(path), relative);
 
     for (const { index, 0: name } of text.matchAll(FILE)) {
-      const exists = /^\.\.?\//.test(name) ? places.has(resolve(name)) : places.isNamed(name) || ELSEWHERE.has(name);
+      const exists = /^\.\.?\//.test(name)
+        ? pathIndex.has(resolve(name))
+        : pathIndex.isNamed(name) || ELSEWHERE.has(name);
       if (!exists) yield findingAt(path, text, index, `there is no file ${name}: correct the name`);
     }
-    for (const { index, 0: name, 1: first = "" } of text.matchAll(FOLDER)) {
-      if (!places.isRoom(first) || DATA.test(name) || places.isNamed(name) || places.isNamed(`${name}/`)) continue;
+    for (const { index, 0: name, 1: first = "" } of text.matchAll(DIRECTORY)) {
+      if (
+        !pathIndex.isTopLevelName(first) ||
+        DATA.test(name) ||
+        pathIndex.isNamed(name) ||
+        pathIndex.isNamed(`${name}/`)
+      )
+        continue;
       yield findingAt(path, text, index, `there is no directory or file ${name}: correct the name`);
     }
     for (const { index, 1: number } of text.matchAll(DECISION)) {
@@ -55,22 +63,22 @@ export function* names(repository: Repository): Generator<Finding> {
       yield findingAt(path, text, index, `docs/internals/decisions has no decision ${number}: correct the number`);
     }
     if (!isPage) continue;
-    for (const { index, 0: table, 1: folder = "" } of text.matchAll(FOLDER_TABLE)) {
+    for (const { index, 0: table, 1: directory = "" } of text.matchAll(DIRECTORY_TABLE)) {
       const listed = (table.match(/^\| `.*? \|/gm) ?? []).flatMap((cell) => cell.match(/(?<=`)[\w-]+(?=`)/g) ?? []);
-      const there = places.foldersIn(folder);
+      const there = pathIndex.directoriesIn(directory);
       for (const name of listed) {
         if (there.has(name)) continue;
         const row = index + table.indexOf(`\`${name}\``);
-        yield findingAt(path, text, row, `there is no directory ${name} in ${folder}: correct the name`);
+        yield findingAt(path, text, row, `there is no directory ${name} in ${directory}: correct the name`);
       }
       for (const name of there) {
         if (!listed.includes(name))
-          yield findingAt(path, text, index, `add a row for the directory ${name} of ${folder}`);
+          yield findingAt(path, text, index, `add a row for the directory ${name} of ${directory}`);
       }
     }
     for (const { index, 1: link = "", 2: heading } of text.matchAll(LINK)) {
       const target = link === "" ? path : resolve(link);
-      if (!places.has(target)) {
+      if (!pathIndex.has(target)) {
         yield findingAt(path, text, index, `there is no ${target}: correct the link`);
       } else if (heading !== undefined && target.endsWith(".md") && !anchorsOf(repository.text(target)).has(heading)) {
         yield findingAt(path, text, index, `${target} has no heading #${heading}: correct the link`);
@@ -80,21 +88,22 @@ export function* names(repository: Repository): Generator<Finding> {
 }
 
 /** The repository's files and folders, by path and by the shorter names that texts use. */
-class Places {
+class PathIndex {
   readonly #paths: Set<string> = new Set();
   readonly #names: Set<string> = new Set();
-  readonly #rooms: Set<string> = new Set();
+  readonly #topLevelNames: Set<string> = new Set();
 
   constructor(files: readonly string[]) {
     for (const file of files) {
-      const folders = file.split("/").slice(0, -1);
+      const directories = file.split("/").slice(0, -1);
       this.#add(file);
-      for (let depth = folders.length; depth > 0; depth--) {
-        const folder = folders.slice(0, depth).join("/");
-        this.#paths.add(folder);
-        this.#add(`${folder}/`);
+      for (let depth = directories.length; depth > 0; depth--) {
+        const directory = directories.slice(0, depth).join("/");
+        this.#paths.add(directory);
+        this.#add(`${directory}/`);
       }
-      for (const room of folders.slice(0, folders[0] === "packages" ? 2 : 1)) this.#rooms.add(room);
+      for (const packageName of directories.slice(0, directories[0] === "packages" ? 2 : 1))
+        this.#topLevelNames.add(packageName);
     }
   }
 
@@ -108,16 +117,16 @@ class Places {
     return this.#names.has(name) || this.#names.has(withoutSrc(name));
   }
 
-  /** The names of the folders in `folder`, whose path may leave out `packages/`. */
-  foldersIn(folder: string): ReadonlySet<string> {
-    const start = this.has(folder) ? `${folder}/` : `packages/${folder}/`;
+  /** The names of the folders in `directory`, whose path may leave out `packages/`. */
+  directoriesIn(directory: string): ReadonlySet<string> {
+    const start = this.has(directory) ? `${directory}/` : `packages/${directory}/`;
     const inside = [...this.#paths].filter((path) => path.startsWith(start)).map((path) => path.slice(start.length));
     return new Set(inside.filter((path) => path.includes("/")).map((path) => path.slice(0, path.indexOf("/"))));
   }
 
   /** Whether `name` is a folder at the top of the repository or in packages/. */
-  isRoom(name: string): boolean {
-    return this.#rooms.has(name);
+  isTopLevelName(name: string): boolean {
+    return this.#topLevelNames.has(name);
   }
 
   #add(path: string): void {

@@ -15,7 +15,7 @@ import { type Finding, findingAt, isTestFile, type Repository } from "./reposito
  *
  * Hashing, compressing and joining paths are computations like any other, so rooms may import them from Node.
  */
-const ROOMS: Readonly<Record<string, string>> = {
+const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   platform: "node:buffer{isUtf8}",
   crc32c: "",
   protobuf: "platform",
@@ -59,29 +59,29 @@ const ROOMS: Readonly<Record<string, string>> = {
 
 export function* rooms(repository: Repository): Generator<Finding> {
   for (const path of [...repository.endingIn(".ts"), ...repository.endingIn(".tsx")]) {
-    const room = /^packages\/([^/]+)\/src\//.exec(path)?.[1];
-    if (room === undefined || isTestFile(path)) continue;
-    const files = Object.keys(ROOMS).find((row) => row.includes("/") && path.startsWith(`packages/${row}`));
-    const allowed = ROOMS[files ?? room]?.split(" ") ?? [];
+    const packageName = /^packages\/([^/]+)\/src\//.exec(path)?.[1];
+    if (packageName === undefined || isTestFile(path)) continue;
+    const files = Object.keys(ALLOWED_IMPORTS).find((row) => row.includes("/") && path.startsWith(`packages/${row}`));
+    const allowed = ALLOWED_IMPORTS[files ?? packageName]?.split(" ") ?? [];
     for (const imported of importsOf(repository, path)) {
       const { from, index } = imported;
       const isFile = from.startsWith(".");
       const target = isFile ? posix.join(posix.dirname(path), from) : "";
       // What tests share may import anything, so it would be a way around this table.
-      if (room !== "sim" && from.split("/").includes("testing")) {
+      if (packageName !== "sim" && from.split("/").includes("testing")) {
         const advice = `${path} must not import ${from}: it is for tests alone`;
         yield findingAt(path, repository.text(path) ?? "", index, advice);
         continue;
       }
       // The repository's own manifest has the version.
-      if (target === "package.json" || target.startsWith(`packages/${room}/`)) continue;
+      if (target === "package.json" || target.startsWith(`packages/${packageName}/`)) continue;
       if (!isFile && allowed.some((entry) => includes(entry, imported))) continue;
       const instead = isFile
         ? "import the other room's package by its name"
         : from.startsWith("node:")
           ? "pass in an interface of packages/platform"
           : "let the server join the rooms";
-      const advice = `${room} must not import ${from}: ${instead} (table in checks/package-imports.ts)`;
+      const advice = `${packageName} must not import ${from}: ${instead} (table in checks/package-imports.ts)`;
       yield findingAt(path, repository.text(path) ?? "", index, advice);
     }
   }

@@ -7,7 +7,7 @@ import { WatchRequest } from "@quorate/api/messages";
 import { LoadConnection, MessageReader } from "./connection.ts";
 import { type Call, noiseOf, PATHS, putCall } from "./requests.ts";
 
-export interface AudienceOptions {
+export interface WatcherPoolOptions {
   /** The connections go to these in turn. */
   readonly ports: readonly number[];
   readonly connections: number;
@@ -24,28 +24,28 @@ const OPENED_AT_ONCE = 100;
 const PATIENCE_MS = 120_000;
 const [WATCH_ID_TAG, CREATED_TAG, EVENTS_TAG] = [0x10, 0x18, 0x5a];
 
-export class Audience {
-  readonly #options: AudienceOptions;
+export class WatcherPool {
+  readonly #options: WatcherPoolOptions;
   readonly #connections: LoadConnection[] = [];
   /** By watch id, the number of the last put that the watcher has got. */
-  readonly #heard: Int32Array;
+  readonly #lastSeen: Int32Array;
   #putCount = 0;
   #awaitedCount = 0;
   #allCame: () => void = () => {};
 
-  private constructor(options: AudienceOptions) {
+  private constructor(options: WatcherPoolOptions) {
     this.#options = options;
-    this.#heard = new Int32Array(options.watchers + 1);
+    this.#lastSeen = new Int32Array(options.watchers + 1);
   }
 
   /** Runs `use` when all watchers have been created, and closes their connections afterwards. */
-  static async with<T>(options: AudienceOptions, use: (audience: Audience) => Promise<T>): Promise<T> {
-    const audience = new Audience(options);
+  static async with<T>(options: WatcherPoolOptions, use: (watcherPool: WatcherPool) => Promise<T>): Promise<T> {
+    const watcherPool = new WatcherPool(options);
     try {
-      await Promise.all([audience.#everyone(), audience.#open()]);
-      return await use(audience);
+      await Promise.all([watcherPool.#everyone(), watcherPool.#open()]);
+      return await use(watcherPool);
     } finally {
-      for (const connection of audience.#connections) connection.close();
+      for (const connection of watcherPool.#connections) connection.close();
     }
   }
 
@@ -113,9 +113,9 @@ export class Audience {
     const isExpected =
       put === 0
         ? buffer[at] === CREATED_TAG && at + 2 === end
-        : buffer[at] === EVENTS_TAG && buffer.readInt32LE(end - NUMBER_BYTES) === put && this.#heard[id] === put - 1;
+        : buffer[at] === EVENTS_TAG && buffer.readInt32LE(end - NUMBER_BYTES) === put && this.#lastSeen[id] === put - 1;
     if (!isExpected) throw new Error(`watcher ${id} got ${buffer.toString("hex", start, end)} after ${put} puts`);
-    this.#heard[id] = put;
+    this.#lastSeen[id] = put;
     if (--this.#awaitedCount === 0) this.#allCame();
   };
 }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { LoadResult } from "./closed-loop.ts";
 import { KINDS, type ServerKind } from "./servers.ts";
 
-export interface Question {
+export interface Benchmark {
   readonly name: string;
   /** The ratio to etcd that Quorate has to keep, and the one it is meant to reach. */
   readonly least: number;
@@ -42,7 +42,7 @@ export interface Ratio {
 export type ByServer<Seen> = Readonly<Record<ServerKind, readonly Seen[]>>;
 
 export interface Answer {
-  readonly question: Question;
+  readonly question: Benchmark;
   readonly seen: ByServer<Measurement>;
 }
 
@@ -58,15 +58,18 @@ export function roundsOr(usual: number): number {
   return rounds;
 }
 
-export async function compare(question: Question, measure: (kind: ServerKind) => Promise<Measurement>): Promise<void> {
-  const answer: Answer = { question, seen: await inTurns(question.rounds ?? ROUNDS, measure) };
+export async function compare(
+  benchmark: Benchmark,
+  measure: (kind: ServerKind) => Promise<Measurement>,
+): Promise<void> {
+  const answer: Answer = { question: benchmark, seen: await interleaved(benchmark.rounds ?? ROUNDS, measure) };
   console.log(linesOf(answer));
   mkdirSync(OUT, { recursive: true });
   appendFileSync(join(OUT, "answers.jsonl"), `${JSON.stringify(answer)}\n`);
 }
 
 /** What several rows have in common, measured on the servers in turn. */
-export async function inTurns<Seen>(
+export async function interleaved<Seen>(
   rounds: number,
   measure: (kind: ServerKind) => Promise<Seen>,
 ): Promise<ByServer<Seen>> {
@@ -76,7 +79,7 @@ export async function inTurns<Seen>(
 }
 
 /** Rows out of measurements that they share: the figure that `value` takes from each, alone or with its percentiles. */
-export function rowsOf<Seen>(seen: ByServer<Seen>, better: Question["better"] = "lower") {
+export function rowsOf<Seen>(seen: ByServer<Seen>, better: Benchmark["better"] = "lower") {
   return async (
     name: string,
     least: number,
@@ -97,9 +100,9 @@ export function rateOf({ perSecond, p50Ms, p99Ms, cpuMicrosPerCall }: LoadResult
   return { value: perSecond, p50Ms, p99Ms, cpuMicrosPerCall };
 }
 
-export function ratioTo(other: ServerKind, { question, seen }: Answer): Ratio {
+export function ratioTo(other: ServerKind, { question: benchmark, seen }: Answer): Ratio {
   const ratioOf = (ours: number, theirs: number): number =>
-    question.better === "higher" ? ours / theirs : theirs / ours;
+    benchmark.better === "higher" ? ours / theirs : theirs / ours;
   const rounds = seen[other].map((theirs, i) => ratioOf(seen.quorate[i]!.value, theirs.value));
   const ofMedians = ratioOf(medianOf(seen.quorate, "value"), medianOf(seen[other], "value"));
   return { ofMedians, least: Math.min(...rounds), most: Math.max(...rounds) };
@@ -128,13 +131,13 @@ export function cellOf(measurements: readonly Measurement[]): string {
 }
 
 function linesOf(answer: Answer): string {
-  const { question, seen } = answer;
+  const { question: benchmark, seen } = answer;
   const ratios = OTHERS.map((other) => {
     const { ofMedians, least, most } = ratioTo(other, answer);
-    const owed = other === "etcd" ? `; at least ${question.least}x, goal ${question.aim}x` : "";
+    const owed = other === "etcd" ? `; at least ${benchmark.least}x, goal ${benchmark.aim}x` : "";
     return `${`to ${other}`.padEnd(10)} ${figure(ofMedians)}x (rounds ${figure(least)} to ${figure(most)}${owed})`;
   });
-  return [question.name, ...KINDS.map((kind) => `${kind.padEnd(10)} ${cellOf(seen[kind])}`), ...ratios].join("\n  ");
+  return [benchmark.name, ...KINDS.map((kind) => `${kind.padEnd(10)} ${cellOf(seen[kind])}`), ...ratios].join("\n  ");
 }
 
 export function figure(value: number): string {

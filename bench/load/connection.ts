@@ -156,7 +156,7 @@ export class LoadConnection {
   }
 
   #receive(buffer: Buffer): void {
-    let at = this.#torn === null ? 0 : this.#mend(buffer);
+    let at = this.#torn === null ? 0 : this.#completeFrame(buffer);
     while (buffer.length - at >= 9) {
       const length = lengthAt(buffer, at);
       if (buffer.length - at < 9 + length) break;
@@ -172,7 +172,7 @@ export class LoadConnection {
   }
 
   /** Adds to the torn frame what `buffer` has of it, and reads it if it is whole. Returns how many bytes that took. */
-  #mend(buffer: Buffer): number {
+  #completeFrame(buffer: Buffer): number {
     let torn = this.#torn!;
     let at = 0;
     const fillTo = (length: number): boolean => {

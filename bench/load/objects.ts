@@ -44,8 +44,8 @@ export class Objects {
   readonly #revisions: Float64Array;
   readonly #versions: Uint32Array;
   /** By form and by the length of the revision. */
-  readonly #transactions: (Sheet | undefined)[];
-  readonly #keys: readonly Sheet[];
+  readonly #transactions: (Template | undefined)[];
+  readonly #keys: readonly Template[];
   #created = 0;
 
   constructor(resource: Resource, count: number) {
@@ -54,7 +54,7 @@ export class Objects {
     this.#revisions = new Float64Array(count);
     this.#versions = new Uint32Array(count);
     this.#transactions = new Array(resource.forms.length * REVISION_BYTES_MAX).fill(undefined);
-    this.#keys = resource.forms.map(({ key }) => new Sheet(Buffer.from(key), resource.blanks));
+    this.#keys = resource.forms.map(({ key }) => new Template(Buffer.from(key), resource.blanks));
   }
 
   /** Creates those below `end` that are not there yet, in the order of their numbers, with 10 connections x 10. */
@@ -66,7 +66,7 @@ export class Objects {
 
   /** Creates all, `together` in one transaction, which is quicker. They have to be a multiple of it. */
   async createInBatches({ port, isTls }: MeasuredServer, together: number): Promise<void> {
-    const values = this.#resource.forms.map(({ value }) => new Sheet(Buffer.from(value), this.#resource.blanks));
+    const values = this.#resource.forms.map(({ value }) => new Template(Buffer.from(value), this.#resource.blanks));
     const next = (): Call => {
       const first = this.#created;
       this.#created += together;
@@ -120,20 +120,20 @@ export class Objects {
     return { path: PATHS.txn, message, accepts };
   }
 
-  #transactionOf(form: number, revisionBytes: number): Sheet {
+  #transactionOf(form: number, revisionBytes: number): Template {
     const at = form * REVISION_BYTES_MAX + revisionBytes - 1;
     const known = this.#transactions[at];
     if (known !== undefined) return known;
     const { key, value } = this.#resource.forms[form]!;
     const { message } = txnCall(Buffer.from(key), Buffer.from(value), CompareResult.EQUAL, 128 ** (revisionBytes - 1));
     if (message[1]! >= 128) throw new Error(`the key ${key} is too long`);
-    this.#transactions[at] = new Sheet(Buffer.from(message), this.#resource.blanks);
+    this.#transactions[at] = new Template(Buffer.from(message), this.#resource.blanks);
     return this.#transactions[at];
   }
 }
 
 /** Bytes whose blanks are filled in again and again. */
-class Sheet {
+class Template {
   readonly #bytes: Buffer;
   readonly #places: { readonly blank: Blank; readonly first: number; readonly others: readonly number[] }[] = [];
 

@@ -28,7 +28,7 @@ export class OpenLoop {
   /** The puts answered since {@link forget}, in the order of their answers. */
   acknowledged: Acknowledged[] = [];
   failed = 0;
-  readonly #lines: Line[];
+  readonly #lines: PortConnection[];
   readonly #timer: NodeJS.Timeout;
   readonly #startedMs = performance.now();
   readonly #perSecond: number;
@@ -40,7 +40,7 @@ export class OpenLoop {
   constructor(ports: readonly number[], perSecond: number, options: OpenLoopOptions = {}) {
     this.options = options;
     this.#perSecond = perSecond;
-    this.#lines = ports.map((port) => new Line(port, this));
+    this.#lines = ports.map((port) => new PortConnection(port, this));
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
   }
 
@@ -69,7 +69,7 @@ export class OpenLoop {
 }
 
 /** The connection to one port, whichever it is at the time. */
-class Line {
+class PortConnection {
   readonly #port: number;
   readonly #loop: OpenLoop;
   #connection: LoadConnection | null = null;

@@ -1,10 +1,10 @@
 /** How many calls a second, and how long does one take? The frame of the questions that differ only in what is called. */
 import { closedLoop, preload } from "./closed-loop.ts";
-import { compare, type Measurement, type Question } from "./compare.ts";
+import { type Benchmark, compare, type Measurement } from "./compare.ts";
 import { type Call, KEYS } from "./requests.ts";
 import { withServer } from "./servers.ts";
 
-export interface Shape extends Pick<Question, "name" | "least" | "aim"> {
+export interface Shape extends Pick<Benchmark, "name" | "least" | "aim"> {
   /** Default: 10. */
   readonly connections?: number;
   /** On each connection. Default: 100. */
