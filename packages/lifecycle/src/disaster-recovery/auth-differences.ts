@@ -1,4 +1,7 @@
-/** Compares the users and roles of a copy with its cluster's. `quorate cluster merge` applies none of them, so it names each difference. */
+/**
+ * Compares the users and roles in a copy of the data with those of the running cluster. `quorate cluster merge` does
+ * not merge auth changes, so it lists each difference.
+ */
 import type { AppliedState } from "@quorate/member";
 
 export type AuthContents = Pick<
@@ -6,7 +9,10 @@ export type AuthContents = Pick<
   "isEnabled" | "passwordHashOf" | "permissionsOfRole" | "revision" | "roles" | "rolesOf" | "users"
 >;
 
-/** Grows with every change of users and roles. The auth revision alone stays the same when authentication is enabled. */
+/**
+ * Returns a number that grows with every auth change. The auth revision is not enough: enabling authentication does not
+ * increment it.
+ */
 export function authVersionOf({ revision, isEnabled }: Pick<AuthContents, "isEnabled" | "revision">): number {
   return 2 * Math.max(1, revision) + Number(isEnabled);
 }
@@ -18,13 +24,14 @@ export type AuthDifference =
   | {
       readonly kind: "user" | "role";
       readonly name: string;
-      /** "copy" and "cluster": it exists only there. Otherwise what differs. */
+      /** "copy" or "cluster" if the user or role exists only there; otherwise the attribute that differs. */
       readonly what: "copy" | "cluster" | "password" | "roles" | "permissions";
     };
 
 /**
- * Empty if the copy has changed nothing since `sharedVersion`, its {@link authVersionOf} at the fork. Default: that is unknown. The tables
- * have no history, so the differences include the cluster's own changes.
+ * Returns the auth differences; empty if the copy has no auth change since `sharedVersion`, its {@link authVersionOf}
+ * at the fork (default: unknown). The auth tables have no history, so the differences include the cluster's own
+ * changes.
  */
 export function authDifferences(
   copy: AuthContents,

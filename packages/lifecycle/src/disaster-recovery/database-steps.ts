@@ -1,7 +1,7 @@
-/** Single steps on the database of a member that does not run, as promises. Each rejects with the storage's error. */
+/** Promise wrappers for operations on the database of a stopped member. Each rejects with the storage's error. */
 import { RevisionStorage, type Storage, type StoragePlatform, type TableChange } from "@quorate/mvcc";
 
-/** Makes a database in `directory`, which must not exist, from the snapshot file at `path`. */
+/** Creates a database in `directory`, which must not exist, from the snapshot file at `path`. */
 export function databaseFromSnapshot(path: string, directory: string, machine: StoragePlatform): Promise<Storage> {
   return new Promise((resolve, reject) => {
     RevisionStorage.readSnapshot({ platform: machine, path, directory }, (error, storage) => {

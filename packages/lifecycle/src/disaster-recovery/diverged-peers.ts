@@ -1,6 +1,7 @@
 /**
- * A member that holds committed entries which its cluster has lost takes no part in it, and serves no client. So the other members
- * report it: it tells them at their peer ports, and they remember it across restarts, because it may be switched off afterwards.
+ * Tracks diverged peers: members that hold committed entries which the cluster has lost. A diverged member leaves Raft
+ * and serves no clients, so it notifies the other members on their peer ports, and they report it. They persist its ID,
+ * because it may be switched off afterwards.
  */
 import type { Platform } from "@quorate/member";
 import { idText, type Membership } from "@quorate/membership";
@@ -24,7 +25,7 @@ export class DivergedPeers {
     this.#ids = new Set(lines.flatMap((line) => idOf(line) ?? []));
   }
 
-  /** Hexadecimal; only those that are still members. */
+  /** The hexadecimal IDs of the diverged peers that are still members. */
   get ids(): string[] {
     return [...this.#ids].filter((id) => this.#membership().member(id) !== undefined).map(idText);
   }
@@ -41,7 +42,10 @@ export class DivergedPeers {
     );
   }
 
-  /** Takes a member's announcement; `isMerged`: an operator has merged its writes. False tells it that it was removed, and may give up its files. */
+  /**
+   * Handles a diverged member's announcement. `isMerged` is true if an operator has merged its writes. Returns false if
+   * that member was removed, and may therefore quarantine its files.
+   */
   heard(id: bigint, isMerged: boolean): boolean {
     if (this.#membership().isRemoved(id)) return false;
     if (!isMerged) this.add(id);

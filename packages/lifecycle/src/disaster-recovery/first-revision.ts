@@ -10,30 +10,34 @@
 import { ROUNDED_FROM_REVISION } from "@quorate/health";
 import { assert } from "@quorate/platform";
 
-/** More than a cluster writes between two backups. */
+/** A safety margin: more revisions than a cluster creates between two backups. */
 const MARGIN = 1_000_000_000;
-/** 100,000 writes a second, day and night. */
+/** The assumed maximum write rate: 100,000 writes per second, sustained. */
 const REVISIONS_PER_MS = 100;
 /** The beginning of 2026, in UTC. */
 const COUNTER_START_MS = 1_767_225_600_000;
 /** The counter stops here, in 2054, so that a clock that is far ahead cannot raise the revision to 15 digits. */
 const COUNTER_END_MS = COUNTER_START_MS + (0.9 * ROUNDED_FROM_REVISION) / REVISIONS_PER_MS;
-/** The counter of commit f942494b: microseconds since 1970. Clusters that it restored have to stay ahead of that one. */
+/**
+ * The rate of the counter in commit f942494b, microseconds since 1970. A cluster restored by that build must stay ahead
+ * of that counter.
+ */
 const OLD_REVISIONS_PER_MS = 1000;
 const CLOCK_SKEW_MAX_MS = 60 * 60_000;
 
 export interface KnownRevisions {
   /** The data directories and snapshots that were read, with the Unix time (ms) at which each was written. At least one. */
   readonly copies: readonly { readonly revision: number; readonly writtenMs: number }[];
-  /** What the members that still run have reported. */
+  /** The revisions reported by members that are still running. */
   readonly reported: readonly number[];
 }
 
-/** `nowMs`: Unix time. */
+/** Returns the first revision of the recovered cluster. `nowMs` is Unix time. */
 export function firstRevision({ copies, reported }: KnownRevisions, nowMs: number): number {
   assert(copies.length > 0, "a new cluster begins with a copy");
   const latest = Math.max(...copies.map(({ revision }) => revision), ...reported);
-  // A date before the counter's start is of no use, and may be none: archives and container images date their files 1970.
+  // A file date before the counter's start is unusable, and may be fake: archives and container images date their files
+  // 1970.
   const reachable = copies.map(
     ({ revision, writtenMs }) => revision + (writtenMs < COUNTER_START_MS ? 0 : revisionsBetween(writtenMs, nowMs)),
   );
@@ -55,7 +59,7 @@ export function isClockBehind(copies: KnownRevisions["copies"], nowMs: number): 
   return nowMs < COUNTER_START_MS || copies.some(({ writtenMs }) => writtenMs > nowMs + CLOCK_SKEW_MAX_MS);
 }
 
-/** The most revisions that a cluster is assumed to make between two Unix times (ms). */
+/** Returns the maximum number of revisions that a cluster is assumed to create between two Unix times (ms). */
 export function revisionsBetween(fromMs: number, untilMs: number): number {
   return Math.max(0, counterAt(untilMs) - counterAt(fromMs));
 }

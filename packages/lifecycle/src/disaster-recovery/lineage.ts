@@ -1,13 +1,15 @@
 /**
- * A cluster that `quorate cluster rescue` or `restore` has made knows whose place it has taken, and tells the members of that cluster
- * when they call. Otherwise those that return could elect a leader among themselves, and clients would find two truths.
+ * Fences the members of a replaced cluster. A cluster created by `quorate cluster rescue` or `restore` records which
+ * clusters it replaces (its lineage), and notifies their members when they connect. Otherwise old members that return
+ * could elect their own leader: a split brain.
  *
- *   an old member ── raft's requests ───────▶ 410 or 403, "removed", on which etcd exits. A header says what happened, and the id by
- *                                             which the member is expected in the new cluster, if any. So fencing has no timeout
- *                 ── GET /members/lineage ──▶ 200: the same, for a member that is about to serve clients, and for commands
+ *   an old member ── Raft requests ─────────▶ 410 or 403, "removed", on which etcd exits. A header has the reason, and the ID under
+ *                                             which the new cluster expects the member, if any. So fencing has no timeout
+ *                 ── GET /members/lineage ──▶ 200: the same information, for a member about to serve clients, and for commands
  *
- * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
- * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
+ * The lineage is a row of the "cluster" table that no other code reads. Snapshots carry it to every later member, so it
+ * needs no Raft log entry. It applies only in the cluster that it names, because a backup may be restored with any IDs,
+ * including the old cluster's.
  */
 import { type BackupSettings, compareLogEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
@@ -16,31 +18,34 @@ import type { TableChange } from "@quorate/mvcc";
 import type { Superseded } from "../supervisor/actions.ts";
 import { type LineagePoint, positionText, type RescuedFork } from "./unmerged-writes.ts";
 
-/** What a member of a new cluster answers a member of the cluster that it replaces. Ids are hexadecimal. */
+/** The response of a recovered cluster to a member of the cluster that it replaces. IDs are hexadecimal. */
 export interface Supersession {
   readonly clusterId: string;
   readonly by: "rescue" | "restore";
-  /** Milliseconds since 1970. */
+  /** The time of the recovery, in milliseconds since 1970. */
   readonly atMs: number;
-  /** The id by which the new cluster expects the member that asks; null: it goes on without it. */
+  /** The ID under which the new cluster expects the requesting member; null if the new cluster does not include it. */
   readonly memberId: string | null;
-  /** After a rescue: the end of the log that was rescued. */
+  /** After a rescue: the last entry of the rescued Raft log. */
   readonly upTo?: LogEnd | undefined;
 }
 
-/** Ids are hexadecimal. */
+/** The stored record of the rescue or restore that created a cluster. IDs are hexadecimal. */
 export interface Lineage extends Omit<Supersession, "memberId"> {
-  /** After a rescue, unless commit f942494b has made it. */
+  /** The revisions at the time of the rescue. Absent after a restore, or a rescue by commit f942494b. */
   readonly revisions?: RescueRevisions | undefined;
-  /** After a rescue of a cluster that a forced start had made. */
+  /** Present if the rescued cluster had been created by --force-new-cluster. */
   readonly fork?: RescuedFork | undefined;
-  /** After a rescue of a cluster that a rescue had made. The members of those earlier clusters may still return. */
+  /**
+   * Present if the rescued cluster had itself been created by a rescue. Members of those earlier clusters may still
+   * return.
+   */
   readonly earlierRescues?: readonly LineagePoint[] | undefined;
-  /** The latest first. */
+  /** The IDs of the replaced clusters, most recent first. */
   readonly replaces: readonly string[];
-  /** The new ids of the members that were taken along, by their old ones. */
+  /** Maps the old ID of each member that was carried over into the new cluster to its new ID. */
   readonly successors: Readonly<Record<string, string>>;
-  /** How the cluster before made backups; absent if it made none, or if that is unknown. */
+  /** The replaced cluster's backup settings; absent if it had none, or they are unknown. */
   readonly backups?: BackupSettings | undefined;
 }
 
@@ -50,19 +55,22 @@ export function lineageRow(lineage: Lineage): TableChange {
   return { table: "cluster", key: KEY, value: Buffer.from(JSON.stringify(lineage)) };
 }
 
-/** Null for a cluster that has taken the place of none. */
+/** Returns this cluster's lineage; null if it has not replaced another cluster. */
 export function lineageOf(state: Pick<MemberView["state"], "backend" | "membership">): Lineage | null {
   const lineage = storedLineage(state);
   return lineage?.clusterId === idText(state.membership.clusterId) ? lineage : null;
 }
 
-/** The record of the last rescue or restore that this data has been through, in whichever cluster. */
+/** Returns the record of the last rescue or restore of this database, even if the record names another cluster. */
 export function storedLineage({ backend }: Pick<MemberView["state"], "backend">): Lineage | null {
   const row = backend.storage.get("cluster", KEY);
   return row === undefined ? null : (JSON.parse(Buffer.from(row).toString()) as Lineage);
 }
 
-/** What this member tells the member `memberId` of the cluster `clusterId`, both hexadecimal; null unless its own has replaced that one. */
+/**
+ * Returns the response for member `memberId` of cluster `clusterId`, both hexadecimal; null unless this member's
+ * cluster has replaced that cluster.
+ */
 export function supersessionFor(
   member: Pick<MemberView, "isStopping" | "state">,
   clusterId: string,
@@ -73,7 +81,7 @@ export function supersessionFor(
   const lineage = lineageOf(state);
   if (lineage === null || !lineage.replaces.includes(clusterId)) return null;
   const successor = lineage.successors[memberId];
-  // An id that has run has voted, so it is not given out again to an old copy.
+  // A member that has started may have voted, so its ID is not handed out again to a stale copy.
   const awaited = state.membership
     .members()
     .find(({ id, clientUrls }) => idText(id) === successor && clientUrls.length === 0);
@@ -81,7 +89,10 @@ export function supersessionFor(
   return { clusterId: lineage.clusterId, by, atMs, upTo, memberId: awaited === undefined ? null : idText(awaited.id) };
 }
 
-/** Whether the cluster still expects a member that a rescue or a restore has taken along. A member has client URLs once it has started. */
+/**
+ * Returns true if a member carried over by a rescue or restore has not started yet. A member has client URLs once it
+ * has started.
+ */
 export function isForming({ state }: Pick<MemberView, "state">): boolean {
   const expected = Object.values(lineageOf(state)?.successors ?? {});
   return state.membership
@@ -101,26 +112,32 @@ interface LineageInquiryOptions {
       caller: { readonly peerUrls: readonly string[]; readonly position: string },
     ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | { readonly kind: "unreachable" }>;
   };
-  /** May be called more than once. The host cuts off the member's clients at once. */
+  /**
+   * Called when this cluster has been replaced, possibly more than once. The host disconnects the member's clients
+   * immediately.
+   */
   readonly replaced: (news: Superseded) => void;
 }
 
-/** A question may take an election timeout for each round trip, and at least this long. */
+/** The minimum timeout per round trip; otherwise the election timeout applies. */
 const TIMEOUT_MS_MIN = 1000;
 
 /** Finds out whether another cluster has replaced this member's. */
 export class LineageInquiry {
   readonly #options: LineageInquiryOptions;
-  /** The questions under way, by the member that they go to. */
+  /** The requests in flight, by target member ID. */
   readonly #pendingRequests = new Map<bigint, Promise<void>>();
-  /** The reports of this member's final position, by the member that they go to. */
+  /** The requests that report this member's final log position, by target member ID. */
   readonly #finalReports = new Map<bigint, Promise<unknown>>();
 
   constructor(options: LineageInquiryOptions) {
     this.#options = options;
   }
 
-  /** The process at a member's address has rejected a Raft request. Commit f942494b sends no `news` with that, and has to be asked. */
+  /**
+   * Handles a peer's rejection of a Raft request. Commit f942494b sends no `news` with the rejection, so the lineage is
+   * then requested separately.
+   */
   rejectedBy(id: bigint, news: Supersession | null): void {
     const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
     if (peerUrls === undefined) return;
@@ -128,7 +145,7 @@ export class LineageInquiry {
     else this.#onSuperseded(news, id, peerUrls);
   }
 
-  /** Resolves when each member without a connection has answered or failed to. */
+  /** Requests the lineage from each disconnected peer. Resolves when all requests have completed or failed. */
   async askOthers(): Promise<void> {
     const { member } = this.#options;
     for (const { id, peerUrls } of member.state.membership.members()) {
@@ -137,7 +154,7 @@ export class LineageInquiry {
     await Promise.all(this.#pendingRequests.values());
   }
 
-  /** Resolves when the cluster that has replaced this one has the member's final position, or has failed to answer. */
+  /** Resolves when the replacing cluster has received this member's final log position, or the request has failed. */
   async reported(): Promise<void> {
     await Promise.all(this.#finalReports.values());
   }
@@ -161,10 +178,12 @@ export class LineageInquiry {
 
   #onSuperseded(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
     const { member, replaced } = this.#options;
-    // The member may have acknowledged writes since the request that the news answers. After a restore, nobody records them.
+    // Report the position again: the member may have acknowledged writes since its last request. After a restore, such
+    // writes are not tracked.
     if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
       this.#finalReports.set(id, this.#request(peerUrls));
-    // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
+    // If the old cluster has accepted writes since the rescue was prepared, joining the new cluster would lose them
+    // silently.
     const hasMore = news.upTo !== undefined && compareLogEnds(member.consensus.lastEntry, news.upTo) > 0;
     replaced({ ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl: peerUrls[0]! });
   }

@@ -20,7 +20,7 @@ import { assert } from "@quorate/platform";
 
 /** Where the histories of the copy and the cluster have diverged. */
 export interface Fork extends Pick<RescueRevisions, "shared" | "rescued" | "first"> {
-  /** The operator has named it, and may be wrong. Default: false. */
+  /** True if the operator has specified the fork revision, which may therefore be wrong. Default: false. */
   readonly isAssumed?: boolean;
 }
 
@@ -35,7 +35,7 @@ export type RevisionDigests = ReadonlyMap<number, number>;
 export interface ComparedRevisions {
   /** Both histories are complete after this revision. At least 1, the revision of an empty store. */
   readonly compactRevision: number;
-  /** Both histories have reached it. */
+  /** The last revision that both histories have reached. */
   readonly lastRevision: number;
 }
 
@@ -53,7 +53,7 @@ export function commonRevision(
 
 /** A record in the history of a key. */
 export interface KeyVersion {
-  /** 0 for a deletion. */
+  /** The key's create revision; 0 for a tombstone. */
   readonly createRevision: number;
   readonly modRevision: number;
   readonly lease: bigint;
@@ -69,7 +69,7 @@ export interface KeyHistory {
   readonly base: KeyVersion | undefined;
   /** The revision of the last deletion; 0 if there is no record of one. */
   readonly deletedRevision: number;
-  /** Records up to this revision may be missing, except those that were current at it. */
+  /** Records up to this revision may have been compacted, except those that were still current at this revision. */
   readonly compactRevision: number;
 }
 
@@ -78,7 +78,7 @@ export function emptyHistory(compactRevision: number): KeyHistory {
   return { last: undefined, base: undefined, deletedRevision: 0, compactRevision };
 }
 
-/** `history` with its next record. */
+/** Returns `history` with `version` appended. */
 export function withVersion(history: KeyHistory, version: KeyVersion, fork: Fork | null): KeyHistory {
   assert(version.modRevision >= (history.last?.modRevision ?? 0), "records come in the order of their revisions");
   return {
@@ -99,7 +99,7 @@ export function withVersion(history: KeyHistory, version: KeyVersion, fork: Fork
 export type Obstacle = "conflict" | "missing" | "extra" | "lease";
 
 export interface MergeStep {
-  /** What makes the cluster's key the same as the copy's. */
+  /** The operation that makes the cluster's key equal to the copy's. */
   readonly change: "put" | "delete";
   readonly obstacle: Obstacle | null;
 }
@@ -119,7 +119,7 @@ export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | 
   return { change, obstacle: found };
 }
 
-/** "unchanged": the difference is not the copy's doing. */
+/** The outcome of comparing one key. "unchanged" means that the copy did not cause the difference. */
 type Verdict = Exclude<Obstacle, "lease"> | "unchanged" | null;
 
 function withoutFork(copy: KeyHistory, cluster: KeyHistory): Verdict {
@@ -136,7 +136,7 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
     const isDeleted = cluster.deletedRevision > first;
     const isHidden = cluster.compactRevision > first;
     const wasShared = base !== undefined || wanted!.createRevision <= shared;
-    // A shared key that the cluster lacks without having deleted it shows that the fork is earlier than it was said to be.
+    // If the cluster lacks a supposedly shared key that it never deleted, the real fork is earlier than the given one.
     if (!isDeleted && !isHidden)
       return wasShared && shared === rescued ? "conflict" : isCopyChanged ? null : "unchanged";
     if (!isCopyChanged) return "unchanged";
@@ -158,7 +158,7 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
   return current.modRevision > rescued ? "conflict" : null;
 }
 
-/** What the operator has allowed. */
+/** The merge overrides that the operator has enabled. */
 export interface Choices {
   /** The copy wins wherever it is known to have a value or a deletion. */
   readonly overwrites: boolean;

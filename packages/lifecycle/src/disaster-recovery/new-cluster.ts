@@ -1,11 +1,13 @@
 /**
- * Decides who the members of a rescued or restored cluster are and what they begin with.
+ * Computes the membership and initial contents of a rescued or restored cluster.
  *
  * Invariants:
- *  - the cluster and all its members have new ids, so that no old member can vote in it or pass for one of it;
- *  - its revisions begin above all that are known, and everything before is compacted: a client that has seen later revisions than
- *    the copy has is told to read again, instead of missing changes in silence;
- *  - members that are taken along vote from the start, so nothing is acknowledged by this machine alone if there are others.
+ * - the cluster and all its members have new IDs, so that no old member can vote in it or impersonate one of its
+ *   members;
+ * - its revisions start above all known revisions, and all earlier ones are compacted: a client that has seen later
+ *   revisions than the copy has must read again, instead of silently missing changes;
+ * - members that are carried over are voters from the start, so this machine alone acknowledges nothing if there are
+ *   others.
  */
 
 import type { BackupSettings } from "@quorate/health";
@@ -24,32 +26,32 @@ export type OldMember = Pick<Member, "id" | "name" | "peerUrls">;
 export interface NewClusterOptions {
   readonly by: Lineage["by"];
   readonly copy: CopyContents;
-  /** The cluster whose place is taken; null if none is known. */
+  /** The cluster that is being replaced; null if it is unknown. */
   readonly old: CachedMemberList | null;
-  /** The member here: one of `old`, or else one by the settings. */
+  /** The local member: a member of `old`, or else the one that the settings describe. */
   readonly own: OldMember;
-  /** Other members of `old`. */
+  /** The other members of `old` that are carried over into the new cluster. */
   readonly along: readonly OldMember[];
   /** The first revision of the new cluster; above the copy's. */
   readonly revision: number;
-  /** Default: no forced start has begun the copy's history. */
+  /** Present if --force-new-cluster started the copy's history. */
   readonly forced?: ForcedHistory | undefined;
-  /** How the old cluster made backups. Default: it made none. */
+  /** The old cluster's backup settings. Default: none. */
   readonly backups?: BackupSettings | undefined;
 }
 
 interface NewCluster {
-  /** The identity of the member here. */
+  /** The identity of the local member. */
   readonly bootstrap: Bootstrap;
   readonly contents: Contents;
-  /** The new ids of `own` and of each of `along`. */
+  /** The new IDs of `own` and of each member in `along`. */
   readonly successors: ReadonlyMap<OldMember, bigint>;
 }
 
-/** So many clusters before it does a cluster remember. */
+/** The maximum number of replaced clusters that a lineage records. */
 const REPLACED_MAX = 16;
 
-/** `newId` draws an id that nobody has had. */
+/** Plans the recovered cluster. `newId` returns a random ID that has never been used. */
 export function newCluster(options: NewClusterOptions, newId: () => bigint, wallMs: number): NewCluster {
   const { by, copy, old, own, along, revision } = options;
   const successors = new Map([own, ...along].map((member) => [member, newId()]));
@@ -77,7 +79,7 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
     successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
   };
-  // As removed members they keep their invitations from being used again, and their alarms end.
+  // Marking the old IDs as removed prevents the reuse of their join tokens, and clears their alarms.
   const removedIds = [...copy.memberIds, ...(old?.members.map(({ id }) => id) ?? [])];
   const contents = {
     snapshotPath: copy.snapshotPath,
@@ -97,12 +99,15 @@ function forkOf({ forced, copy, old }: NewClusterOptions): RescuedFork | undefin
   if (forced === undefined) return undefined;
   const { removedIds, upTo, authVersion, uncommittedCount } = forced.fork;
   const ids = (copy.roster ?? old)?.members.map(({ id }) => idText(id)) ?? [];
-  // An entry makes one revision at most.
+  // A Raft entry creates at most one revision.
   const shared = Math.max(0, (forced.unusedAtRevision ?? 0) - uncommittedCount);
   return { keptIds: ids.filter((id) => !removedIds.includes(id)), removedIds, upTo, shared, authVersion };
 }
 
-/** A copy that is restored at another address, as for a test, is no rival of the recoveries on the members' own machines. */
+/**
+ * Returns the peer URLs of the old members that are left out. Empty for a restore at another address, such as a test
+ * restore, which must not compete with recoveries on the members' own machines.
+ */
 function formerUrlsOf({ old, own, along, forced }: NewClusterOptions): string[] {
   const members = old?.members ?? [];
   if (!members.some(({ peerUrls }) => peerUrls.some((url) => own.peerUrls.includes(url)))) return [];

@@ -1,26 +1,26 @@
 /**
- * Lets one rescue or restore at a time take the running members of a cluster along. Two that ran at once would each expect the other's
- * member in their new cluster, and neither would get a quorum.
+ * Ensures that only one rescue or restore at a time carries over a cluster's running members. Two concurrent recoveries
+ * would each expect the other's member in their new cluster, and neither would reach a quorum.
  *
- * Just before a command stages its directory, it takes a lock at each member that it takes along, in the order of their ids. So of two
- * commands that see the same members exactly one goes on, and of two that have any member in common at most one. A lock is never
- * released: its member restarts in the new cluster, or the lock expires. In the new cluster the lock stays held until the other members
- * have arrived, for the same time at most.
+ * Just before a command stages its directory, it acquires a lock on each member that it carries over, in member ID
+ * order. So of two commands that see the same members exactly one proceeds, and of two that share any member at most
+ * one. A lock is never released: its member restarts in the new cluster, or the lock expires. In the new cluster the
+ * lock stays held until the other members have started, for at most the same duration.
  */
 import { assert } from "@quorate/platform";
 
-/** Longer than a running member may take to adopt a staged directory. */
+/** The lock's TTL: longer than a running member may need to switch to a staged directory. */
 export const RECOVERY_LOCK_MS = 30_000;
 
 export type LockAnswer =
   | { readonly kind: "granted" }
   /** `holder` is the peer URL of the member on whose machine the other command runs; null if that is not known. */
   | { readonly kind: "held"; readonly holder: string | null; readonly remainingMs: number }
-  /** The member belongs to a new cluster by now. */
+  /** The member already belongs to a new cluster. */
   | { readonly kind: "replaced" }
   | { readonly kind: "unreachable"; readonly message: string };
 
-/** A member's lock. It is kept in memory. */
+/** The in-memory recovery lock of one member. */
 export class RecoveryLock {
   #holder = "";
   #expiresMs = Number.NEGATIVE_INFINITY;
@@ -32,8 +32,8 @@ export class RecoveryLock {
   }
 
   /**
-   * The holder may take the lock again, since its data directory admits one command at a time. `isForming`: the member's cluster still
-   * expects a member that a rescue or a restore has taken along.
+   * Tries to acquire the lock. The holder may reacquire it, since its data directory allows one command at a time.
+   * `isForming` is true while the cluster still waits for a member that a rescue or restore has carried over.
    */
   take(holder: string, nowMs: number, isForming: boolean): Extract<LockAnswer, { kind: "granted" | "held" }> {
     assert(holder !== "", "a lock has a holder");
@@ -49,7 +49,10 @@ export class RecoveryLock {
   }
 }
 
-/** Takes the locks of all `members`. Resolves with null, or with a sentence that says why the command must not go on. */
+/**
+ * Acquires the recovery locks of all `members`. Resolves with null, or with a message that explains why the command
+ * must abort.
+ */
 export async function takeRecoveryLocks<Member extends { readonly id: bigint; readonly name: string }>(
   members: readonly Member[],
   take: (member: Member) => Promise<LockAnswer>,

@@ -1,4 +1,4 @@
-/** The tool cannot do what it was asked to with these files. Nothing was changed or left behind. */
+/** An offline tool cannot perform the requested operation on these files. Nothing was changed or left behind. */
 export class RefusedError extends Error {
   readonly kind = "Refused";
 }

@@ -1,7 +1,8 @@
 /**
- * Decides whether a rescue may go ahead, with which copy of the data, and whether that copy may lack acknowledged writes.
+ * Decides whether a rescue (recovery from quorum loss) may proceed, which copy of the data it uses, and whether that
+ * copy may lack acknowledged writes.
  *
- * Invariant: no copy that was read has a more recent log than the first of the ranking.
+ * Invariant: no copy that was read has a more up-to-date Raft log than the top-ranked copy.
  */
 import { compareLogEnds, type SelfReport } from "@quorate/health";
 import type { Loss } from "@quorate/member/salvage";
@@ -15,9 +16,9 @@ export interface Candidate extends Pick<CopyContents, "roster" | "memberIds" | "
 }
 
 /**
- * The best first, by Raft's own rule: the later term of the last entry, then the longer log. The revision would mislead, because a
- * deposed leader's log may be long with writes that were never acknowledged. `foreign`: the first copy that is of another cluster than
- * `own`, or from before a restore of it; the order means nothing if there is one.
+ * Ranks copies, best first, by Raft's election rule: the later term of the last entry, then the longer log. Revisions
+ * would mislead, because a deposed leader may have many unacknowledged writes. `foreign` is the first copy from a
+ * different cluster than `own`, or from before a restore of that cluster; if there is one, the order is meaningless.
  */
 export function rankCopies<T extends Candidate>(
   copies: readonly T[],
@@ -30,14 +31,18 @@ export function rankCopies<T extends Candidate>(
   );
   const foreign = order.find(({ roster, memberIds, foundedAs, revision }, rank) => {
     if (roster !== null && own.roster !== null) return roster.clusterId !== own.roster.clusterId;
-    // A snapshot names no cluster. One from before a restore by etcd's tools has later entries than the log, and older revisions.
+    // A snapshot has no cluster ID. A snapshot from before a restore by etcd's tools has later Raft entries but older
+    // revisions.
     const isOutOfOrder = order.slice(rank).some((each) => each.revision > revision);
     return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
   });
   return { order, foreign };
 }
 
-/** Why a running member rules out a rescue with `best`; null if it does not. `report` is null if the member gives none. */
+/**
+ * Returns why a running member rules out a rescue from `best`; null if it does not. `report` is null if the member sent
+ * none.
+ */
 export function objectionOf(
   report: Pick<SelfReport, "lastEntry" | "leader"> | null,
   best: Pick<Candidate, "lastEntry">,
@@ -47,9 +52,9 @@ export function objectionOf(
   return compareLogEnds(report.lastEntry, best.lastEntry) > 0 ? "newerLog" : null;
 }
 
-/** What the machine at an old member's peer URL answers. */
+/** The response of the machine at an old member's peer URL. */
 export interface OldPeerAnswer {
-  /** It says that a rescue or a restore has replaced the old cluster. */
+  /** True if the machine reports that a rescue or restore has replaced the old cluster. */
   readonly isSuperseded: boolean;
   readonly hasLeader: boolean;
   /** Its member list; null if it sends none. */
@@ -57,14 +62,18 @@ export interface OldPeerAnswer {
 }
 
 /**
- * Whether that machine's cluster goes on without the member `memberId`: by a rescue or a restore, or with the old cluster id, as after
- * --force-new-cluster. A second recovery would then be a split brain. `memberId` is 0n if this machine has no member.
+ * Returns true if the responding machine's cluster continues without member `memberId`: after a rescue or restore, or
+ * under the old cluster ID, as after --force-new-cluster. A second recovery would then cause a split brain. `memberId`
+ * is 0n if this machine has no member.
  */
 export function goesOnWithout(memberId: bigint, { isSuperseded, hasLeader, members }: OldPeerAnswer): boolean {
   return isSuperseded || (hasLeader && memberId !== 0n && members?.every(({ id }) => id !== memberId) === true);
 }
 
-/** The voters whose logs are unknown, if they are a quorum, which may have acknowledged writes by itself; else null. */
+/**
+ * Returns the voters whose logs were not inspected, if they form a quorum and so may have acknowledged writes on their
+ * own; otherwise null.
+ */
 export function unseenQuorum(members: readonly Member[], seenIds: readonly bigint[]): Member[] | null {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const unseen = voters.filter(({ id }) => !seenIds.includes(id));
@@ -73,7 +82,10 @@ export function unseenQuorum(members: readonly Member[], seenIds: readonly bigin
 
 type Salvaged = Pick<Candidate, "roster" | "lastEntry"> & { readonly loss: Loss | null };
 
-/** The copy that is preferred to `copy`, one of `salvaged`: another member's that is newer, or as new with less lost. None if `copy` has lost nothing. */
+/**
+ * Returns a better source than `copy`, which is one of `salvaged`: another member's copy that is newer, or equally new
+ * with less data loss. Undefined if there is none, or if `copy` has lost nothing.
+ */
 export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry">, Salvage extends Salvaged>(
   copy: Salvage,
   intact: readonly Intact[],
@@ -83,14 +95,18 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
   if (copy.loss === null) return undefined;
   const leastLostFirst = [...intact, ...salvaged.toSorted(compareLosses)];
   return leastLostFirst.find((other, rank) => {
-    // An earlier copy of the same member's directory is a backup, on which the salvage builds. So is that of a member that lags.
+    // An earlier copy of the same member's directory is a backup that the salvage builds on, and so is the copy of a
+    // lagging member.
     if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
     const order = compareLogEnds(other.lastEntry, copy.lastEntry);
     return order > 0 || (order === 0 && rank < leastLostFirst.indexOf(copy));
   });
 }
 
-/** Negative if `one` has lost less: first by what may concern any key or user, then by the keys that are named. */
+/**
+ * Orders copies by data loss, least first: first by losses that may affect any key or user, then by the number of known
+ * affected keys.
+ */
 function compareLosses(one: Salvaged, other: Salvaged): number {
   const [sizes, otherSizes] = [one, other].map(({ loss }) => [
     loss === null ? 0 : 1,

@@ -1,6 +1,6 @@
 /**
- * Builds the database and the log of a new cluster's member from a snapshot, on a real disk or a simulated one. A restore
- * (restore-snapshot.ts, which lists the invariants) and a rescue (recovery/recovery-target.ts) put the result in place.
+ * Builds the database and WAL of a new cluster's member from a snapshot, on a real or simulated disk. A restore
+ * (restore-snapshot.ts, which lists the invariants) or a rescue (recovery/recovery-target.ts) then installs the result.
  */
 import {
   type Bootstrap,
@@ -21,22 +21,22 @@ import { newIdentity, writeFirstIdentity } from "../identity/member-identity.ts"
 import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";
 import { RefusedError } from "./refused-error.ts";
 
-/** What the members of a new cluster begin with. */
+/** The initial data of a new cluster's members. */
 export interface Contents {
   readonly snapshotPath: string;
-  /** Is added to the latest revision, and everything before is compacted; 0: neither happens. */
+  /** Added to the latest revision, after which all earlier revisions are compacted. 0 disables both. */
   readonly bumpRevision: number;
-  /** Ids that no member may have. Default: none. */
+  /** Member IDs to mark as removed, so that they cannot be reused. Default: none. */
   readonly removedIds?: readonly bigint[];
-  /** More rows for the small tables. Default: none. */
+  /** Additional rows for the metadata tables. Default: none. */
   readonly rows?: readonly TableChange[];
-  /** How the new history begins. Default: by a restore, now, and with no former members. */
+  /** The origin of the new history. Default: a restore at the current time, with no former members. */
   readonly origin?: Pick<History, "atMs" | "by" | "formerUrls">;
 }
 
 /**
- * Makes the database from the snapshot, with the members, indexes and configuration of the new cluster, and its log. Both directories
- * must exist.
+ * Creates the database from the snapshot, with the new cluster's members, indexes and configuration, and creates the
+ * WAL. Both directories must exist.
  */
 export async function buildMember(
   memberDirectory: string,
@@ -90,10 +90,10 @@ async function raiseRevision(storage: Storage, latest: number, amount: number, l
   await new Promise<void>((done, failed) => backend.flush((error) => (error === null ? done() : failed(error))));
 }
 
-/** main as u64be, "_", sub as u64be. */
+/** The size of an encoded revision: main as u64be, "_", sub as u64be. */
 const REVISION_BYTES = 17;
 
-/** By bisection, because a scan would read every record. 0 if there is none. */
+/** Returns the latest revision in the storage, or 0. Uses binary search, because a scan would read every record. */
 function latestRevisionOf(storage: Storage): number {
   let latest = 0;
   for (let end = Number.MAX_SAFE_INTEGER; latest < end; ) {
@@ -151,7 +151,7 @@ function bigEndian64(value: number): Uint8Array {
   return bytes;
 }
 
-/** Makes a log with a snapshot mark in place of the entries that begin the cluster, which the database has applied already. */
+/** Creates a WAL with a snapshot marker in place of the bootstrap entries, which the database has already applied. */
 async function buildLog(directory: string, bootstrap: Bootstrap, platform: Platform): Promise<void> {
   createWal(bootstrap, directory, { ...platform, log: silentLog });
   const { disk, log, segmentBytes } = platform;

@@ -1,10 +1,11 @@
 /**
- * Looks for the members that --force-new-cluster is about to throw out. Whatever accepts connections at a member's peer URL is taken
- * for that member, also if it hangs, is just starting, or if our certificates have expired: only an answer shows that somebody else has
- * the address now. The exception is a port that closes a connection on which nothing was sent: a TCP proxy does so when its backend is down.
+ * Detects running members that --force-new-cluster is about to remove. Any process that accepts connections at a
+ * member's peer URL counts as that member, even if it hangs, is starting, or our certificates have expired: only a
+ * response can show that another service has the address. The exception is a port that closes an idle connection, as a
+ * TCP proxy does when its backend is down.
  *
- * If this member was away while others were replaced, it knows none of the new ones. But they know it, and call it several times a
- * second.
+ * If this member was down while the others were replaced, it knows none of the new members. But they know it, and dial
+ * it several times a second.
  */
 import type { SelfReport } from "@quorate/health";
 import { fanOut, type Survivor, type Unreachable } from "@quorate/member";
@@ -16,32 +17,32 @@ import { headerOf, idOf, type ReceivedHeaders } from "../identity/compatibility.
 const ROUNDS = 10;
 const PAUSE_MS = 1_000;
 
-/** What can be found out about a peer URL. Each call settles within a time limit, and none rejects. */
+/** Probes of a peer URL. Each call settles within a timeout, and none rejects. */
 export interface PeerProbes {
   isListening(url: string): Promise<boolean>;
   members(url: string): Promise<{ readonly kind: "answered"; readonly clusterId: bigint } | Unreachable>;
   /**
-   * Whether the other end closes an idle connection at once, without a byte. A member waits for a request or a handshake, and so does one
-   * that hangs. One that has no room for the connection sends an empty line.
+   * Resolves with true if the peer closes an idle connection immediately, without sending a byte. A member, even a hung
+   * one, waits for a request or handshake. A member at its connection limit sends an empty line.
    */
   hangsUp(url: string): Promise<boolean>;
   /** Whether the machine there has lost its data, and waits to be admitted. */
   isWaitingToJoin(url: string): Promise<boolean>;
-  /** Null if the member makes none, or does not answer. */
+  /** Fetches the member's status report; null if it provides none or does not respond. */
   report(url: string, memberId: bigint, clusterId: bigint): Promise<SelfReport | null>;
 }
 
 interface Search {
   readonly probes: PeerProbes;
   readonly timers: Timers;
-  /** Where this member itself is found: a machine may have taken over the address of one that is lost. */
+  /** This member's own peer URLs, which are skipped: a machine may have taken over the address of a lost member. */
   readonly ownUrls: readonly string[];
   readonly callers: Pick<Callers, "members">;
-  /** How often they are looked for, a second apart. Default 10. */
+  /** The number of probe rounds, one second apart. Default: 10. */
   readonly rounds?: number;
 }
 
-/** The members that have called this one. Those that its own log has removed do not count. */
+/** The members that have sent requests to this member, except those that its own Raft log has removed. */
 export class Callers {
   readonly #membership: Pick<Membership, "clusterId" | "isRemoved">;
   readonly #members = new Map<bigint, Member>();
@@ -54,20 +55,27 @@ export class Callers {
     return [...this.#members.values()];
   }
 
-  /** Takes the headers of a request to the peer port. Anyone may send some, so nonsense is ignored. */
+  /**
+   * Records the sender of a peer request from its headers. Anyone can send such a request, so malformed headers are
+   * ignored.
+   */
   heard(headers: ReceivedHeaders): void {
     const id = idOf(headerOf(headers, "x-server-from"));
     const isOfCluster = idOf(headerOf(headers, "x-etcd-cluster-id")) === this.#membership.clusterId;
     if (id === null || !isOfCluster || this.#membership.isRemoved(id)) return;
     try {
       const peerUrls = parseUrls(headerOf(headers, "x-peerurls")).map(({ text }) => text);
-      // Only raft's requests name them. The question for the lineage comes between those, and must not make us forget them.
+      // Only Raft requests carry peer URLs. A lineage request between them has none, and must not erase the recorded
+      // URLs.
       if (peerUrls.length > 0) this.#members.set(id, { id, name: "", peerUrls, clientUrls: [], isLearner: false });
     } catch {}
   }
 }
 
-/** Resolves as soon as one is found, or with none after ten seconds and more. */
+/**
+ * Probes for running members. Resolves as soon as any is found, or with an empty list after all rounds (by default at
+ * least ten seconds).
+ */
 export async function findSurvivors(
   others: readonly Member[],
   clusterId: bigint,
@@ -84,16 +92,16 @@ export async function findSurvivors(
   }
 }
 
-/** A member that runs. */
+/** A member that was found running. */
 export interface RunningPeer {
   readonly member: Member;
-  /** Where it was found. */
+  /** The peer URL at which the member was found. */
   readonly url: string;
-  /** Null if it does not tell. */
+  /** The member's status report; null if it provides none. */
   readonly report: SelfReport | null;
 }
 
-/** Looks once, and resolves with those of `members` that run. */
+/** Probes each of `members` once, and resolves with those that are running. */
 export async function probeAll(
   members: readonly Member[],
   clusterId: bigint,
@@ -113,7 +121,7 @@ async function probeMember(
     if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isOtherService) continue;
     if (answer.kind === "unreachable" && ((await probes.hangsUp(url)) || (await probes.isWaitingToJoin(url)))) continue;
     const report = await probes.report(url, member.id, clusterId);
-    // A learner stands for no election, so it never forgets a leader that is gone.
+    // A learner never campaigns, so it keeps reporting a leader that is gone.
     return { member, url, report: report !== null && member.isLearner ? { ...report, leader: null } : report };
   }
   return null;

@@ -1,19 +1,22 @@
 /**
- * Decides which records of unmerged writes (unmerged-writes.ts) a member keeps. Members copy each other's open records, so that these
- * outlast the member that an old one has called. They copy the dismissed ones too, so that a member that was down cannot undo a dismissal.
+ * Decides which records of unmerged writes (unmerged-writes.ts) a member keeps. Members copy each other's open records,
+ * so that a record outlives the member that created it. They also copy dismissed records, so that a member that was
+ * down cannot undo a dismissal.
  *
- * Invariant: an open record ends only by a dismissal of its own holder and fork that has at least its writes.
+ * Invariant: an open record is closed only by a dismissal for the same holder and fork that covers all its writes.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
 
 export interface Ledger {
   readonly open: readonly UnmergedWrites[];
-  /** The latest last. */
+  /** The records that an operator has dismissed, oldest first. */
   readonly dismissed: readonly UnmergedWrites[];
 }
 
-/** `ledger` with an open record. Here and below, a list that has not changed is returned itself. */
+/**
+ * Returns `ledger` with `record` added as open. In all functions of this file, an unchanged list keeps its identity.
+ */
 export function withOpen({ open, dismissed }: Ledger, record: UnmergedWrites): Ledger {
   return { open: dismissed.some((each) => covers(each, record)) ? open : withRecord(open, record), dismissed };
 }
@@ -30,9 +33,9 @@ export function withDismissal(
   return ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
 }
 
-/** `ledger` with what the other members report. */
+/** Returns `ledger` merged with the ledgers that the other members report. */
 export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
-  // Members with full lists would otherwise hand each other the records that they have dropped, for ever.
+  // Otherwise members with full lists would endlessly pass each other the records that they have evicted.
   const copy = (into: Ledger, record: UnmergedWrites): Ledger =>
     into.dismissed.length < UNMERGED_MAX || into.open.some((each) => covers(record, each))
       ? withDismissed(into, record)
@@ -56,7 +59,10 @@ function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Led
   };
 }
 
-/** A forced start keeps the cluster ID, so one holder may be left out of one cluster twice. The fork tells the two records apart. */
+/**
+ * Returns true if `dismissed` covers `record`. --force-new-cluster keeps the cluster ID, so one holder can be excluded
+ * from the same cluster twice; the fork distinguishes the two records.
+ */
 function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
   const { clusterId, peerUrl, upTo, rescue } = dismissed;
   if (record.clusterId !== clusterId || record.peerUrl !== peerUrl || record.leftAtMs !== dismissed.leftAtMs)

@@ -1,9 +1,11 @@
 /**
- * A rescue on the small side of a network partition leaves two clusters that both acknowledge writes until they meet. Then the old
- * members are fenced, and their writes are in their data directories only. The new cluster must not forget that.
+ * Tracks acknowledged writes that only fenced members of a replaced cluster hold. A rescue on the minority side of a
+ * network partition leaves two clusters that both acknowledge writes until the partition heals. The old members are
+ * then fenced, and their writes exist only in their data directories.
  *
- * So each request by which a member can learn that it is superseded says how far that member has come. The member of the new cluster
- * records it before it answers, and reports it until an operator has merged the writes (merge-plan.ts) or dismissed them.
+ * So every request through which a member can learn that it is superseded carries that member's log position. The
+ * member of the new cluster records the position before it responds, and reports it until an operator has merged the
+ * writes (merge-plan.ts) or dismissed them.
  */
 import {
   compareLogEnds,
@@ -21,27 +23,30 @@ import { authVersionOf } from "./auth-differences.ts";
 /** Carries a {@link Position} as "revision,term,index,appliedIndex,authVersion". */
 export const POSITION_HEADER = "x-quorate-position";
 
-/** How far a member has come. */
+/** A member's progress: its revision, Raft log position and auth version. */
 export interface Position {
   readonly revision: number;
   readonly lastEntry: LogEnd;
-  /** `revision` counts the entries up to this one. After a crash, acknowledged writes are among the later ones. */
+  /** `revision` reflects the entries up to this index. After a crash, later entries may include acknowledged writes. */
   readonly appliedIndex: number;
-  /** Its {@link authVersionOf}. Changes of users and roles make no revision. */
+  /** The member's {@link authVersionOf}. Changes to users and roles create no revision. */
   readonly authVersion: number;
 }
 
-/** A member of a replaced cluster that has called. Ids are hexadecimal. */
+/** A member of a replaced cluster that has sent a request. IDs are hexadecimal. */
 export interface OldCaller extends Position {
   readonly clusterId: string;
-  /** Default: unknown. */
+  /** The sender's member ID; absent if it is unknown. */
   readonly memberId?: string;
   readonly peerUrl: string;
 }
 
-/** The rescued copy had been through a forced start. So the old cluster's ID is also that of members whose WALs have no order with it. */
+/**
+ * Describes a --force-new-cluster in the rescued copy's past. Members with the old cluster ID may then have WALs that
+ * cannot be ordered against the rescued WAL.
+ */
 export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
-  /** The members of the forced history. */
+  /** The members of the history that --force-new-cluster started. */
   readonly keptIds: readonly string[];
   /** The last revision that is known to be common to both histories. */
   readonly shared: number;
@@ -51,7 +56,7 @@ export interface LineagePoint extends RescuePoint {
   readonly fork?: RescuedFork | undefined;
 }
 
-/** These fields of the new cluster's Lineage (lineage.ts). */
+/** The fields of the new cluster's Lineage (lineage.ts) that this file uses. */
 interface Rescue {
   readonly replaces: readonly string[];
   readonly upTo?: LogEnd | undefined;
@@ -60,17 +65,17 @@ interface Rescue {
   readonly earlierRescues?: readonly LineagePoint[] | undefined;
 }
 
-/** These fields of a Profile (identity/identity-protocol.ts). */
+/** The fields of a Profile (identity/identity-protocol.ts) that describe a rescued WAL. */
 type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true | undefined };
 
-/** These fields of a copy's Roster (directory/member-list-cache.ts). */
+/** The fields of a copy's cached member list (directory/member-list-cache.ts) that this file uses. */
 interface CopyMemberList {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
 }
 
-/** Far more than the members of one cluster. */
+/** The limit on records of unmerged writes. Far more than a cluster has members. */
 export const UNMERGED_MAX = 32;
 
 export function positionOf({ state, consensus }: Pick<MemberView, "consensus" | "state">): Position {
@@ -100,29 +105,33 @@ export function positionIn(text: string): Position | null {
 }
 
 /**
- * Where every copy of the rescued cluster has left this one. Undefined unless a rescue has made the cluster, and after a fork. The revisions
- * say nothing of an earlier cluster than the rescued one.
+ * Returns the point at which every copy of the rescued cluster diverges from this cluster. Undefined unless a rescue
+ * created this cluster, and if the rescued copy had been forked. The revisions do not apply to clusters before the
+ * rescued one.
  */
 export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
   const [point] = rescuePointsOf(lineage);
   return point?.fork === undefined ? point : undefined;
 }
 
-/** The rescue that has made the cluster, and those before it since the last restore, the latest first. */
+/** Returns the rescue that created this cluster and the earlier rescues since the last restore, most recent first. */
 export function rescuePointsOf(lineage: Rescue | null): LineagePoint[] {
   const { replaces: [clusterId] = [], revisions: rescue, upTo, fork, earlierRescues = [] } = lineage ?? {};
   if (clusterId === undefined || rescue === undefined || upTo === undefined) return [];
   return [{ clusterId, upTo, rescue, ...(fork && { fork }) }, ...earlierRescues];
 }
 
-/** `known` with what the caller holds beyond the rescued data. Returns `known` itself if there is nothing new. */
+/**
+ * Returns `known` plus a record of the writes that `caller` holds beyond the rescued data, or `known` itself if there
+ * are no new ones.
+ */
 export function withCaller(
   known: readonly UnmergedWrites[],
   lineage: Rescue,
   caller: OldCaller,
 ): readonly UnmergedWrites[] {
   const found = rescuePointsOf(lineage).find(({ clusterId }) => clusterId === caller.clusterId);
-  // A restore gives later writes up on purpose.
+  // A restore discards later writes intentionally.
   if (found === undefined) return known;
   const { fork, ...point } = found;
   const { shared, rescued, first } = point.rescue;
@@ -133,7 +142,8 @@ export function withCaller(
 }
 
 function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCaller): UnmergedWrites | null {
-  // Any other member has joined one of the two sides later, or was left out by an earlier forced start.
+  // A member that the fork did not remove joined one of the two sides later, or was excluded by an earlier
+  // --force-new-cluster.
   const isRemoved = fork.removedIds.includes(caller.memberId ?? "");
   const shared = isRemoved ? Math.min(fork.shared, point.rescue.shared) : 0;
   const rescue = { ...point.rescue, shared, sharedAuthVersion: fork.authVersion };
@@ -141,7 +151,10 @@ function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCall
   return record && { ...record, cause: "force" };
 }
 
-/** What the member of a rival history holds that `own` lacks (identity/history.ts); null if it is nothing, or was given up on purpose. */
+/**
+ * Returns a record of the writes that a member of a competing history (identity/history.ts) holds and `own` lacks; null
+ * if there are none, or they were discarded intentionally.
+ */
 export function unmergedOfRival(own: HistoryView, { history }: HistoryView, caller: OldCaller): UnmergedWrites | null {
   const { clusterId } = caller;
   if (clusterId !== own.clusterId) {
@@ -151,13 +164,13 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   }
   const { fork, unusedAtRevision: rescued } = own.history ?? {};
   if (fork === undefined || rescued === undefined) return null;
-  // Another member of the same history was forced, too. The two logs have no order.
+  // Another member of the same history was also started with --force-new-cluster. The two logs cannot be ordered.
   const isSibling = history?.fork !== undefined && history.id !== fork.formerId;
-  // After a second forced start, the fork says nothing of the members that the first has left behind.
+  // After a second --force-new-cluster, the fork does not apply to the members that the first one excluded.
   const formerId = isSibling ? history.fork.formerId : (history?.id ?? "");
   const isRelated = formerId === fork.formerId || (!isSibling && (formerId === "" || fork.formerId === ""));
   const forkedAt = Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued);
-  // An entry makes one revision at most.
+  // A Raft entry creates at most one revision.
   const shared = isRelated ? Math.max(0, forkedAt - fork.uncommittedCount) : 0;
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
@@ -166,8 +179,8 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
 }
 
 /**
- * Whether a rescue that nobody has written to may hold acknowledged writes that its rival `own` lacks: it was made from a later WAL, or
- * from another cluster, or from the other side of a fork.
+ * Returns true if a rescued cluster without client writes may hold acknowledged writes that its competitor `own` lacks:
+ * it was rescued from a later WAL, from another cluster, or from the other side of a fork.
  */
 export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
@@ -203,8 +216,8 @@ function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | n
 }
 
 /**
- * How much of a holder's writes a copy of the old cluster has whose WAL ends at `lastEntry`. Revisions cannot tell: a partitioned leader
- * has counted writes that were never committed.
+ * Returns how many of the writes in `record` are in a copy of the old cluster whose WAL ends at `lastEntry`. Revisions
+ * cannot show this, because a partitioned leader has counted writes that were never committed.
  */
 export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | "part" | "all" {
   if (compareLogEnds(lastEntry, record.upTo) <= 0) return "none";
@@ -212,10 +225,11 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
 }
 
 /**
- * The records whose holders have the history of the copy with this roster, in the order of `known`. Only those may end by a merge of the
- * copy. `currentIds`: the members of the cluster that goes on, hexadecimal.
+ * Returns the records whose holders share the history of the given copy, in the order of `known`. Only those records
+ * may be closed by merging the copy. `currentIds` has the hexadecimal member IDs of the surviving cluster.
  *
- * A forced start keeps the cluster ID. So the ID is also that of the cluster that goes on, and of each other member that was forced.
+ * --force-new-cluster keeps the cluster ID, so the surviving cluster and every other forced member may have the same ID
+ * as the copy.
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
@@ -232,8 +246,9 @@ export function recordsOfCopy(
 }
 
 /**
- * Whether `record` is about the copy at `path`. Only a record of a split can tell: the clusters that one machine starts with etcd's flags
- * share their ID and nothing else. The name of a directory in aside/ has the time, so it identifies the copy wherever that is mounted.
+ * Returns true if `record` may refer to the copy at `path`. Only a split-brain record needs this check: the clusters
+ * that one machine starts with etcd's flags share their ID and nothing else. The name of a directory in aside/ has a
+ * timestamp, so it identifies the copy wherever it is mounted.
  */
 export function mayBeOfCopy(
   record: UnmergedWrites,

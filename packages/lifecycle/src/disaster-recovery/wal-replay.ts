@@ -1,9 +1,9 @@
 /**
- * Applies every entry in the log of a member that does not run, and writes the result as a snapshot, on a real disk or a simulated one.
- * This changes the member's files, so it is done to a copy of them (recovery-source.ts).
+ * Applies every WAL entry of a stopped member and writes the result as a snapshot, on a real or simulated disk. This
+ * modifies the member's files, so it runs on a copy of them (recovery-source.ts).
  *
- * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
- * acknowledged writes are among them. With them may come a few whose clients were never answered.
+ * Entries not known to be committed are applied too: a follower learns of a commit only with later entries, so the
+ * newest acknowledged writes are among them. They may include a few writes that were never acknowledged.
  */
 import type { BackupSettings, LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberResources, type PeerNetwork } from "@quorate/member";
@@ -16,28 +16,36 @@ import { closeDatabase } from "./database-steps.ts";
 import { storedLineage } from "./lineage.ts";
 import { type LineagePoint, rescuePointsOf } from "./unmerged-writes.ts";
 
-/** What a copy of a cluster's data holds. */
+/** The contents of a copy of a cluster's data: a data directory or a snapshot. */
 export interface CopyContents {
-  /** All of its contents. */
+  /** The path of a snapshot file with all of the copy's data. */
   readonly snapshotPath: string;
-  /** Null for a snapshot, which does not say whose it is. */
+  /** The copy's member list; null for a snapshot, which does not identify its member. */
   readonly roster: CachedMemberList | null;
-  /** It is an observer's, which is none of the roster's members. Its log has committed entries only. Default false. */
+  /**
+   * True if the copy belongs to an observer, which is not in the member list and whose WAL has only committed entries.
+   * Default: false.
+   */
   readonly isObservers?: boolean;
-  /** The members that it knows of, those removed included. */
+  /** The IDs of all members that the copy knows, including removed ones. */
   readonly memberIds: readonly bigint[];
-  /** The cluster that the last rescue or restore of this data has made, in which terms and indexes began anew; null: none has. */
+  /**
+   * The ID of the cluster created by this data's last rescue or restore, which reset terms and indexes; null if there
+   * was none.
+   */
   readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
   readonly revision: number;
-  /** Up to here its entries are known to be committed. Default: `revision`. */
+  /** The last revision that is known to be committed. Default: `revision`. */
   readonly committedRevision?: number;
-  /** Its `authVersionOf` at `committedRevision`. */
+  /** The copy's `authVersionOf` at `committedRevision`. */
   readonly committedAuthVersion: number;
   readonly isAuthEnabled: boolean;
-  /** Those of the backup that it is, or that its cluster was restored from. */
+  /** The settings of the backup that this copy is, or that its cluster was restored from. */
   readonly backups?: BackupSettings | undefined;
-  /** The rescues that this data has been through, in whichever cluster: a snapshot does not name its own. Default: none. */
+  /**
+   * The rescues in this data's past, whichever cluster they name, because a snapshot has no cluster ID. Default: none.
+   */
   readonly rescuePoints?: readonly LineagePoint[];
 }
 
@@ -53,7 +61,7 @@ export async function applyWholeLog(
   snapshotPath: string,
 ): Promise<CopyContents> {
   const stopped = await open();
-  // A database has committed entries only.
+  // The database contains only committed entries.
   const committedRevision = stopped.parts.state.store.revision;
   const committedAuthVersion = authVersionOf(stopped.parts.state.auth);
   const lastEntry = await commitAll(stopped);
@@ -67,7 +75,7 @@ export async function applyWholeLog(
       const owner = { failed: reject, flush: nothing, ready: nothing, removed: nothing, idle: nothing };
       const outward = { network: () => NO_NETWORK, fetchVersions: nothing };
       const opened = new Member({ ...parts, isObserver: false }, options, outward, owner);
-      // It is not started: without timers it stands for no election, and lets no lease end.
+      // The member is not started: without timers it never campaigns, and no lease expires.
       opened.consensus.begin();
       look();
     });
@@ -81,7 +89,7 @@ export async function applyWholeLog(
   }
 }
 
-/** Has the log say that all of it is committed, closes the member, and resolves with the log's end. */
+/** Marks the whole Raft log as committed, closes the member, and resolves with the last entry's position. */
 async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: Opened): Promise<LogEnd> {
   try {
     const last = raft.lastEntryId;

@@ -1,13 +1,13 @@
 /**
- * The headers by which members identify themselves to each other, and the check whether two members may
- * talk. Names, and the order of the checks, are etcd's. An etcd member ends when it reads a malformed
- * version; here that is an incompatible one.
+ * The headers with which members identify themselves to each other, and the check that two members are compatible. The
+ * header names and the order of the checks are etcd's. etcd exits on a malformed version; Quorate treats it as
+ * incompatible.
  */
 import { idText } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { IDENTITY_HEADER } from "./identity-header.ts";
 
-/** By their names in lower case. */
+/** HTTP headers, keyed by lowercase name. */
 export type ReceivedHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
 export interface LocalIdentity {
@@ -25,17 +25,21 @@ export interface LocalIdentity {
 export type Incompatibility = "incompatible version" | "cluster ID mismatch";
 
 /**
- * An observer puts this into the first bytes of each connection: as its user agent, or among the protocols that it offers in a TLS
- * handshake. A machine that listens for members who miss it can so pass over observers without any certificate.
+ * An observer sends this string in the first bytes of each connection: as its user agent, or among the protocols
+ * offered in the TLS handshake. A machine that listens for members dialing it can thus ignore observers without needing
+ * a certificate.
  */
 export const OBSERVER_MARK = "quorate-observer";
 
-/** A cluster that has replaced the caller's says so in this header of its rejection, with a Supersession in JSON (peer-client.ts). */
+/**
+ * A cluster that has replaced the sender's cluster sets this header on its rejection, to a Supersession in JSON
+ * (peer-client.ts).
+ */
 export const SUPERSEDED_HEADER = "x-quorate-superseded";
-/** The body of that rejection. */
+/** The response body of a rejection that has {@link SUPERSEDED_HEADER}. */
 export const SUPERSEDED_TEXT = "another cluster has taken the place of yours";
 
-/** Stands for an absent version: the sender is from a time before the header existed. */
+/** The version assumed when the header is absent, because the sender predates that header. */
 const OLDEST_VERSION = "2.0.0";
 
 export function requestHeaders(local: LocalIdentity): Record<string, string> {
@@ -49,7 +53,7 @@ export function requestHeaders(local: LocalIdentity): Record<string, string> {
   };
 }
 
-/** Why the sender of a request and we may not talk, which is logged as well; null if we may. */
+/** Returns and logs why the sender of a request is incompatible with this member; null if it is compatible. */
 export function incompatibilityOf(local: LocalIdentity, headers: ReceivedHeaders, log: Log): Incompatibility | null {
   const server = headerOf(headers, "x-server-version") || OLDEST_VERSION;
   const minCluster = headerOf(headers, "x-min-cluster-version") || OLDEST_VERSION;
@@ -77,7 +81,7 @@ export function incompatibilityOf(local: LocalIdentity, headers: ReceivedHeaders
   return null;
 }
 
-/** Whether the member that answered our dial can serve streams; all but the oldest etcd versions can. */
+/** Returns true if the dialed member supports Raft streams, as all but the oldest etcd versions do. */
 export function servesStreams(headers: ReceivedHeaders): boolean {
   return minorOf(headerOf(headers, "x-server-version") || OLDEST_VERSION) >= minorOf("2.1.0");
 }
@@ -88,7 +92,7 @@ export function headerOf(headers: ReceivedHeaders, name: string): string {
   return (Array.isArray(value) ? value[0] : value) ?? "";
 }
 
-/** An id from its hex digits, in either case and padded or not, as Go reads them; null if it is none. */
+/** Parses a hexadecimal ID as Go does, in either case and with optional leading zeros; null if it is invalid. */
 export function idOf(hex: string): bigint | null {
   if (!/^0*[0-9a-fA-F]{1,16}$/.test(hex)) return null;
   return BigInt(`0x${hex}`);

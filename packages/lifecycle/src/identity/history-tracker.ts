@@ -1,11 +1,11 @@
 /**
- * Keeps the history of one open member: completes it when the member is ready, says whether clients have used it, and gets one for a member
- * that has none.
+ * Tracks the history (history.ts) of one open member: completes the record when the member is ready, reports whether
+ * clients have written to it, and obtains a history for a member that has none.
  *
- *   a follower ──▶ takes its leader's, because the leader's log has led to its own
- *   a leader ────▶ takes that of a bootstrap, once every other member has said that it has no other. So a cluster that began with etcd or
- *                  an earlier release gets an ID when all its members run this one
- *   an observer ─▶ takes the ID of the member that it follows
+ *   a follower ──▶ adopts its leader's, because its Raft log derives from the leader's
+ *   a leader ────▶ adopts the bootstrap history, once every other member has reported that it has no other. So a cluster that began
+ *                  with etcd or an earlier release gets a history ID when all its members run this release
+ *   an observer ─▶ adopts the history ID of its upstream member
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -24,16 +24,16 @@ interface HistoryTrackerOptions {
 }
 
 const ASK_BACKOFF = new Backoff({ minMs: 250, maxMs: 15_000 });
-/** A history with more revisions than this counts as used, whatever has made them. */
+/** A history with more new revisions than this counts as used, even if they are all lease expiries. */
 const EXPIRIES_MAX = 100_000;
 
 export class HistoryTracker {
   readonly #options: HistoryTrackerOptions;
   #isUsed = false;
-  /** Up to here, the history's revisions are expiries of leases. */
+  /** Up to this revision, all revisions of the history are known to be lease expiries. */
   #checkedRevision = 0;
   #failureCount = 0;
-  /** Infinity while a question is under way. */
+  /** The monotonic time of the next attempt; Infinity while a request is in flight. */
   #dueMs = 0;
 
   constructor(options: HistoryTrackerOptions) {
@@ -49,7 +49,10 @@ export class HistoryTracker {
     return appliedIndex >= lastEntry.index ? "unused" : "undecided";
   }
 
-  /** The history to store when the member is ready. Its applied state shows then whether a forced start has taken effect. */
+  /**
+   * Returns the history to store once the member is ready. The applied state then shows whether --force-new-cluster has
+   * taken effect.
+   */
   completed(): History | null {
     const { forced, history } = this.#options.identity.record;
     const { auth, membership, store } = this.#options.member().state;
@@ -61,7 +64,7 @@ export class HistoryTracker {
     return { unusedAtRevision: store.revision, ...begun, unusedAuthVersion: authVersionOf(auth) };
   }
 
-  /** Call now and then while the member is ready. */
+  /** Obtains a history if the member has none. Call periodically while the member is ready. */
   async learn(): Promise<void> {
     const { identity } = this.#options;
     const member = this.#options.member();
@@ -83,7 +86,10 @@ export class HistoryTracker {
     return profiles?.every(({ history }) => history === null || history.id === first.id) ? first : null;
   }
 
-  /** Null unless all these members answer. Nobody is asked unless all are connected, and run a release that has histories. */
+  /**
+   * Fetches the profiles of these members; null unless all respond. Sends nothing unless all are connected and run a
+   * release with history IDs.
+   */
   async #profilesOf(ids: readonly bigint[]): Promise<Profile[] | null> {
     const { ask, gate, identity } = this.#options;
     const urls = ids.flatMap((id) => gate.urlWithClaimOf(id) ?? []);
@@ -95,7 +101,10 @@ export class HistoryTracker {
     return profiles.length === ids.length ? profiles : null;
   }
 
-  /** Leases expire without any client. A revision whose stamp a compaction has dropped counts as a client's. */
+  /**
+   * Returns true if clients have written to the history. Lease expiries do not count. A revision whose metadata was
+   * compacted counts as a client write.
+   */
   #hasClientWrites({ by, unusedAtRevision = 0, unusedAuthVersion }: History): boolean {
     const { auth, backend, membership, store } = this.#options.member().state;
     if (authVersionOf(auth) > (unusedAuthVersion ?? Number.POSITIVE_INFINITY)) return true;
@@ -110,7 +119,7 @@ export class HistoryTracker {
   }
 }
 
-/** An observer needs only the ID. */
+/** Returns the history of an observer's upstream member. An observer needs only the ID. */
 function ofSource({ upstream }: Member): History | null {
   const id =
     upstream!.connections.find(({ status: standing }) => standing?.id === upstream!.sourceId)?.status?.historyId ?? 0n;

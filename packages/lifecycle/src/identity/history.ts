@@ -18,44 +18,44 @@ import type { LogEnd } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 
-/** IDs are hexadecimal. */
+/** The origin of one history. IDs are hexadecimal. */
 export interface History {
   readonly id: string;
   readonly by: "bootstrap" | "restore" | "rescue" | "force";
-  /** Unix time of its beginning; 0 for a bootstrap. */
+  /** The Unix time (ms) at which the history began; 0 for a bootstrap. */
   readonly atMs: number;
   /** The peer URLs of the former members that were left out. A second recovery may have run at one of them. */
   readonly formerUrls: readonly string[];
-  /** Only after a forced start. */
+  /** Present only after --force-new-cluster. */
   readonly fork?: Fork | undefined;
-  /** The revision at which it begins. After a forced start that is absent until the member is ready. */
+  /** The revision at which the history begins. After --force-new-cluster it is absent until the member is ready. */
   readonly unusedAtRevision?: number | undefined;
-  /** How far users and roles had come before the first client, by `authVersionOf`. Absent until the member is ready. */
+  /** The `authVersionOf` before the first client request. Absent until the member is ready. */
   readonly unusedAuthVersion?: number | undefined;
 }
 
-/** What a rescue keeps of a history that a forced start has begun. */
+/** The fields that a rescue keeps of a history started by --force-new-cluster. */
 export type ForcedHistory = Pick<History, "formerUrls" | "unusedAtRevision"> & { readonly fork: Fork };
 
-/** Where a forced start has left the old history. */
+/** The point at which --force-new-cluster forked from the old history. */
 export interface Fork {
   /** The ID of the old history; "" if it was not known. */
   readonly formerId: string;
   readonly removedIds: readonly string[];
-  /** Their peer URLs, in the same order. */
+  /** The peer URLs of the removed members, in the order of `removedIds`. */
   readonly removedUrls: readonly string[];
   /** The end of the old history's log on this member. */
   readonly upTo: LogEnd;
-  /** So many of its last entries were not known to be committed. */
+  /** The number of trailing Raft log entries that were not known to be committed. */
   readonly uncommittedCount: number;
-  /** Users and roles had come at least this far, by `authVersionOf`. */
+  /** A lower bound for the `authVersionOf` at the fork. */
   readonly authVersion: number;
 }
 
 /** Whether clients may have written to a history. "undecided": entries have yet to be applied. */
 export type Use = "unused" | "undecided" | "used";
 
-/** What a member says of its history. IDs are hexadecimal. */
+/** A member's report of its history. IDs are hexadecimal. */
 export interface HistoryView {
   readonly clusterId: string;
   readonly memberId: string;
@@ -67,19 +67,22 @@ export interface HistoryView {
   readonly hasLeader: boolean;
 }
 
-/** All founding members get the same ID without talking to each other. */
+/** Returns the history of a bootstrapped cluster. All initial members derive the same ID without communicating. */
 export function bootstrapHistory(clusterId: bigint): History {
   return { id: idText(clusterId), by: "bootstrap", atMs: 0, formerUrls: [] };
 }
 
-/** The same for all members that are restored from one snapshot, whose revision is `revision`. Never 0. */
+/**
+ * Returns the history ID for a restore at `revision`. It is the same for all members restored from one snapshot, and
+ * never 0.
+ */
 export function restoredHistoryId(clusterId: bigint, revision: number): string {
   // An odd factor maps different revisions to different offsets.
   const id = BigInt.asUintN(64, clusterId + (BigInt(revision) + 1n) * 0x9e3779b97f4a7c15n);
   return idText(id === 0n ? 1n : id);
 }
 
-/** Whether the two members have different histories of one lineage, of which only one may go on. */
+/** Returns true if the two members have different histories of one lineage, of which only one may continue. */
 export function areRivals(a: HistoryView, b: HistoryView): boolean {
   if (a.clusterId !== b.clusterId) {
     // A cluster fences the one that it replaces by that one's ID (disaster-recovery/lineage.ts).
@@ -90,7 +93,7 @@ export function areRivals(a: HistoryView, b: HistoryView): boolean {
   return hasForcedOut(a, b) || hasForcedOut(b, a);
 }
 
-/** `own` must be up to date. `other` may be old. */
+/** Returns true if the history `own` must stop in favor of `other`. `own` must be current; `other` may be stale. */
 export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
   assert(areRivals(own, other), "only a rival is yielded to");
   const isOtherLater = isLater(other.history, own.history);
@@ -100,14 +103,17 @@ export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
   return otherUse === "used" || isOtherLater;
 }
 
-/** A forced start after an earlier recovery has that recovery's writes, which a rival from before it lacks. */
+/**
+ * Returns whether `own` counts as used against a rival. A --force-new-cluster after an earlier recovery has that
+ * recovery's writes, which a rival from before the recovery lacks.
+ */
 export function useAgainst(own: HistoryView, { history }: HistoryView): Use {
   const formerId = own.history?.fork?.formerId;
   if (formerId === undefined || formerId === "" || formerId === own.clusterId) return own.use;
   return history?.id === formerId || history?.fork?.formerId === formerId ? own.use : "used";
 }
 
-/** Names the beginning of a history, for the middle of a sentence. */
+/** Returns a phrase that names the origin of a history, such as "a restore", for messages. */
 export function originText({ by }: History): string {
   return by === "force" ? "a start with --force-new-cluster" : `a ${by}`;
 }
@@ -116,7 +122,7 @@ function hasForcedOut({ history }: HistoryView, { memberId }: HistoryView): bool
   return history?.fork?.removedIds.includes(memberId) === true;
 }
 
-/** An unknown history is the earliest. */
+/** Returns true if history `a` began after `b`. An unknown history counts as the earliest. */
 function isLater(a: History | null, b: History | null): boolean {
   if (a === null || a.by === "bootstrap") return false;
   if (b === null || b.by === "bootstrap") return true;

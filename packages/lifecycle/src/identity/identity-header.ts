@@ -1,24 +1,30 @@
-/** What a member says of itself with each Raft request, and with its response to each dial of a stream. peer-gate.ts judges it. */
+/**
+ * The identity that a member claims in each Raft request and in its response to each stream dial. peer-gate.ts
+ * validates the claim.
+ */
 
 /** Carries a {@link Claim} as "process;incarnation;history ID;peer URL". */
 export const IDENTITY_HEADER = "x-quorate-identity";
-/** A rejection tells a copy of a member by this header at which peer URL the member runs. */
+/** In a rejection, this header gives a cloned member the peer URL at which the original runs. */
 export const DUPLICATE_HEADER = "x-quorate-duplicate";
 
-/** A data directory's claim to be the member. It gets a higher number each time it starts at another address. */
+/**
+ * Identifies one copy of a member's data directory. The number increases each time the directory starts at another
+ * address.
+ */
 export interface Incarnation {
   readonly number: number;
   readonly peerUrl: string;
 }
 
 export interface Claim extends Incarnation {
-  /** Hexadecimal, and drawn each time the member is opened. "" for etcd and earlier releases. */
+  /** A random hexadecimal ID, generated each time the member is opened. "" for etcd and earlier releases. */
   readonly process: string;
-  /** Hexadecimal; "" if the member does not know it. */
+  /** The hexadecimal history ID; "" if the member does not know it. */
   readonly historyId: string;
 }
 
-/** The URL is percent-encoded, because a header takes only Latin-1. */
+/** Encodes a claim as a header value. The URL is percent-encoded, because headers allow only Latin-1. */
 export function encodeClaim({ process, number, historyId, peerUrl }: Claim): string {
   return `${process};${number};${historyId};${encodeURIComponent(peerUrl)}`;
 }
@@ -40,7 +46,10 @@ export function urlIn(encoded: string): string | null {
   }
 }
 
-/** Whether `claimed` is a copy that `known` has left behind. A copy at the same address is the member, as a reverted disk is. */
+/**
+ * Returns true if `claimed` is a stale copy that `known` has superseded. A copy at the same address, such as a reverted
+ * disk, counts as the member.
+ */
 export function isOutdated(claimed: Incarnation, known: Incarnation | undefined): boolean {
   return known !== undefined && claimed.peerUrl !== known.peerUrl && claimed.number <= known.number;
 }

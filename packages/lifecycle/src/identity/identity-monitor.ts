@@ -1,12 +1,13 @@
 /**
- * Asks and answers the questions of identity-protocol.ts for one open member. It settles which of two histories goes on, and testifies for members
- * that move. The host calls {@link IdentityMonitor.tick} about twice a second once the member has started.
+ * Runs the identity protocol (identity-protocol.ts) for one open member. It decides which of two competing histories
+ * continues, and acts as a witness for members that change their address. The host calls {@link IdentityMonitor.tick}
+ * about twice a second once the member has started.
  *
  * Invariants (the simulator's oracle `no-silent-loss` checks the second):
- *  - a member yields only on an answer to its own question, never on a caller's word. It asks at a URL that a caller names only if the
- *    cluster's own CA vouches for both;
- *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
- *    The member reports its position once more when it yields, because it has acknowledged writes until then.
+ * - a member yields only on a response to its own request, never on an incoming request. It queries a URL named by a
+ *   sender only if the built-in CA authenticates both;
+ * - the surviving history records the other's writes before it responds, so no member yields with untracked writes. The
+ *   member reports its position once more when it yields, because it has acknowledged writes until then.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
@@ -33,24 +34,27 @@ import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
 
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
-  /** Is not called before the member is made, which needs the gate. */
+  /** Returns the member. Not called before the member is created, which itself needs the peer gate. */
   readonly member: () => Member;
   readonly inquire: Inquire;
-  /** As in MemberParts. */
+  /** The peers known at startup, as in MemberResources. */
   readonly firstPeers: MemberResources["initialPeers"];
-  /** Whether the member updates its peer URL by itself, as with the cluster's own CA. */
+  /** True if the member updates its peer URL automatically, as it does with the built-in CA. */
   readonly canMove: boolean;
-  /** Makes the record durable before it returns. */
+  /** Durably stores a record of unmerged writes before it returns. */
   readonly unmerged: (record: UnmergedWrites) => void;
-  /** May be called more than once. The host cuts off the member's clients at once. */
+  /** Interrupts the member, possibly more than once. The host disconnects the member's clients immediately. */
   readonly interrupt: (interruption: Interruption) => void;
 }
 
-/** A question may take an election timeout for each round trip, and at least this long. */
+/** The minimum timeout per round trip; otherwise the election timeout applies. */
 const TIMEOUT_MS_MIN = 1000;
-/** Peer traffic shows a conflict many times a second. One URL is asked once in this time. */
+/** The minimum interval between requests to one URL. Peer traffic can reveal the same conflict many times a second. */
 const ASK_EVERY_MS = 1000;
-/** Two recoveries of one cluster have no peer traffic with each other. So each asks at the former members' URLs, for this long. */
+/**
+ * How long a recovered cluster polls its former members' URLs. Two recoveries of one cluster have no other traffic with
+ * each other.
+ */
 const FORMER_MS = 7 * 24 * 60 * 60_000;
 const COPIES_MAX = 64;
 const FORMER_BACKOFF = new Backoff({ minMs: 1000, maxMs: 15_000 });
@@ -60,7 +64,7 @@ export class IdentityMonitor {
   readonly witness: MoveWitness;
   readonly #options: IdentityMonitorOptions;
   readonly #tracker: HistoryTracker;
-  /** The last comparison with each URL. */
+  /** The latest history comparison with each peer URL. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
   #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
@@ -103,8 +107,8 @@ export class IdentityMonitor {
   }
 
   /**
-   * Call when the member is ready. Resolves when clients may come: each member without a connection has answered or failed to, and so
-   * has each former member if nobody has written to this history yet.
+   * Call when the member is ready. Resolves when clients may be served: the requests to all disconnected members have
+   * completed or failed, and so have those to the former members if no client has written to this history yet.
    */
   async ready(): Promise<void> {
     const member = this.#member;
@@ -117,17 +121,20 @@ export class IdentityMonitor {
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
       ...(this.#tracker.use === "used" ? [] : this.#formerUrls),
     ];
-    // An earlier comparison has not known whether this history is used.
+    // Compare again: earlier comparisons did not yet know whether this history is used.
     await Promise.all(urls.map((url) => this.#compare(url)));
     this.tick();
   }
 
-  /** Resolves when the comparisons that are under way have ended. */
+  /** Resolves when all history comparisons in progress have completed. */
   async settled(): Promise<void> {
     await Promise.all([...this.#comparisons.values()].map(({ done }) => done));
   }
 
-  /** Resolves when the history to which this member has yielded has its final position, or has failed to answer. */
+  /**
+   * Resolves when the history to which this member has yielded has received the member's final position, or the request
+   * has failed.
+   */
   async reported(): Promise<void> {
     await this.#finalReport;
   }
@@ -143,7 +150,7 @@ export class IdentityMonitor {
     for (const url of this.#formerUrls) void this.#compareSoon(url);
   }
 
-  /** May be called before the member starts, and not once it is stopping. */
+  /** Handles a peer's identity request. May be called before the member starts, but not once it is stopping. */
   async answer({ from, move }: IdentityRequest): Promise<IdentityResponse> {
     const own = this.profile;
     if (own.replaces.includes(from.clusterId)) this.#recordReplaced(from, from.claim.peerUrl);
@@ -155,7 +162,10 @@ export class IdentityMonitor {
     return { from: own };
   }
 
-  /** `roundTripCount`: how long the other member may work before it answers. */
+  /**
+   * Sends an identity request to `url`. `roundTripCount` scales the timeout, for work that the peer does before it
+   * responds.
+   */
   ask(url: string, move?: MoveRequest, roundTripCount = 1): Promise<InquiryOutcome> {
     const { heartbeatMs, electionTicks } = this.#member.options;
     if (this.#member.isStopping) return Promise.resolve({ kind: "unreachable" });
@@ -163,7 +173,10 @@ export class IdentityMonitor {
     return this.#options.inquire(url, { from: this.profile, move }, limitMs);
   }
 
-  /** The process that answers as `memberId` of this cluster at `url`; "" for an earlier release, and null if there is none. */
+  /**
+   * Resolves with the ID of the process that responds as `memberId` of this cluster at `url`; "" for an earlier
+   * release, and null if there is none.
+   */
   async processAt(url: string, memberId: string): Promise<string | null> {
     const outcome = await this.ask(url);
     if (outcome.kind !== "answered")
@@ -185,7 +198,10 @@ export class IdentityMonitor {
     return history.formerUrls.filter((url) => !current.includes(url));
   }
 
-  /** Only the cluster's own CA shows that the process at a member's address belongs to this lineage. */
+  /**
+   * Stops this member if it is stranded (stranded-member.ts). Requires the built-in CA, the only proof that a process
+   * at a member's address belongs to this lineage.
+   */
   async #checkStranded(): Promise<void> {
     const { canMove, firstPeers, identity, interrupt } = this.#options;
     const member = this.#member;
@@ -206,7 +222,8 @@ export class IdentityMonitor {
       return isLost() ? rivalAmong(this.profile, isLearner, outcomes) : null;
     };
     let url = await findRival();
-    // This member may be the last holder of acknowledged writes. The second round has the rival record that before it answers.
+    // This member may be the last holder of acknowledged writes. The second round makes the rival record those writes
+    // before it responds.
     if (url !== null && mayHoldWrites(this.profile)) {
       this.#isStranded = true;
       url = await findRival();
@@ -231,12 +248,13 @@ export class IdentityMonitor {
 
   #answerRival(own: Profile, caller: Profile): void {
     const { clusterId, memberId } = caller;
-    // A member that was restarted without its first flags advertises a default URL.
+    // Prefer the listed URL: a member that was restarted without its original flags advertises a default URL.
     const { membership } = this.#member.state;
     const listed = clusterId === own.clusterId ? membership.member(BigInt(`0x${memberId}`))?.peerUrls[0] : undefined;
     const former = own.history?.formerUrls.find((url) => url === caller.claim.peerUrl);
     const knownUrl = listed ?? own.history?.fork?.removedUrls[own.history.fork.removedIds.indexOf(memberId)] ?? former;
-    // The caller may yield by this answer. If it was unused when it asked and has been used since, it asks again.
+    // The sender may yield on this response. If its history has become used since it sent the request, it sends
+    // another.
     if (losesWrites(caller, own)) this.#record(own, caller, knownUrl || caller.claim.peerUrl);
     if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
   }
@@ -252,8 +270,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Whether `other` is of a recovery that has run on the machine of a member and has left this one out. It may have moved since, to an
-   * address that no Raft request of this member reaches. If the member that it began with still runs, it is a copy, as for a test.
+   * Returns true if `other` belongs to a recovery that ran on a member's machine and excluded this member. The
+   * recovered cluster may have moved since, to an address that this member's Raft requests do not reach. If the member
+   * that it was recovered from still runs, it is only a copy, such as a test restore.
    */
   #isLeftOutBy(own: Profile, other: Profile): boolean {
     const { history } = other;
@@ -262,7 +281,7 @@ export class IdentityMonitor {
     if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
       return false;
     const { network, state } = this.#member;
-    // The caller's ID does not name the original: the caller may have joined the recovered cluster later.
+    // The sender's ID does not identify the original member: the sender may have joined the recovered cluster later.
     const isOriginal = ({ peerUrls }: ListedMember): boolean =>
       !peerUrls.some((url) => history.formerUrls.includes(url));
     const hasOriginal = state.membership
@@ -271,13 +290,18 @@ export class IdentityMonitor {
     const { identity } = this.#options;
     const { copies = [] } = identity.record;
     if (copies.includes(history.id)) return false;
-    // The copy calls for days. After a power cut this member may start before the original.
+    // Persist that this history is a copy. It keeps polling for days, and after a power failure this member may start
+    // before the original.
     if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    // A restore drill that only reads must not stop a cluster. A real recovery calls again once clients have written to it.
+    // A read-only restore drill must not stop a cluster. A real recovery sends another request once clients have
+    // written to it.
     return !hasOriginal && other.use === "used";
   }
 
-  /** Members of a replaced cluster with etcd's flags are fenced only at the addresses that they know, which this cluster may have left. */
+  /**
+   * Records a member of the replaced cluster, and warns if it has a leader. With etcd's flags, old members are fenced
+   * only at the addresses that they know, which this cluster may have left.
+   */
   #metReplaced(other: Profile, peerUrl: string): void {
     this.#recordReplaced(other, peerUrl);
     if (!other.hasLeader) return;
@@ -301,7 +325,7 @@ export class IdentityMonitor {
     return done;
   }
 
-  /** Resolves with false if nobody answers at `url`. */
+  /** Compares histories with the member at `url`. Resolves with false if nothing responds there. */
   async #compare(url: string, isRepeated = false): Promise<boolean> {
     if (this.#member.isStopping) return false;
     const told = this.profile;
@@ -311,7 +335,7 @@ export class IdentityMonitor {
     const own = this.profile;
     const other = outcome.answer.from;
     if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
-    // The other has recorded the position of the question. The first write beyond it may have been acknowledged since.
+    // The peer has recorded the position in the request. This member may have acknowledged a later write since.
     const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
       if (isOutdated) return this.#compare(url, true);
@@ -319,7 +343,7 @@ export class IdentityMonitor {
     }
     if (!areRivals(own, other)) return true;
     if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
-    // The other may be unable to ask, if this member has moved.
+    // Record the writes here too: the peer may be unable to send its own request if this member has moved.
     if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
     if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
@@ -333,7 +357,10 @@ export class IdentityMonitor {
     return true;
   }
 
-  /** A merge of another member's copy ends each record that the copy covers, so this member's must include its last acknowledged write. */
+  /**
+   * Yields to the history at `url`, and reports the final position. Merging another member's copy closes every record
+   * that the copy covers, so this member's record must include its last acknowledged write.
+   */
   #yield(url: string, text: string): void {
     this.#finalReport = Promise.all([this.#finalReport, this.ask(url)]);
     this.#options.interrupt({ kind: "historyReplaced", text });
@@ -350,11 +377,14 @@ function losesWrites(rival: Profile, own: Profile): boolean {
   return (useAgainst(rival, own) === "used" || hasRecoveredMore(rival, own)) && yieldsTo(rival, own);
 }
 
-/** Whether a recovery that nobody has written to may have kept acknowledged writes that its rival `own` lacks. */
+/**
+ * Returns true if a recovered cluster without client writes may have kept acknowledged writes that its rival `own`
+ * lacks.
+ */
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
-  // The history that the caller was forced from has all that it had committed.
+  // The history from which the sender was forked has everything that the sender had committed.
   if (theirs?.formerId === own.history?.id) return false;
   return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;
 }

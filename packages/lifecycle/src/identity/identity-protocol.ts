@@ -1,49 +1,55 @@
 /**
- * The one question that members ask each other about identity, POST /members/identity, and its answer. Both are JSON. It is asked only
- * after peer traffic has shown a conflict, by a member that moves, and after a recovery.
+ * The JSON request and response of POST /members/identity, with which members compare their identities. It is sent only
+ * after peer traffic has revealed a conflict, during an address change, and after a recovery.
  */
 import type { LogEnd } from "@quorate/health";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
 import type { History, HistoryView } from "./history.ts";
 import type { Claim } from "./identity-header.ts";
 
-/** All that a member says of itself. */
+/** A member's description of itself: its history, identity claim and log position. */
 export interface Profile extends HistoryView {
   readonly claim: Claim;
   readonly position: Position;
   /** Only if a rescue has made the cluster: the end of the WAL that was rescued. */
   readonly upTo?: LogEnd | undefined;
-  /** Present if that WAL had been through a forced start, so that `upTo` has no order with other WALs. */
+  /**
+   * Present if the rescued WAL had been through --force-new-cluster, so that `upTo` cannot be ordered against other
+   * WALs.
+   */
   readonly isForked?: true | undefined;
-  /** Present if the member is about to stop, because its cluster has (stranded-member.ts). */
+  /** Present if the member is about to stop because its cluster has stopped (stranded-member.ts). */
   readonly isStranded?: true | undefined;
 }
 
 export interface IdentityRequest {
   readonly from: Profile;
-  /** The asking member moves to the peer URL of its claim (address/address-change.ts). */
+  /** Present if the sender is moving to the peer URL in its claim (address/address-change.ts). */
   readonly move?: MoveRequest | undefined;
 }
 
 export type MoveRequest =
-  /** Asks whether the member runs elsewhere. Changes nothing. `oldUrls`: where its data directory has been. */
+  /**
+   * Checks whether the member runs elsewhere, and changes nothing. `oldUrls` are the data directory's previous peer
+   * URLs.
+   */
   | { readonly step: "look"; readonly oldUrls: readonly string[] }
-  /** Asks to record the incarnation of the claim. */
+  /** Requests that the witness record the claimed incarnation. */
   | { readonly step: "record" };
 
 export interface IdentityResponse {
   readonly from: Profile;
-  /** Only if the question has a move, and the two members have one history. */
+  /** The witness's response. Present only if the request has `move` and both members have the same history. */
   readonly testimony?: Testimony | undefined;
 }
 
 export interface Testimony {
   readonly finding: MoveFinding;
-  /** The number of the asking member's incarnation as the witness has recorded it; 0 for none. */
+  /** The sender's incarnation number as recorded by the witness; 0 if there is none. */
   readonly number: number;
   /** The witness's member list. IDs are hexadecimal. */
   readonly members: readonly MemberEntry[];
-  /** Further peer URLs at which the witness has heard of members. */
+  /** Additional peer URLs that other members have claimed to the witness. */
   readonly newUrls: readonly string[];
 }
 
@@ -60,23 +66,26 @@ export type MoveFinding =
 
 export type InquiryOutcome =
   | { readonly kind: "answered"; readonly answer: IdentityResponse }
-  /** A member of an earlier release, or etcd. `memberId` is null unless it belongs to the asking member's cluster and tells its ID. */
+  /**
+   * A member of an earlier release, or etcd. `memberId` is null unless it belongs to the sender's cluster and reports
+   * its ID.
+   */
   | { readonly kind: "earlierRelease"; readonly memberId: string | null }
   | { readonly kind: "unreachable" };
 
-/** Asks the process at a peer URL. `limitMs` applies to each round trip. Never rejects. */
+/** Sends an identity request to a peer URL. `limitMs` applies to each round trip. Never rejects. */
 export type Inquire = (url: string, question: IdentityRequest, limitMs: number) => Promise<InquiryOutcome>;
 
-/** The most bytes of a question or an answer. */
+/** The size limit of a request or response, in bytes. */
 export const INQUIRY_BYTES_MAX: number = 64 * 1024;
 
-/** Null unless `text` is a {@link IdentityRequest}. */
+/** Parses and validates an {@link IdentityRequest}; null if it is malformed. */
 export function parseIdentityRequest(text: string): IdentityRequest | null {
   const isMove = either(shape({ step: oneOf("look"), oldUrls: listOf(isUrl) }), shape({ step: oneOf("record") }));
   return parsed(text, shape({ from: isProfile, move: optional(isMove) }));
 }
 
-/** Null unless `text` is an {@link IdentityResponse}. */
+/** Parses and validates an {@link IdentityResponse}; null if it is malformed. */
 export function parseIdentityResponse(text: string): IdentityResponse | null {
   const finding = either(
     shape({ kind: oneOf("absent", "recorded", "notRecorded", "removed") }),
@@ -142,7 +151,9 @@ function parsed<T>(text: string, check: Check): T | null {
   }
 }
 
-/** Further fields are allowed: a later release may add some. */
+/**
+ * Returns a validator for an object with these fields. Extra fields are allowed, because a later release may add some.
+ */
 function shape(fields: Readonly<Record<string, Check>>): Check {
   return (value) =>
     typeof value === "object" &&

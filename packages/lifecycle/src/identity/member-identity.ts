@@ -17,21 +17,27 @@ import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
 import { bootstrapHistory, type ForcedHistory, type History } from "./history.ts";
 import { type Claim, encodeClaim, type Incarnation } from "./identity-header.ts";
 
-/** How far a move has come. "claimed": too few voters have recorded it. "recorded": the member list has the old peer URL. */
+/**
+ * The progress of an address change. "claimed": too few voters have recorded it. "recorded": the member list still has
+ * the old peer URL.
+ */
 export type MoveStage = "claimed" | "recorded" | "listed";
 
-/** IDs are hexadecimal. */
+/** The contents of the file `member/identity`. IDs are hexadecimal. */
 export interface IdentityRecord {
   readonly clusterId: string;
   readonly memberId: string;
   readonly history: History | null;
-  /** The history of a forced start that may have been interrupted before it changed the log. */
+  /** The history of a --force-new-cluster start that may have been interrupted before it changed the WAL. */
   readonly forced: History | null;
-  /** Null unless the member can move: it has the cluster's own CA, and has served. */
+  /** Null unless the member can change its address, which requires that it uses the built-in CA and has served. */
   readonly incarnation: (Incarnation & { readonly stage: MoveStage }) | null;
-  /** By member ID. */
+  /** The incarnations of other members that have changed their address, by member ID. */
   readonly others: Readonly<Record<string, Incarnation>>;
-  /** The IDs of recovered histories that have called while their original ran, the latest last. They never fence this member. */
+  /**
+   * The IDs of recovered histories that sent requests while their original member was running, oldest first. They never
+   * fence this member.
+   */
   readonly copies?: readonly string[];
 }
 
@@ -71,14 +77,15 @@ export class MemberIdentity {
     return this.#record;
   }
 
-  /** 0 if it is not known. */
+  /** The member's history ID; 0 if it is unknown. */
   get historyId(): bigint {
     return BigInt(`0x${this.#record.history?.id ?? 0}`);
   }
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    // With etcd's flags a member begins no incarnation. Under another URL, the one that it has would count as a copy that was left behind.
+    // With etcd's flags a member never starts a new incarnation. Under another URL, peers would reject its stored
+    // incarnation as a stale copy.
     const peerUrl =
       !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
     return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
@@ -100,7 +107,10 @@ export class MemberIdentity {
   }
 }
 
-/** Call before a forced start changes the log. `peerUrls`: those that the member advertises. Throws if the record is not durable. */
+/**
+ * Records a new history before --force-new-cluster changes the WAL. `peerUrls` are the member's advertised URLs. Throws
+ * if the record is not durable.
+ */
 export function recordForcedStart(
   forcing: ForceNewClusterPlan,
   peerUrls: readonly string[],
@@ -109,11 +119,12 @@ export function recordForcedStart(
 ): void {
   const { own, others, lastEntry: upTo, uncommittedCount } = forcing;
   const record = readIdentity(dataDirectory, forcing, deps);
-  // A crash has come between the forced entries and the first client.
+  // The previous start crashed after it had written the forced entries and before it served a client.
   if (others.length === 0 && record.forced !== null) return;
-  // A copy at another address, as for a test, is no successor of the cluster, and must not call its members.
+  // A copy at another address, such as a test copy, does not replace the cluster, and must not contact its members.
   const isInPlace = own?.peerUrls.some((url) => peerUrls.includes(url)) === true;
-  // Forcing a forced member again removes nobody. A new history would count as unused, and forget the members that were left out.
+  // Repeating --force-new-cluster removes no member. A new history would count as unused, and would forget the excluded
+  // members.
   if (isInPlace && others.length === 0 && record.history?.fork !== undefined) return;
   const forced: History = {
     id: idText(randomId(deps)),
@@ -142,7 +153,7 @@ export function recordForcedStart(
   );
 }
 
-/** The fork of the history in a data directory; undefined unless a forced start has begun it. */
+/** Returns the fork recorded in a data directory; undefined unless --force-new-cluster started its history. */
 export function storedFork(dataDirectory: string, ids: Ids, deps: IdentityDeps): ForcedHistory | undefined {
   const { forced, history } = readIdentity(dataDirectory, ids, deps);
   const { fork, formerUrls, unusedAtRevision } = forced ?? history ?? {};
@@ -154,7 +165,10 @@ export function newIdentity({ clusterId, memberId }: Ids, history: History | nul
   return { ...ids, history, forced: null, incarnation: null, others: {} };
 }
 
-/** For a member directory that is being built. The caller syncs the directory. Throws the system's error. */
+/**
+ * Writes the identity file into a member directory that is being built. The caller fsyncs the directory. Throws the
+ * system's error.
+ */
 export function writeFirstIdentity(memberDirectory: string, record: IdentityRecord, disk: Disk): void {
   const bytes = new TextEncoder().encode(encodeIdentity(record));
   const file = disk.open(`${memberDirectory}/${MARKER_FILES.identity}`, "create");

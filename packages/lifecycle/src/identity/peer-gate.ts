@@ -26,11 +26,11 @@ export type Verdict =
   /** The member runs at `peerUrl`, or has moved there. */
   | { readonly kind: "duplicate"; readonly peerUrl: string };
 
-/** What the gate needs of the transport. Both may be called from within a call to the gate. */
+/** The transport operations that the peer gate uses. Both may be called reentrantly, from within a call to the gate. */
 export interface GatedConnections {
   /** Closes all open streams with this member, and reports each dialed one to {@link PeerGate.streamClosed} before it returns. */
   disconnect(id: bigint): void;
-  /** {@link PeerGate.urlsOf} this member have changed. */
+  /** Signals that {@link PeerGate.urlsOf} has changed for member `id`. */
   moved(id: bigint): void;
 }
 
@@ -40,22 +40,22 @@ export interface GateCallbacks {
   processAt(url: string, id: bigint): Promise<string | null>;
   /** The member at `url` may have another history. */
   metHistory(url: string): void;
-  /** Another member has proved that this one is a copy. */
+  /** Called when a peer has proved that this member is a clone of the member at `peerUrl`. */
   duplicate(peerUrl: string): void;
 }
 
-/** The process of another member that this one talks to. */
+/** The process of another member with which this member communicates. */
 interface Counterpart {
   readonly process: string;
-  /** Where it has answered a dial. */
+  /** The URL at which the process accepted a dial. */
   url: string;
   dialedCount: number;
   isAsked: boolean;
-  /** Processes that it has outlived. */
+  /** The IDs of other processes that claimed to be this member while this process was still responding. */
   readonly duplicates: Set<string>;
 }
 
-/** Far more than the members of one cluster, and than the copies of one member. */
+/** The limit on tracked peers and clones. Far more than a cluster has members, or a member has clones. */
 const RECORDS_MAX = 64;
 const ADMITTED: Verdict = { kind: "admitted" };
 const UNDECIDED: Verdict = { kind: "undecided" };
@@ -71,7 +71,7 @@ export class PeerGate {
     this.#callbacks = owner;
   }
 
-  /** The transport calls this once, when it is made. */
+  /** Registers the transport, which calls this once when it is created. */
   attach(connections: GatedConnections): void {
     assert(this.#connections === null, "a gate has one transport");
     this.#connections = connections;
@@ -82,19 +82,22 @@ export class PeerGate {
     return this.#identity.header;
   }
 
-  /** Where to dial a member. One that has moved is found before the member list has its new URL. */
+  /** Returns the URLs at which to dial a member, including a new address that the member list does not have yet. */
   urlsOf(id: bigint, listed: readonly string[]): readonly string[] {
     const moved = this.#identity.record.others[idText(id)]?.peerUrl;
     return moved === undefined || listed.includes(moved) ? listed : [moved, ...listed];
   }
 
-  /** Where a member has accepted a stream with a claim; null if no stream is open, or the member is etcd or an earlier release. */
+  /**
+   * Returns the URL at which a member has accepted a stream with an identity claim; null if no stream is open, or the
+   * member is etcd or an earlier release.
+   */
   urlWithClaimOf(id: bigint): string | null {
     const known = this.#counterparts.get(id);
     return known !== undefined && known.dialedCount > 0 && known.process !== "" ? known.url : null;
   }
 
-  /** Judges a request by the member `id`. `header` may be "". `peerUrl`: the first of its X-PeerURLs. */
+  /** Validates a request from member `id`. `header` may be "". `peerUrl` is the first URL in its X-PeerURLs. */
   judgeRequest(id: bigint, header: string, peerUrl: string): Verdict {
     const claim = decodeClaim(header, peerUrl);
     const verdict = this.#judgeClaim(id, claim);
@@ -109,7 +112,10 @@ export class PeerGate {
     return UNDECIDED;
   }
 
-  /** Judges the process that has accepted a dial of `url`. After true, call {@link streamClosed} when the stream ends. */
+  /**
+   * Validates the process that accepted a dial of `url`. If this returns true, call {@link streamClosed} when the
+   * stream closes.
+   */
   acceptsStream(id: bigint, header: string, url: string): boolean {
     const claim = decodeClaim(header, url);
     const { kind } = this.#judgeClaim(id, claim);
@@ -134,7 +140,7 @@ export class PeerGate {
     if (historyId !== "" && historyId !== this.#identity.claim.historyId) this.#callbacks.metHistory(url);
   }
 
-  /** Records where a member has moved, and cuts off its earlier incarnation. Returns whether the record is durable. */
+  /** Records a member's new address, and disconnects its earlier incarnation. Returns true if the record is durable. */
   recordMove(id: bigint, { number, peerUrl }: Incarnation): boolean {
     const { others } = this.#identity.record;
     const known = others[idText(id)];
@@ -163,7 +169,7 @@ export class PeerGate {
     if (known?.process === process) return known;
     if (known !== undefined) this.#connections?.disconnect(id);
     assert((known?.dialedCount ?? 0) === 0, "no stream of the earlier process is open");
-    // A caller chooses its ID, so the map must not grow with each request.
+    // The sender chooses its ID, so the map must be bounded.
     if (this.#counterparts.size >= RECORDS_MAX)
       for (const [each, { dialedCount }] of this.#counterparts) if (dialedCount === 0) this.#counterparts.delete(each);
     const counterpart = { process, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
@@ -171,7 +177,10 @@ export class PeerGate {
     return counterpart;
   }
 
-  /** A stream outlives its process if the machine has lost power, so only a new answer shows that the process runs. */
+  /**
+   * Checks whether the known process still runs. An open stream does not prove that: it outlives its process if the
+   * machine loses power.
+   */
   async #askAgain(id: bigint, known: Counterpart, rival: string): Promise<void> {
     known.isAsked = true;
     const process = await this.#callbacks.processAt(known.url, id);

@@ -16,24 +16,24 @@ import { idText, type Member } from "@quorate/membership";
 import { assert, type Clock, type Log } from "@quorate/platform";
 import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
 
-/** What one cluster tells another about itself. etcd and earlier releases tell less, or nothing. */
+/** The description that a cluster sends to another cluster. etcd and earlier releases provide fewer fields, or none. */
 export interface Summary {
   /** Hexadecimal; "" if it is only known to be another cluster. */
   readonly clusterId: string;
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
-  /** A restore or rescue has made the answering cluster in place of the caller's. */
+  /** True if a restore or rescue created the responding cluster to replace the sender's cluster. */
   readonly isSuccessor?: boolean;
 }
 
 export interface CallerSummary extends Summary {
   /** The caller's own peer URL. */
   readonly peerUrl: string;
-  /** The peer URL that it has called. */
+  /** The peer URL to which the sender sent the summary. */
   readonly claimedUrl: string;
 }
 
-/** The member's own cluster, at this moment. */
+/** The current state of this member's cluster. */
 export interface OwnCluster {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -64,9 +64,9 @@ const MEMBER_COUNT_MAX = 10_000;
 
 export class SplitDetector {
   readonly #options: SplitDetectorOptions;
-  /** By the peer URL at which they answer. */
+  /** The foreign clusters that respond at a peer's address, by peer URL. */
   readonly #answering = new Map<string, ForeignCluster>();
-  /** By cluster ID, the last caller last. */
+  /** The foreign clusters that have sent a summary, by cluster ID, oldest first. */
   readonly #callers = new Map<string, { readonly other: ForeignCluster; readonly atMs: number }>();
   readonly #asking = new Set<string>();
   #loggedMs = Number.NEGATIVE_INFINITY;
@@ -75,7 +75,7 @@ export class SplitDetector {
     this.#options = options;
   }
 
-  /** For the member's report. */
+  /** The foreign clusters currently detected, for the member's status report. */
   get foreignClusters(): ForeignCluster[] {
     const { clock, electionTimeoutMs } = this.#options;
     const sinceMs = clock.monotonicMs() - CHECKS_REMEMBERED * (CHECK_EVERY_MS + electionTimeoutMs);
@@ -83,7 +83,7 @@ export class SplitDetector {
     return [...this.#answering.values(), ...callers.map(({ other }) => other)];
   }
 
-  /** Asks at the addresses of all disconnected peers. Resolves when these questions have ended. */
+  /** Exchanges summaries with the addresses of all disconnected peers. Resolves when all requests have completed. */
   async check(): Promise<void> {
     const peers = this.#options.disconnected();
     if (peers.length === 0) return this.#answering.clear();
@@ -98,7 +98,7 @@ export class SplitDetector {
     await Promise.all(urls.filter((url) => !this.#asking.has(url)).map((url) => this.#ask(url, own)));
   }
 
-  /** Records a caller of another cluster, and returns the answer to it; null while the member stops. */
+  /** Records a sender from another cluster, and returns the response; null while the member is stopping. */
   answer(caller: CallerSummary): Summary | null {
     const own = this.#options.own();
     if (own === null) return null;
@@ -129,7 +129,7 @@ export class SplitDetector {
     this.#log(other, own);
   }
 
-  /** A member without a quorum logs no findings, so the split gets a line of its own. */
+  /** Logs the split brain directly, because a member without a quorum logs no findings. */
   #log(other: ForeignCluster, { members, revision }: OwnCluster): void {
     const { clock, log } = this.#options;
     if (clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;
@@ -170,7 +170,10 @@ export function summaryIn(text: string): Summary | null {
   return { clusterId, memberCount, hasWrites, isSuccessor: isSuccessor === true };
 }
 
-/** The same for a {@link CallerSummary}. Its URLs appear in advice, so they may have no blank, quote or control character. */
+/**
+ * Parses a {@link CallerSummary}; null if it is malformed. Its URLs appear in suggested commands, so spaces, quotes and
+ * control characters are rejected.
+ */
 export function callerSummaryIn(text: string): CallerSummary | null {
   const summary = summaryIn(text);
   const { peerUrl, claimedUrl } = fieldsIn(text);

@@ -1,12 +1,13 @@
 /**
- * A member may be new, or down, when its cluster yields to a rival (history.ts), before it has the history, or knows whether that is used.
- * No leader is left to tell it. It finds that out when the members that admitted it have gone over to the other cluster.
+ * Detects a stranded member: one that was new or down when its cluster yielded to a rival history (history.ts), before
+ * the member had the history or knew whether it was used. No leader is left to notify it. It detects this once the
+ * members that admitted it have switched to the other cluster.
  */
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 /**
- * The peer URL at which the rival goes on; null unless the member is stranded. `outcomes` are those at the other members' URLs. A learner
- * with an empty WAL does not know its lineage yet, and has no vote to forget.
+ * Returns the peer URL of the rival cluster; null unless the member is stranded. `outcomes` are the responses from the
+ * other members' URLs. A learner with an empty WAL does not know its lineage yet, and has no vote to lose.
  */
 export function rivalAmong(
   own: Pick<Profile, "clusterId" | "replaces">,
@@ -16,7 +17,7 @@ export function rivalAmong(
   if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
   const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
   if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
-  // A cluster that replaces this one fences its members by itself, and may take them along.
+  // A cluster that replaces this cluster is no rival: it fences the old members itself, and may carry them over.
   const isRival = ({ clusterId, hasLeader, replaces }: Profile): boolean =>
     hasLeader &&
     !replaces.includes(own.clusterId) &&
@@ -25,7 +26,10 @@ export function rivalAmong(
   return profiles.find(isRival)?.claim.peerUrl ?? null;
 }
 
-/** Whether a stranded member may hold acknowledged writes. Nobody can tell it which of its entries were committed. */
+/**
+ * Returns true if a stranded member may hold acknowledged writes. It cannot find out which of its entries were
+ * committed.
+ */
 export function mayHoldWrites({ position }: Pick<Profile, "position">): boolean {
   return position.lastEntry.index > 0;
 }

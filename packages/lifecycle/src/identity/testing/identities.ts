@@ -1,4 +1,4 @@
-/** Member 1 of cluster c on a simulated disk, for tests. */
+/** Test fixtures: the identity of member 1 of cluster c on a simulated disk. */
 import type { MemberResources } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
@@ -17,7 +17,7 @@ export function depsOn(disk: SimDisk): IdentityDeps {
   return { disk, clock: new ManualPlatform(), random: new SeededRandom(2), log: silentLog };
 }
 
-/** The member founds its cluster if the disk has no identity file. */
+/** Opens an identity on `disk`. The member bootstraps its cluster if the disk has no identity file. */
 export function identityOn(disk: SimDisk, id = 1n, peerUrl: string = OWN_URL, canMove = true): MemberIdentity {
   const state = { membership: { clusterId: 0xcn } } as MemberResources["state"];
   const hasBootstrapped = !disk.exists("/data/member/identity");
