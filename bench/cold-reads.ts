@@ -8,7 +8,7 @@
 import { randomBytes } from "node:crypto";
 import { RangeRequest, TxnRequest } from "@quorate/api/messages";
 import { countedLoop, sleep } from "./load/closed-loop.ts";
-import { type ColdReads, readCold } from "./load/cold-loop.ts";
+import { type ColdReads, readCold } from "./load/cold-read-loop.ts";
 import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { type Call, keyOf, PATHS, rangeCall } from "./load/requests.ts";

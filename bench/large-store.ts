@@ -4,10 +4,10 @@
  * has the files if the machine has the memory. Resident memory counts the mapped pages of files too, which the system can take back.
  */
 import type { LoadResult } from "./load/closed-loop.ts";
-import { type ColdReads, readCold } from "./load/cold-loop.ts";
+import { type ColdReads, readCold } from "./load/cold-read-loop.ts";
 import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { idleDiskBytes } from "./load/disk-use.ts";
-import { Objects } from "./load/objects.ts";
+import { Objects } from "./load/kubernetes-objects.ts";
 import { POD_BYTES, PODS } from "./load/pod-resource.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 

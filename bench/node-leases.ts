@@ -5,8 +5,8 @@
  */
 import { closedLoop, type LoadResult } from "./load/closed-loop.ts";
 import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { Objects } from "./load/kubernetes-objects.ts";
 import { LEASES } from "./load/lease-resource.ts";
-import { Objects } from "./load/objects.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 import { shuffled } from "./load/shuffle.ts";
 

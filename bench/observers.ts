@@ -5,12 +5,12 @@
  *   node bench/observers.ts [fan-out] [idle-watchers] [leader] [join] [reads]      default: all
  */
 import { RangeResponse, TxnRequest } from "@quorate/api/messages";
-import { WatcherPool, type WatcherPoolOptions } from "./load/audience.ts";
 import { ClosedLoop, closedLoop, countedLoop, sleep } from "./load/closed-loop.ts";
 import { type Figures, interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce, LoadConnection } from "./load/connection.ts";
 import { type Call, keyOf, noiseOf, PATHS, randomPut, rangeCall } from "./load/requests.ts";
 import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
+import { WatcherPool, type WatcherPoolOptions } from "./load/watcher-pool.ts";
 
 /** Each round measures several times on the same cluster. */
 const ROUNDS = roundsOr(1);

@@ -11,7 +11,7 @@ import { compactRepeatedly, revisionOf } from "./load/compactions.ts";
 import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { idleDiskBytes, steadyDiskBytes } from "./load/disk-use.ts";
-import { Objects } from "./load/objects.ts";
+import { Objects } from "./load/kubernetes-objects.ts";
 import { POD_BYTES, PODS } from "./load/pod-resource.ts";
 import { compactionCall, NO_FIELDS, PATHS } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";

@@ -7,10 +7,10 @@
 import { join } from "node:path";
 import { constants } from "./constants.ts";
 import { dependencies } from "./dependencies.ts";
+import { references } from "./failure-catalog-ids.ts";
 import { layers } from "./layers.ts";
-import { names } from "./names.ts";
 import { rooms } from "./package-imports.ts";
-import { references } from "./references.ts";
+import { names } from "./path-references.ts";
 import { Repository, type Rule } from "./repository.ts";
 
 const RULES: Readonly<Record<string, Rule>> = { references, names, constants, rooms, layers, dependencies };

@@ -1,6 +1,7 @@
 /** The leases by which Kubernetes' nodes say that they live, 300 bytes of JSON each. An update changes the time of the renewal. */
-import { Blanks, DIGITS, eachVersion, mix } from "./blanks.ts";
-import type { Resource } from "./objects.ts";
+
+import type { Resource } from "./kubernetes-objects.ts";
+import { Blanks, DIGITS, eachVersion, mix } from "./template-placeholders.ts";
 
 const blanks = new Blanks();
 const PREFIX = "/registry/leases/kube-node-lease/";

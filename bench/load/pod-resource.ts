@@ -7,8 +7,8 @@
  */
 import { deflateRawSync } from "node:zlib";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { Blanks, DIGITS, eachVersion, HEX, mix, NAME_CHARACTERS } from "./blanks.ts";
-import { type Form, Objects, type Resource } from "./objects.ts";
+import { type Form, Objects, type Resource } from "./kubernetes-objects.ts";
+import { Blanks, DIGITS, eachVersion, HEX, mix, NAME_CHARACTERS } from "./template-placeholders.ts";
 
 const TEAMS = ["payments", "search", "identity", "shop", "media", "logistics"];
 const SERVICES = ["api", "worker", "gateway", "indexer"];

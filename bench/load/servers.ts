@@ -17,7 +17,7 @@ import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
-import { distantPort } from "./distance.ts";
+import { distantPort } from "./latency-proxy.ts";
 import { type Call, NO_FIELDS, PATHS } from "./requests.ts";
 
 export type ServerKind = "etcd" | "before" | "quorate";

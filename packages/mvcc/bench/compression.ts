@@ -5,8 +5,8 @@
  *     node packages/mvcc/bench/compression.ts
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { Objects } from "../../../bench/load/kubernetes-objects.ts";
 import { LEASES } from "../../../bench/load/lease-resource.ts";
-import { Objects } from "../../../bench/load/objects.ts";
 import { PODS } from "../../../bench/load/pod-resource.ts";
 import { measure, report } from "../../../bench/timing.ts";
 import { Compressor, Decompressor } from "../src/storage/compression.ts";

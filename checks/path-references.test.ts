@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { names } from "./names.ts";
+import { names } from "./path-references.ts";
 import { found } from "./testing.ts";
 
 const files = {

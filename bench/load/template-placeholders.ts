@@ -1,5 +1,5 @@
 /** What differs from object to object and from version to version: names, ids, addresses and times, each a function of the two numbers. */
-import type { Blank } from "./objects.ts";
+import type { Blank } from "./kubernetes-objects.ts";
 
 export const HEX = "0123456789abcdef";
 export const DIGITS = "0123456789";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { references } from "./references.ts";
+import { references } from "./failure-catalog-ids.ts";
 import { found } from "./testing.ts";
 
 const PAGE = "docs/internals/failure-catalog.md";
