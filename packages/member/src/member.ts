@@ -26,7 +26,8 @@ import { type Member as ClusterMember, idText, type Membership, tooOldMessage } 
 import { StorageCorruptError } from "@quorate/mvcc";
 import { assert, Intervals, SlicedTask } from "@quorate/platform";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
-import { Consensus, type ConsensusCallbacks } from "./consensus/consensus.ts";
+import { Consensus } from "./consensus/consensus.ts";
+import type { ConsensusCallbacks } from "./consensus/consensus-callbacks.ts";
 import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
 import type { RequestIds } from "./consensus/request-ids.ts";
 import { WalWriter } from "./consensus/wal-writer.ts";

@@ -20,7 +20,8 @@ import {
   term,
 } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
-import { Consensus, type ConsensusCallbacks, type Proposal } from "./consensus.ts";
+import { Consensus } from "./consensus.ts";
+import type { ConsensusCallbacks, Proposal } from "./consensus-callbacks.ts";
 import type { ReadWaiter } from "./read-index-batcher.ts";
 import { RequestIds } from "./request-ids.ts";
 import type { DurableLog } from "./wal-writer.ts";

@@ -27,6 +27,9 @@
  *   saved;
  * - a leader that is low on disk space appends one window of entries, and the next window once that one is applied.
  *
+ * The queues are separate components: local-proposals.ts and peer-inbox.ts feed Raft as proposal-throttle.ts allows;
+ * wal-writer.ts, peer-outbox.ts and apply-queue.ts take its output.
+ *
  * Everything here is synchronous except WAL completions. This module does not interpret the entries.
  */
 
@@ -34,107 +37,36 @@ import { assert, type Clock, type Log, type Timers } from "@quorate/platform";
 import {
   type ConfChange,
   type ConfState,
-  Entry,
-  EntryType,
+  type Entry,
   type HardState,
   type HistoryDiverged,
   index,
   isLocalThread,
   LOCAL_APPEND_THREAD,
-  LocalMessageFromPeer,
-  LogRollbackDetected,
   type MemoryLogStorage,
   Message,
   MessageType,
-  messageSizeBytes,
   NO_NODE,
   type NodeId,
   type ProgressStatus,
-  ProposalDropped,
   type RawNode,
   Role,
-  type Snapshot,
   type Status,
   type Term,
   UnknownPeer,
 } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
+import { ApplyQueue } from "./apply-queue.ts";
+import type { ConsensusCallbacks, Proposal } from "./consensus-callbacks.ts";
+import { LocalProposals } from "./local-proposals.ts";
 import { DivergenceCheck } from "./log-divergence.ts";
-import { CommitNotifier } from "./peer-network.ts";
+import { checkLogRollback } from "./log-rollback.ts";
+import { PeerInbox } from "./peer-inbox.ts";
+import { PeerOutbox } from "./peer-outbox.ts";
+import { ProposalThrottle } from "./proposal-throttle.ts";
 import { ReadIndexBatcher, type ReadWaiter } from "./read-index-batcher.ts";
 import type { RequestIds } from "./request-ids.ts";
-import { AppendBatcher, type AppendBatcherCallbacks, type DurableLog, entryBytesOf } from "./wal-writer.ts";
-
-export interface Proposal {
-  /** The entry's data. It must not be modified after it is proposed. */
-  readonly data: Uint8Array;
-  /** True if the proposal was abandoned before it reached Raft. It will not be proposed. */
-  isAbandoned: boolean;
-  /**
-   * False once the waiting client has disconnected. Such a proposal is not proposed after a delay, because the client
-   * may have written something else through another member in the meantime. Always true for proposals without a client.
-   */
-  readonly isWanted: boolean;
-  /**
-   * If set, only the leader of this term may propose the entry, and a follower does not forward it. Used for decisions
-   * based on that leader's clock, such as a lease expiry: the next leader may know of a renewal.
-   */
-  readonly leaderTerm: number | null;
-  /**
-   * The term in which the proposal was passed to Raft; 0 before that. Set by Consensus. The proposal can enter the Raft
-   * log only in this term, so it is lost if an entry of a later term is applied first.
-   */
-  proposedTerm: number;
-}
-
-export interface ConsensusCallbacks {
-  /**
-   * Applies committed entries in order, each once, starting at `entries[first]`, as many as fit into one event-loop
-   * turn. Returns how many of `entries` are applied so far. If some remain, it is called again with that count in the
-   * next turn.
-   */
-  apply(entries: readonly Entry[], first: number): number;
-  leaderChanged(leader: NodeId, role: Role): void;
-  /** Called with proposals that Raft dropped, for instance during a leadership transfer. They are not retried. */
-  proposalsDropped(proposals: readonly Proposal[]): void;
-  changeDropped(change: ConfChange): void;
-  /** Queues a message for a peer. It is sent by the next `flushPeers` at the latest. */
-  send(message: Message): void;
-  /** Sends the queued messages. Called before entries are applied, because applying may take a while. */
-  flushPeers(): void;
-  /**
-   * Replaces the applied state with an already received snapshot, and restarts the WAL at the snapshot's index. Calls
-   * back when both are durable; nothing is saved or applied in between. See snapshots/snapshot-installation.ts.
-   */
-  installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
-  /**
-   * True while storage lags too far behind the applied entries. Call {@link Consensus.resume} once it has caught up.
-   */
-  readonly isStorageLagging: boolean;
-  /** Returns how many bytes of entries may be appended at a time; infinite unless a volume is low on space. */
-  windowBytes(): number;
-  /** Returns how many more bytes fit on the WAL's volume. */
-  walFreeBytes(): number;
-  /** Returns the guard that, while `isActive`, inspects each entry that this member appends as leader. */
-  guard(): EntryGuard;
-  /** Called when a WAL write has failed. The process must exit. */
-  walFailed(error: Error): void;
-  /** Called at the end of each turn, when its responses can be sent. */
-  turnEnded(): void;
-  /** Called when a durable WAL write has completed. */
-  saved(tookMs: number): void;
-}
-
-export interface EntryGuard {
-  readonly isActive: boolean;
-  /** Returns the data of an entry to insert before the entry that would get this index, or null to insert none. */
-  entryBefore(index: number, sizeBytes: number): Uint8Array | null;
-  /**
-   * Called with each incoming heartbeat response. The next method is called with each outgoing one, and may modify it.
-   */
-  onHeartbeatResponse(response: Message): void;
-  annotateHeartbeatResponse(response: Message): void;
-}
+import { AppendBatcher, type AppendBatcherCallbacks, type DurableLog } from "./wal-writer.ts";
 
 export interface ConsensusOptions {
   readonly raft: RawNode;
@@ -152,62 +84,27 @@ export interface ConsensusOptions {
   readonly counters: MemberCounters;
 }
 
-/**
- * The most bytes of forwarded proposals that are buffered while storage lags or a long-running entry is applied. It is
- * well below Raft's limit for uncommitted entries, so that Raft accepts all of them afterwards.
- */
-const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
-
 export class Consensus {
   readonly #raft: RawNode;
   readonly #storage: MemoryLogStorage;
   readonly #callbacks: ConsensusCallbacks;
   readonly #clock: Clock;
   readonly #timers: Timers;
-  readonly #log: Log;
   readonly #counters: MemberCounters;
   readonly #reads: ReadIndexBatcher;
   /** ReadIndex rounds that only confirm leadership. They do not wait for entries to be applied. */
   readonly #leadershipChecks: ReadIndexBatcher;
-  readonly #commitNotifier: CommitNotifier;
   readonly #appends: AppendBatcher;
   readonly #divergence: DivergenceCheck;
-  /** True if messages were queued on the network since its last flush. */
-  #hasSent = false;
+  readonly #applyQueue: ApplyQueue;
+  readonly #throttle: ProposalThrottle;
+  readonly #proposals: LocalProposals;
+  readonly #inbox: PeerInbox;
+  readonly #outbox: PeerOutbox;
 
-  /**
-   * Proposals waiting for the next turn, for a leader or for storage. Callers limit their number
-   * (proposals/pending-proposals.ts).
-   */
-  #proposals: Proposal[] = [];
-  /** Proposals forwarded by peers that wait for storage to catch up, at most {@link FORWARDED_BYTES_MAX}. */
-  #forwarded: Message[] = [];
-  #forwardedBytes = 0;
-  /** Configuration changes waiting for a leader, one for each open call of an operator. */
-  #confChanges: { readonly change: ConfChange; readonly isWanted: () => boolean }[] = [];
-  /**
-   * Bytes appended in the leader's current window. Once the window is full, proposals wait until the entry `#windowEnd`
-   * is applied.
-   */
-  #windowUsedBytes = 0;
-  #windowEnd = 0;
-  /** Alternates, so that local and forwarded proposals take turns at being first in a window. */
-  #areOwnFirst = false;
   #isTurnScheduled = false;
   #isInTurn = false;
   #isStopped = false;
-
-  /** Queue of messages with committed entries. `#appliedCount` entries of the first message are already applied. */
-  #applying: Message[] = [];
-  #appliedCount = 0;
-  #isApplyScheduled = false;
-  /** True if proposals were still queued at the end of the last turn, for instance because there was no leader. */
-  #haveWaited = false;
-  /** True while a single entry has used up a whole turn's work budget and is not fully applied yet. */
-  #isApplyBlocked = false;
-  #appliedIndex: number;
-  /** The term of the last applied entry; 0 if none was applied since the start. */
-  #appliedTerm = 0;
   #lastTickMs: number;
   #leader: NodeId = NO_NODE;
   #role: Role = Role.Follower;
@@ -219,43 +116,50 @@ export class Consensus {
     this.#callbacks = options.callbacks;
     this.#clock = options.clock;
     this.#timers = options.timers;
-    this.#log = options.log;
     this.#counters = options.counters;
     const requestReadIndex = (context: Uint8Array): void => this.#raft.readIndex(context);
     const flush = (): void => this.#callbacks.turnEnded();
     this.#reads = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
     this.#leadershipChecks = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
-    this.#commitNotifier = new CommitNotifier({
-      clock: options.clock,
-      timers: options.timers,
-      send: (message) => this.#sendHeld(message),
-    });
+    this.#outbox = new PeerOutbox({ ...options, isMuted: () => this.#isStopped || this.#appends.isStalled() });
+    const applyQueue = new ApplyQueue(
+      {
+        ...options,
+        isStopped: () => this.#isStopped,
+        termBegan: () => this.#reads.termBegan(),
+        continueApplying: () => this.#continueApplying(),
+      },
+      appliedIndex,
+    );
+    const throttle = new ProposalThrottle({ ...options, applyQueue });
+    this.#applyQueue = applyQueue;
+    this.#throttle = throttle;
+    this.#proposals = new LocalProposals({ ...options, throttle });
+    this.#inbox = new PeerInbox({ ...options, throttle });
     this.#divergence = new DivergenceCheck(options.raft, options.clock, options.stallMs);
     this.#appends = new AppendBatcher(options, this.#appendCallbacks());
     this.#lastTickMs = options.clock.monotonicMs();
     this.#isSoleVoter = isSoleVoter(options.raft.id, options.storage.initialState().confState);
-    this.#appliedIndex = appliedIndex;
   }
 
   #appendCallbacks(): AppendBatcherCallbacks {
     const callbacks = this.#callbacks;
     return {
       isLeader: () => this.#role === Role.Leader,
-      appliedIndex: () => this.#appliedIndex,
+      appliedIndex: () => this.#applyQueue.appliedIndex,
       isStorageLagging: () => callbacks.isStorageLagging,
       windowBytes: () => callbacks.windowBytes(),
       walFreeBytes: () => callbacks.walFreeBytes(),
       installSnapshot: (snapshot, hardState, done) => callbacks.installSnapshot(snapshot, hardState, done),
       installed: ({ metadata }) => {
-        this.#skipSupersededEntries();
-        this.#appliedIndex = metadata.index;
+        this.#applyQueue.skipTo(metadata.index);
         this.#isSoleVoter = isSoleVoter(this.#raft.id, metadata.confState);
         // Storage does not lag behind the installed state, so held proposals can proceed.
         this.resume();
       },
       stored: (response) => {
         if (response.to === this.#raft.id) this.#stepOwn(response);
-        else this.#send(response);
+        else this.#outbox.send(response);
       },
       saved: (tookMs) => {
         callbacks.saved(tookMs);
@@ -287,7 +191,7 @@ export class Consensus {
   }
 
   get appliedIndex(): number {
-    return this.#appliedIndex;
+    return this.#applyQueue.appliedIndex;
   }
 
   /**
@@ -296,7 +200,7 @@ export class Consensus {
    */
   get hardStateForMarker(): HardState {
     const { term, vote, commit } = this.#appends.hardState;
-    return { term, vote, commit: index(Math.max(commit, this.#appliedIndex)) };
+    return { term, vote, commit: index(Math.max(commit, this.#applyQueue.appliedIndex)) };
   }
 
   get term(): number {
@@ -331,8 +235,8 @@ export class Consensus {
     return (
       this.#isSoleVoter &&
       raft.role === Role.Leader &&
-      this.#appliedTerm === raft.term &&
-      this.#appliedIndex === raft.committed &&
+      this.#applyQueue.appliedTerm === raft.term &&
+      this.#applyQueue.appliedIndex === raft.committed &&
       !this.#isStopped
     );
   }
@@ -351,7 +255,7 @@ export class Consensus {
 
   /** Queues a proposal for this turn's batch. If no leader is known, it waits for one. */
   propose(proposal: Proposal): void {
-    this.#proposals.push(proposal);
+    this.#proposals.add(proposal);
     this.#schedule();
   }
 
@@ -390,14 +294,13 @@ export class Consensus {
    * operator who canceled the call may have reconfigured the cluster differently since.
    */
   proposeConfChange(change: ConfChange, isWanted: () => boolean): void {
-    this.#confChanges = this.#confChanges.filter((each) => each.isWanted());
-    this.#confChanges.push({ change, isWanted });
+    this.#proposals.addConfChange(change, isWanted);
     this.#schedule();
   }
 
   /** True while an entry takes many turns to apply. All entries committed or proposed after it wait. */
   get isApplyBlocked(): boolean {
-    return this.#isApplyBlocked;
+    return this.#applyQueue.isApplyBlocked;
   }
 
   /**
@@ -405,19 +308,19 @@ export class Consensus {
    */
   step(message: Message): void {
     if (this.#isStopped || this.#divergence.rejects(message)) return;
-    this.#commitNotifier.received(message);
-    if (message.type === MessageType.Heartbeat) this.#checkLogRollback(message);
+    this.#outbox.commitNotifier.received(message);
+    if (message.type === MessageType.Heartbeat) checkLogRollback(this.#raft, this.#storage, message);
     if (message.type === MessageType.HeartbeatResp && this.leadsInRaft)
       this.#callbacks.guard().onHeartbeatResponse(message);
-    if (message.type === MessageType.Prop && this.#exceedsWindow(message)) {
+    if (message.type === MessageType.Prop && this.#throttle.exceedsWindow(message)) {
       this.#holdSplit(message);
       return;
     }
     if (message.type === MessageType.Prop && this.mustWait) {
-      this.#hold(message);
+      this.#inbox.hold(message);
       return;
     }
-    this.#stepPeer(message);
+    this.#inbox.step(message);
     this.#schedule();
   }
 
@@ -437,9 +340,9 @@ export class Consensus {
     message.entries = entries;
     // A follower sets the term itself when it forwards the entries.
     if (this.leadsInRaft) message.term = term;
-    if (this.#exceedsWindow(message)) this.#holdSplit(message);
-    else if (this.leadsInRaft && this.mustWait) this.#hold(message);
-    else this.#stepHeld(message);
+    if (this.#throttle.exceedsWindow(message)) this.#holdSplit(message);
+    else if (this.leadsInRaft && this.mustWait) this.#inbox.hold(message);
+    else this.#inbox.stepHeld(message);
     this.#schedule();
   }
 
@@ -448,108 +351,17 @@ export class Consensus {
    * without delay.
    */
   expediteCommit(follower: NodeId): void {
-    this.#commitNotifier.awaited(follower);
+    this.#outbox.commitNotifier.awaited(follower);
   }
 
-  /**
-   * Detects a rolled-back log. A heartbeat's commit index never exceeds what this member has acknowledged to that
-   * leader, so Raft accepts it unchecked. But a disk restored from an old copy may hold different entries up to that
-   * index. Throws EntriesForgotten if this member does not even know the leader's term.
-   */
-  #checkLogRollback(heartbeat: Message): void {
-    const { term, commit } = heartbeat;
-    if (commit <= this.#raft.committed || commit > this.#raft.lastIndex) return;
-    if (term > this.#raft.term) throw new LogRollbackDetected();
-    // Leave entries of earlier terms to be committed by the next append, which Raft checks against the log.
-    if (this.#storage.term(commit) !== term) heartbeat.commit = this.#raft.committed;
-  }
-
-  #exceedsWindow(message: Message): boolean {
-    const windowBytes = this.#callbacks.windowBytes();
-    return Number.isFinite(windowBytes) && this.leadsInRaft && entryBytesOf(message) > windowBytes;
-  }
-
-  #holdSplit({ to, from, term, entries }: Message): void {
-    for (const entry of entries) {
-      const part = new Message(MessageType.Prop, to, from);
-      part.term = term;
-      part.entries = [entry];
-      this.#hold(part);
-    }
+  #holdSplit(message: Message): void {
+    this.#inbox.holdSplit(message);
     this.resume();
   }
 
-  #hold(message: Message): void {
-    const sizeBytes = messageSizeBytes(message);
-    // The first message is always buffered, whatever its size.
-    if (this.#forwarded.length > 0 && this.#forwardedBytes + sizeBytes > FORWARDED_BYTES_MAX) {
-      this.#log.debug("storage is lagging, dropped a proposal from a peer", { from: message.from.toString(16) });
-      return;
-    }
-    this.#forwarded.push(message);
-    this.#forwardedBytes += sizeBytes;
-  }
-
-  /**
-   * Passes a buffered proposal to Raft, which may drop it if the leader was lost meanwhile. The request then times out
-   * on the member that forwarded it.
-   */
-  #stepHeld(message: Message): void {
-    try {
-      this.#stepPeer(message);
-    } catch (error) {
-      if (!(error instanceof ProposalDropped)) throw error;
-      this.#log.debug("dropped a proposal of a peer", { from: message.from.toString(16), error });
-    }
-  }
-
-  #stepPeer(message: Message): void {
-    const raft = this.#raft;
-    const isAppended =
-      message.type === MessageType.Prop && this.leadsInRaft && (message.term === 0 || message.term === raft.term);
-    if (isAppended && this.#callbacks.guard().isActive) {
-      const entryOf = (data: Uint8Array): Entry => new Entry(EntryType.Normal, 0 as Term, index(0), data);
-      message.entries = this.#withGuardEntries(message.entries, ({ data }) => data.length, entryOf);
-    }
-    try {
-      raft.step(message);
-      if (isAppended) this.#fillWindow(entryBytesOf(message));
-    } catch (error) {
-      if (!(error instanceof UnknownPeer || error instanceof LocalMessageFromPeer)) throw error;
-      this.#log.debug("dropped a message from a peer", { from: message.from.toString(16), error });
-    }
-  }
-
-  /** Returns the entries that the leader is about to append, with the guard's entries inserted among them. */
-  #withGuardEntries<Item>(
-    items: readonly Item[],
-    sizeOf: (item: Item) => number,
-    itemOf: (data: Uint8Array) => Item,
-  ): Item[] {
-    const guard = this.#callbacks.guard();
-    const firstIndex = this.#raft.lastIndex + 1;
-    const gated: Item[] = [];
-    for (const item of items) {
-      const before = guard.entryBefore(firstIndex + gated.length, sizeOf(item));
-      if (before !== null) gated.push(itemOf(before));
-      gated.push(item);
-    }
-    return gated;
-  }
-
-  /** Counts entries that the leader has appended against the current window. */
-  #fillWindow(sizeBytes: number): void {
-    const windowBytes = this.#callbacks.windowBytes();
-    if (windowBytes === Number.POSITIVE_INFINITY) return;
-    this.#windowUsedBytes += sizeBytes;
-    if (this.#windowUsedBytes >= windowBytes) this.#windowEnd = this.#raft.lastIndex;
-  }
-
   #openWindow(): void {
-    this.#windowUsedBytes = 0;
-    this.#windowEnd = 0;
-    this.#areOwnFirst = !this.#areOwnFirst;
-    if (this.#areOwnFirst && this.leadsInRaft) this.#proposeAll();
+    this.#throttle.openWindow();
+    if (this.#throttle.areOwnFirst && this.leadsInRaft) this.#proposals.proposeAll();
     this.resume();
   }
 
@@ -627,7 +439,7 @@ export class Consensus {
       this.#raft.tick();
     }
     // Reads blocked by a long-running entry do not time out; they are served once it is applied.
-    if (!this.#isApplyBlocked) this.#reads.tick(this.#leader !== NO_NODE);
+    if (!this.#applyQueue.isApplyBlocked) this.#reads.tick(this.#leader !== NO_NODE);
     this.#leadershipChecks.tick(this.#leader !== NO_NODE);
     this.#turn();
   }
@@ -662,22 +474,15 @@ export class Consensus {
   /** Call when storage has made progress. Resumes buffered proposals, unless storage still lags too far. */
   resume(): void {
     if (this.#isStopped || this.mustWait) return;
-    let count = 0;
-    for (; count < this.#forwarded.length && !this.mustWait; count++) {
-      const message = this.#forwarded[count]!;
-      this.#forwardedBytes -= messageSizeBytes(message);
-      this.#stepHeld(message);
-    }
-    this.#forwarded.splice(0, count);
+    this.#inbox.release();
     this.#schedule();
   }
 
   /** Fails the waiting reads. Nothing is proposed or applied afterwards. */
   stop(): void {
     this.#isStopped = true;
-    this.#proposals = [];
-    this.#forwarded = [];
-    this.#confChanges = [];
+    this.#proposals.clear();
+    this.#inbox.clear();
     this.#reads.stop();
     this.#leadershipChecks.stop();
   }
@@ -707,29 +512,22 @@ export class Consensus {
     if (this.#isStopped || this.#isInTurn) return;
     this.#isInTurn = true;
     do {
-      if (this.#isWindowOver) this.#openWindow();
+      if (this.#throttle.isWindowOver) this.#openWindow();
       if (this.#leader !== NO_NODE) {
-        this.#proposeAll();
+        this.#proposals.proposeAll();
         this.#reads.begin();
         this.#leadershipChecks.begin();
       }
       this.#drain();
     } while (this.#hasMoreWork());
-    this.#haveWaited = this.#proposals.length > 0;
+    this.#proposals.endTurn();
     this.#isInTurn = false;
     this.#callbacks.turnEnded();
   }
 
-  /**
-   * True if new proposals must wait: earlier entries are being applied slowly, and a long apply backlog would get
-   * clients rejected.
-   */
+  /** See {@link ProposalThrottle.mustWait}. */
   get mustWait(): boolean {
-    return this.#isApplyBlocked || this.#windowEnd > 0 || this.#callbacks.isStorageLagging;
-  }
-
-  get #isWindowOver(): boolean {
-    return this.#windowEnd > 0 && (this.#appliedIndex >= this.#windowEnd || !this.leadsInRaft);
+    return this.#throttle.mustWait;
   }
 
   /**
@@ -737,74 +535,10 @@ export class Consensus {
    */
   #hasMoreWork(): boolean {
     if (this.#isStopped) return false;
-    if (this.#isWindowOver) return true;
-    const mayPropose = this.#proposals.length > 0 && !this.mustWait;
+    if (this.#throttle.isWindowOver) return true;
     const mayAsk = this.#reads.mayBegin || this.#leadershipChecks.mayBegin;
-    const isWaiting = mayPropose || this.#confChanges.length > 0 || mayAsk;
+    const isWaiting = this.#proposals.hasWork || mayAsk;
     return (isWaiting && this.#leader !== NO_NODE) || this.#raft.hasReady();
-  }
-
-  #proposeAll(): void {
-    for (const { change, isWanted } of this.#confChanges.splice(0)) {
-      if (!isWanted()) continue;
-      if (!isAccepted(() => this.#raft.proposeConfChange(change))) this.#callbacks.changeDropped(change);
-    }
-    if (this.#proposals.length === 0 || this.mustWait) return;
-    const proposals = this.#takeProposals();
-    const { term } = this.#raft;
-    const datas: Uint8Array[] = [];
-    for (let i = 0; i < proposals.length; i++) {
-      const proposal = proposals[i]!;
-      if (proposal.isAbandoned || (this.#haveWaited && !proposal.isWanted) || !this.#mayPropose(proposal)) continue;
-      proposal.proposedTerm = term;
-      datas.push(proposal.data);
-    }
-    if (datas.length === 0 || this.#proposeBatch(datas)) return;
-    if (this.#raft.lead === NO_NODE) {
-      // The leader was lost during this turn. The proposals wait for the next leader.
-      for (const proposal of proposals) proposal.proposedTerm = 0;
-      this.#proposals = proposals.concat(this.#proposals);
-      return;
-    }
-    this.#log.warn(`raft dropped ${datas.length} proposals`);
-    this.#callbacks.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
-  }
-
-  /** Dequeues all waiting proposals, or, on a leader that is low on disk space, as many as fill its window. */
-  #takeProposals(): Proposal[] {
-    const proposals = this.#proposals;
-    let leftBytes = this.#callbacks.windowBytes() - this.#windowUsedBytes;
-    if (leftBytes === Number.POSITIVE_INFINITY || !this.leadsInRaft) {
-      this.#proposals = [];
-      return proposals;
-    }
-    let count = 0;
-    do leftBytes -= proposals[count++]!.data.length;
-    while (leftBytes > 0 && count < proposals.length);
-    return proposals.splice(0, count);
-  }
-
-  /** Returns false if Raft dropped the proposals. */
-  #proposeBatch(datas: Uint8Array[]): boolean {
-    const isLeader = this.leadsInRaft;
-    const batch =
-      isLeader && this.#callbacks.guard().isActive
-        ? this.#withGuardEntries(
-            datas,
-            (data) => data.length,
-            (data) => data,
-          )
-        : datas;
-    if (!isAccepted(() => this.#raft.proposeBatch(batch))) return false;
-    if (isLeader && Number.isFinite(this.#callbacks.windowBytes())) {
-      this.#fillWindow(batch.reduce((sum, { length }) => sum + length, 0));
-    }
-    return true;
-  }
-
-  /** Checks Raft's own state, because Raft may have stepped down in this turn without having reported it yet. */
-  #mayPropose({ leaderTerm }: Proposal): boolean {
-    return leaderTerm === null || (this.#raft.role === Role.Leader && this.#raft.term === leaderTerm);
   }
 
   #drain(): void {
@@ -827,102 +561,32 @@ export class Consensus {
         } else if (isLocalThread(message.to)) {
           applying = message;
         } else if (!resetsElectionTimer(message) || !this.#appends.isStalled()) {
-          this.#send(message);
+          this.#outbox.send(message);
         }
       }
       assert(voteRequests.length === 0, "a candidate's new term is written to the WAL");
       // Send messages first, because peers take longest to respond, then start the WAL write. Both proceed while the
       // already committed entries are applied.
-      this.#flushPeers();
+      this.#outbox.flush();
       this.#appends.pump();
-      this.#flushPeers();
-      if (applying !== null) this.#apply(applying);
+      this.#outbox.flush();
+      if (applying !== null) this.#applyQueue.add(applying);
     }
     // Start the appends that queued up during the last WAL write, even if Raft has nothing new.
     this.#appends.pump();
-    this.#flushPeers();
-    this.#reads.release(this.#appliedIndex);
+    this.#outbox.flush();
+    this.#reads.release(this.#applyQueue.appliedIndex);
     this.#leadershipChecks.release(Number.POSITIVE_INFINITY);
   }
 
-  /** Sends a message with the next flush, or later if it only carries the commit index (peer-network.ts). */
-  #send(message: Message): void {
-    if (this.#commitNotifier.holds(message)) return;
-    if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
-    this.#callbacks.send(message);
-    this.#hasSent = true;
-  }
-
-  #sendHeld(message: Message): void {
-    if (this.#isStopped || this.#appends.isStalled()) return;
-    this.#callbacks.send(message);
-    this.#callbacks.flushPeers();
-  }
-
-  #flushPeers(): void {
-    if (!this.#hasSent) return;
-    this.#hasSent = false;
-    this.#callbacks.flushPeers();
-  }
-
-  #apply(message: Message): void {
-    this.#applying.push(message);
-    if (this.#applying.length === 1) this.#applySlice();
-  }
-
-  /** Applies committed entries until this turn's work budget is spent, and continues in the next turn. */
-  #applySlice(): void {
-    // Nothing is applied to a state that a snapshot is about to replace.
-    while (this.#applying.length > 0 && !this.#isStopped && this.#raft.pendingSnapshotIndex === 0) {
-      const { entries, responses } = this.#applying[0]!;
-      const before = this.#appliedCount;
-      const count = this.#callbacks.apply(entries, before);
-      this.#isApplyBlocked = count === before;
-      if (count > before) this.#appliedTo(entries[count - 1]!);
-      if (count < entries.length) {
-        this.#appliedCount = count;
-        this.#scheduleApply();
-        return;
-      }
-      this.#appliedCount = 0;
-      this.#applying.shift();
-      for (const response of responses) this.#raft.step(response);
-    }
-  }
-
-  #scheduleApply(): void {
-    if (this.#isApplyScheduled) return;
-    this.#isApplyScheduled = true;
-    this.#timers.nextTurn(this.#applyNext);
-  }
-
-  readonly #applyNext = (): void => {
-    this.#isApplyScheduled = false;
-    if (this.#isStopped) return;
-    const wasApplyBlocked = this.#isApplyBlocked;
+  /** Applies the next time slice of entries that did not fit into earlier turns. */
+  #continueApplying(): void {
+    const wasApplyBlocked = this.#applyQueue.isApplyBlocked;
     this.#isInTurn = true;
-    this.#applySlice();
+    this.#applyQueue.applySlice();
     this.#isInTurn = false;
-    if (wasApplyBlocked && !this.#isApplyBlocked) this.resume();
+    if (wasApplyBlocked && !this.#applyQueue.isApplyBlocked) this.resume();
     this.#turn();
-  };
-
-  #appliedTo({ index, term }: Entry): void {
-    this.#appliedIndex = index;
-    if (term === this.#appliedTerm) return;
-    this.#appliedTerm = term;
-    this.#reads.termBegan();
-  }
-
-  /**
-   * Discards queued entries that an installed snapshot already covers. Raft still expects their apply acknowledgements.
-   */
-  #skipSupersededEntries(): void {
-    const passed = this.#applying;
-    this.#applying = [];
-    this.#appliedCount = 0;
-    this.#isApplyBlocked = false;
-    for (const { responses } of passed) for (const response of responses) this.#raft.step(response);
   }
 
   /** Passes this member's own response to Raft, which rejects it once the member has applied its own removal. */
@@ -936,24 +600,13 @@ export class Consensus {
 
   #leaderChanged(leader: NodeId, role: Role): void {
     this.#role = role;
-    this.#commitNotifier.clear();
+    this.#outbox.commitNotifier.clear();
     if (leader !== this.#leader) {
       this.#leader = leader;
       this.#reads.failRound("LeaderChanged");
       this.#leadershipChecks.failRound("LeaderChanged");
     }
     this.#callbacks.leaderChanged(leader, role);
-  }
-}
-
-/** Returns false if Raft dropped the proposal, which then has no effect. */
-function isAccepted(propose: () => void): boolean {
-  try {
-    propose();
-    return true;
-  } catch (error) {
-    if (error instanceof ProposalDropped) return false;
-    throw error;
   }
 }
 

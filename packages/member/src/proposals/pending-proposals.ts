@@ -2,7 +2,7 @@
 import type { ErrorKind } from "@quorate/api";
 import { assert, NO_BYTES, UsageTally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import type { Proposal } from "../consensus/consensus.ts";
+import type { Proposal } from "../consensus/consensus-callbacks.ts";
 import { clientOf } from "../interceptors/caller-identity.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 

@@ -1,0 +1,64 @@
+/** The callbacks through which Consensus and its components reach the state machine, the network and storage. */
+
+import type { ConfChange, Entry, HardState, Message, NodeId, Role, Snapshot } from "@quorate/raft";
+import type { EntryGuard } from "./entry-guard.ts";
+
+export interface Proposal {
+  /** The entry's data. It must not be modified after it is proposed. */
+  readonly data: Uint8Array;
+  /** True if the proposal was abandoned before it reached Raft. It will not be proposed. */
+  isAbandoned: boolean;
+  /**
+   * False once the waiting client has disconnected. Such a proposal is not proposed after a delay, because the client
+   * may have written something else through another member in the meantime. Always true for proposals without a client.
+   */
+  readonly isWanted: boolean;
+  /**
+   * If set, only the leader of this term may propose the entry, and a follower does not forward it. Used for decisions
+   * based on that leader's clock, such as a lease expiry: the next leader may know of a renewal.
+   */
+  readonly leaderTerm: number | null;
+  /**
+   * The term in which the proposal was passed to Raft; 0 before that. Set by Consensus. The proposal can enter the Raft
+   * log only in this term, so it is lost if an entry of a later term is applied first.
+   */
+  proposedTerm: number;
+}
+
+export interface ConsensusCallbacks {
+  /**
+   * Applies committed entries in order, each once, starting at `entries[first]`, as many as fit into one event-loop
+   * turn. Returns how many of `entries` are applied so far. If some remain, it is called again with that count in the
+   * next turn.
+   */
+  apply(entries: readonly Entry[], first: number): number;
+  leaderChanged(leader: NodeId, role: Role): void;
+  /** Called with proposals that Raft dropped, for instance during a leadership transfer. They are not retried. */
+  proposalsDropped(proposals: readonly Proposal[]): void;
+  changeDropped(change: ConfChange): void;
+  /** Queues a message for a peer. It is sent by the next `flushPeers` at the latest. */
+  send(message: Message): void;
+  /** Sends the queued messages. Called before entries are applied, because applying may take a while. */
+  flushPeers(): void;
+  /**
+   * Replaces the applied state with an already received snapshot, and restarts the WAL at the snapshot's index. Calls
+   * back when both are durable; nothing is saved or applied in between. See snapshots/snapshot-installation.ts.
+   */
+  installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
+  /**
+   * True while storage lags too far behind the applied entries. Call `Consensus.resume` once it has caught up.
+   */
+  readonly isStorageLagging: boolean;
+  /** Returns how many bytes of entries may be appended at a time; infinite unless a volume is low on space. */
+  windowBytes(): number;
+  /** Returns how many more bytes fit on the WAL's volume. */
+  walFreeBytes(): number;
+  /** Returns the guard that, while `isActive`, inspects each entry that this member appends as leader. */
+  guard(): EntryGuard;
+  /** Called when a WAL write has failed. The process must exit. */
+  walFailed(error: Error): void;
+  /** Called at the end of each turn, when its responses can be sent. */
+  turnEnded(): void;
+  /** Called when a durable WAL write has completed. */
+  saved(tookMs: number): void;
+}

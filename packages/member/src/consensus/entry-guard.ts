@@ -1,0 +1,31 @@
+/** Lets the leader insert entries of its own among the proposals that it appends to the Raft log. */
+
+import type { Message } from "@quorate/raft";
+
+export interface EntryGuard {
+  readonly isActive: boolean;
+  /** Returns the data of an entry to insert before the entry that would get this index, or null to insert none. */
+  entryBefore(index: number, sizeBytes: number): Uint8Array | null;
+  /**
+   * Called with each incoming heartbeat response. The next method is called with each outgoing one, and may modify it.
+   */
+  onHeartbeatResponse(response: Message): void;
+  annotateHeartbeatResponse(response: Message): void;
+}
+
+/** Returns the entries that the leader is about to append, with the guard's entries inserted among them. */
+export function withGuardEntries<Item>(
+  guard: EntryGuard,
+  firstIndex: number,
+  items: readonly Item[],
+  sizeOf: (item: Item) => number,
+  itemOf: (data: Uint8Array) => Item,
+): Item[] {
+  const gated: Item[] = [];
+  for (const item of items) {
+    const before = guard.entryBefore(firstIndex + gated.length, sizeOf(item));
+    if (before !== null) gated.push(itemOf(before));
+    gated.push(item);
+  }
+  return gated;
+}

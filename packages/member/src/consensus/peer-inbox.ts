@@ -1,0 +1,130 @@
+/**
+ * Passes messages from peers to Raft. Proposals forwarded by followers or observers are buffered while the throttle
+ * makes proposals wait.
+ */
+
+import type { Log } from "@quorate/platform";
+import {
+  Entry,
+  EntryType,
+  index,
+  LocalMessageFromPeer,
+  Message,
+  MessageType,
+  messageSizeBytes,
+  ProposalDropped,
+  type RawNode,
+  Role,
+  type Term,
+  UnknownPeer,
+} from "@quorate/raft";
+import type { ConsensusCallbacks } from "./consensus-callbacks.ts";
+import { withGuardEntries } from "./entry-guard.ts";
+import type { ProposalThrottle } from "./proposal-throttle.ts";
+import { entryBytesOf } from "./wal-writer.ts";
+
+/**
+ * The most bytes of forwarded proposals that are buffered while storage lags or a long-running entry is applied. It is
+ * well below Raft's limit for uncommitted entries, so that Raft accepts all of them afterwards.
+ */
+const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
+
+export interface PeerInboxDeps {
+  readonly raft: RawNode;
+  readonly log: Log;
+  readonly callbacks: Pick<ConsensusCallbacks, "guard">;
+  readonly throttle: ProposalThrottle;
+}
+
+export class PeerInbox {
+  readonly #raft: RawNode;
+  readonly #log: Log;
+  readonly #callbacks: PeerInboxDeps["callbacks"];
+  readonly #throttle: ProposalThrottle;
+  /** Proposals forwarded by peers that wait for storage to catch up, at most {@link FORWARDED_BYTES_MAX}. */
+  #forwarded: Message[] = [];
+  #forwardedBytes = 0;
+
+  constructor({ raft, log, callbacks, throttle }: PeerInboxDeps) {
+    this.#raft = raft;
+    this.#log = log;
+    this.#callbacks = callbacks;
+    this.#throttle = throttle;
+  }
+
+  /** Buffers each entry of a proposal as a message of its own, so that the entries can span several windows. */
+  holdSplit({ to, from, term, entries }: Message): void {
+    for (const entry of entries) {
+      const part = new Message(MessageType.Prop, to, from);
+      part.term = term;
+      part.entries = [entry];
+      this.hold(part);
+    }
+  }
+
+  /** Buffers a proposal until {@link release}, or drops it if the buffer is full. */
+  hold(message: Message): void {
+    const sizeBytes = messageSizeBytes(message);
+    // The first message is always buffered, whatever its size.
+    if (this.#forwarded.length > 0 && this.#forwardedBytes + sizeBytes > FORWARDED_BYTES_MAX) {
+      this.#log.debug("storage is lagging, dropped a proposal from a peer", { from: message.from.toString(16) });
+      return;
+    }
+    this.#forwarded.push(message);
+    this.#forwardedBytes += sizeBytes;
+  }
+
+  /** Passes buffered proposals to Raft until the throttle makes the rest wait. */
+  release(): void {
+    let count = 0;
+    for (; count < this.#forwarded.length && !this.#throttle.mustWait; count++) {
+      const message = this.#forwarded[count]!;
+      this.#forwardedBytes -= messageSizeBytes(message);
+      this.stepHeld(message);
+    }
+    this.#forwarded.splice(0, count);
+  }
+
+  clear(): void {
+    this.#forwarded = [];
+  }
+
+  /**
+   * Passes a buffered proposal to Raft, which may drop it if the leader was lost meanwhile. The request then times out
+   * on the member that forwarded it.
+   */
+  stepHeld(message: Message): void {
+    try {
+      this.step(message);
+    } catch (error) {
+      if (!(error instanceof ProposalDropped)) throw error;
+      this.#log.debug("dropped a proposal of a peer", { from: message.from.toString(16), error });
+    }
+  }
+
+  /** Passes a message to Raft, and drops it if Raft rejects its sender or type. Throws ProposalDropped. */
+  step(message: Message): void {
+    const raft = this.#raft;
+    const isAppended =
+      message.type === MessageType.Prop &&
+      raft.role === Role.Leader &&
+      (message.term === 0 || message.term === raft.term);
+    if (isAppended && this.#callbacks.guard().isActive) {
+      const entryOf = (data: Uint8Array): Entry => new Entry(EntryType.Normal, 0 as Term, index(0), data);
+      message.entries = withGuardEntries(
+        this.#callbacks.guard(),
+        raft.lastIndex + 1,
+        message.entries,
+        ({ data }) => data.length,
+        entryOf,
+      );
+    }
+    try {
+      raft.step(message);
+      if (isAppended) this.#throttle.fillWindow(entryBytesOf(message));
+    } catch (error) {
+      if (!(error instanceof UnknownPeer || error instanceof LocalMessageFromPeer)) throw error;
+      this.#log.debug("dropped a message from a peer", { from: message.from.toString(16), error });
+    }
+  }
+}

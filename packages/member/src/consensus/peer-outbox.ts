@@ -1,0 +1,53 @@
+/** Queues Raft's messages for peers, and flushes the network only if something was queued. */
+
+import type { Clock, Timers } from "@quorate/platform";
+import { type Message, MessageType } from "@quorate/raft";
+import type { ConsensusCallbacks } from "./consensus-callbacks.ts";
+import { CommitNotifier } from "./peer-network.ts";
+
+export interface PeerOutboxDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly callbacks: Pick<ConsensusCallbacks, "flushPeers" | "guard" | "send">;
+  /** True if delayed messages must be dropped, because this member has stopped or its WAL is stalled. */
+  readonly isMuted: () => boolean;
+}
+
+export class PeerOutbox {
+  readonly #callbacks: PeerOutboxDeps["callbacks"];
+  readonly #isMuted: () => boolean;
+  readonly #commitNotifier: CommitNotifier;
+  /** True if messages were queued on the network since its last flush. */
+  #hasSent = false;
+
+  constructor({ clock, timers, callbacks, isMuted }: PeerOutboxDeps) {
+    this.#callbacks = callbacks;
+    this.#isMuted = isMuted;
+    this.#commitNotifier = new CommitNotifier({ clock, timers, send: (message) => this.#sendHeld(message) });
+  }
+
+  /** Tracks which followers need a new commit index without delay. */
+  get commitNotifier(): Pick<CommitNotifier, "awaited" | "clear" | "received"> {
+    return this.#commitNotifier;
+  }
+
+  /** Sends a message with the next flush, or later if it only carries the commit index (peer-network.ts). */
+  send(message: Message): void {
+    if (this.#commitNotifier.holds(message)) return;
+    if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
+    this.#callbacks.send(message);
+    this.#hasSent = true;
+  }
+
+  flush(): void {
+    if (!this.#hasSent) return;
+    this.#hasSent = false;
+    this.#callbacks.flushPeers();
+  }
+
+  #sendHeld(message: Message): void {
+    if (this.#isMuted()) return;
+    this.#callbacks.send(message);
+    this.#callbacks.flushPeers();
+  }
+}
