@@ -37,8 +37,7 @@ export function acceptObserverStream(
   replicationSender: PeerRequests["replicationSender"],
 ): void {
   response.writeHead(200, { "content-type": "application/octet-stream" }).flushHeaders();
-  const stream = new HttpReplicationStream(response);
-  stream.owner = replicationSender.accept(stream);
+  const stream = new HttpReplicationStream(response, (accepted) => replicationSender.accept(accepted));
   stream.read(request);
   response.on("close", () => stream.end("the connection was closed"));
 }
@@ -61,7 +60,7 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
     get seeds() {
       return seeds();
     },
-    dial: (urls, owner) => {
+    dial: (urls, listener) => {
       const count = dials.get(urls) ?? 0;
       dials.set(urls, count + 1);
       const parsed = urlsOf(urls);
@@ -72,8 +71,7 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
         path: ROUTES.observe.path,
         headers: requestHeaders(local),
       });
-      const stream = new HttpReplicationStream(request);
-      stream.owner = owner;
+      const stream = new HttpReplicationStream(request, () => listener);
       request.on("error", (error) => stream.end(error.message));
       request.on("response", (response) => {
         if (response.statusCode === 200) return stream.read(response);
@@ -119,14 +117,18 @@ function rejectionReasonOf(status: number | undefined, body: Buffer | null): str
 
 class HttpReplicationStream implements ReplicationStream {
   /** Null once the stream is closed. */
-  owner: ReplicationStreamListener | null = null;
+  #listener: ReplicationStreamListener | null = null;
   readonly #out: ClientRequest | ServerResponse;
   readonly #received = new ReceiveBuffer();
   #unflushed: Uint8Array[] = [];
   #unflushedBytes = 0;
 
-  constructor(out: ClientRequest | ServerResponse) {
+  constructor(
+    out: ClientRequest | ServerResponse,
+    listenerOf: (stream: ReplicationStream) => ReplicationStreamListener,
+  ) {
     this.#out = out;
+    this.#listener = listenerOf(this);
   }
 
   get waitingBytes(): number {
@@ -134,7 +136,7 @@ class HttpReplicationStream implements ReplicationStream {
   }
 
   send(frame: Uint8Array): void {
-    if (this.owner === null) return;
+    if (this.#listener === null) return;
     const length = Buffer.allocUnsafe(LENGTH_BYTES).fill(0);
     length.writeUInt32BE(frame.length, LENGTH_BYTES - 4);
     this.#unflushed.push(length, frame);
@@ -142,7 +144,7 @@ class HttpReplicationStream implements ReplicationStream {
   }
 
   flush(): void {
-    if (this.#unflushedBytes === 0 || this.owner === null) return;
+    if (this.#unflushedBytes === 0 || this.#listener === null) return;
     const pieces = this.#unflushedBytes <= JOINED_BYTES ? [Buffer.concat(this.#unflushed)] : this.#unflushed;
     this.#unflushed = [];
     this.#unflushedBytes = 0;
@@ -154,21 +156,21 @@ class HttpReplicationStream implements ReplicationStream {
   }
 
   close(): void {
-    this.owner = null;
+    this.#listener = null;
     this.#out.destroy();
   }
 
   end(why: string): void {
-    const { owner } = this;
+    const listener = this.#listener;
     this.close();
-    owner?.closed(why);
+    listener?.closed(why);
   }
 
   read(body: IncomingMessage): void {
     body.on("data", (chunk: Buffer) => {
-      this.owner?.arriving();
+      this.#listener?.arriving();
       this.#received.push(chunk);
-      for (let frame = this.#next(); frame !== null; frame = this.#next()) this.owner?.received(frame);
+      for (let frame = this.#next(); frame !== null; frame = this.#next()) this.#listener?.received(frame);
     });
     body.on("error", () => this.end("the connection has broken"));
     body.on("close", () => this.end("the connection was closed"));
@@ -176,7 +178,7 @@ class HttpReplicationStream implements ReplicationStream {
 
   #next(): Buffer | null {
     const received = this.#received;
-    if (this.owner === null || received.length < LENGTH_BYTES) return null;
+    if (this.#listener === null || received.length < LENGTH_BYTES) return null;
     let length = Number.POSITIVE_INFINITY;
     try {
       length = received.peekUint64(0);

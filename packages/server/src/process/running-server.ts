@@ -46,13 +46,18 @@ const LEADER_TRANSFER_MS = 1000;
 const VOTER_POLL_MS = 50;
 const IDENTITY_TICK_MS = 500;
 
-export class RunningServer {
+export interface ServeCallbacks {
   /** Called on a fatal error of the member. The process must exit. */
-  onFailure: (error: Error) => void = () => {};
+  readonly onFailure: (error: Error) => void;
   /** Called at most once, when the member cannot continue in its current state and should be stopped. */
-  onInterrupted: (interruption: Interruption) => void = () => {};
+  readonly onInterrupted: (interruption: Interruption) => void;
   /** Called periodically during startup with a message that describes what the member is waiting for. */
-  onWaiting: (text: string) => void = () => {};
+  readonly onWaiting: (text: string) => void;
+}
+
+export class RunningServer {
+  /** Null until {@link serve} is called. */
+  #callbacks: ServeCallbacks | null = null;
   readonly #opened: OpenedServer;
   readonly #intervals: Intervals;
   readonly #recovery: RecoveryMonitor;
@@ -134,7 +139,8 @@ export class RunningServer {
    * Starts the member. Resolves with true when it serves clients, or with false if it has to stop instead. Rejects with
    * the cause if startup fails.
    */
-  async serve(): Promise<boolean> {
+  async serve(callbacks: ServeCallbacks): Promise<boolean> {
+    this.#callbacks = callbacks;
     try {
       return await this.#serve();
     } catch (error) {
@@ -179,7 +185,7 @@ export class RunningServer {
     if (isMember) this.#recovery.start(this.#intervals);
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
-    const waiting = new StartupProgress(member, platform.timers, log, (text) => this.onWaiting(text));
+    const waiting = new StartupProgress(member, platform.timers, log, (text) => this.#callbacks?.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
     // before serving clients.
@@ -225,7 +231,7 @@ export class RunningServer {
         if (text === lastLogged) return;
         lastLogged = text;
         log.warn(text);
-        this.onWaiting(text);
+        this.#callbacks?.onWaiting(text);
       },
     });
     const refusal = await move.fenceOldAddress();
@@ -318,7 +324,7 @@ export class RunningServer {
       return this.#interrupt(interruption);
     }
     this.#failedStart(error);
-    this.onFailure(error);
+    this.#callbacks?.onFailure(error);
   }
 
   /** Interrupts an observer whose data differs from its cluster's, and disconnects its clients immediately. */
@@ -345,7 +351,7 @@ export class RunningServer {
     if (this.#isStopping) return;
     this.#isStopping = true;
     this.#becameReady();
-    this.onInterrupted(interruption);
+    this.#callbacks?.onInterrupted(interruption);
   }
 
   /**

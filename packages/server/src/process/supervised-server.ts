@@ -13,7 +13,7 @@ import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
 import { ClusterWait } from "./cluster-wait.ts";
-import { RunningServer } from "./running-server.ts";
+import { RunningServer, type ServeCallbacks } from "./running-server.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 
 /**
@@ -176,12 +176,14 @@ export class SupervisedServer implements Host {
     const server = this.current;
     let hasServed = false;
     return new Promise((resolve, reject) => {
-      // During startup, serve() rejects with the same error.
-      server.onFailure = (error) => (hasServed ? this.#listener.failed(error) : reject(error));
-      server.onWaiting = (text) => this.#hooks.waiting?.(text);
-      server.onInterrupted = (interruption) => resolve({ kind: "interrupted", interruption, hasServed });
+      const callbacks: ServeCallbacks = {
+        // During startup, serve() rejects with the same error.
+        onFailure: (error) => (hasServed ? this.#listener.failed(error) : reject(error)),
+        onWaiting: (text) => this.#hooks.waiting?.(text),
+        onInterrupted: (interruption) => resolve({ kind: "interrupted", interruption, hasServed }),
+      };
       server.delayRepair(repairDelayMs);
-      server.serve().then((isServing) => {
+      server.serve(callbacks).then((isServing) => {
         hasServed = isServing;
         if (isServing) this.#listener.serving();
       }, reject);
