@@ -49,9 +49,9 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await page.type("Name", "alice");
       await page.type("Password", "wonderland");
       await page.press("Enter");
-      await page.untilText("this user may not touch any key");
-      await page.click("Give this role", "button");
-      await page.untilText(/May touch\s+read and write\s+\/app\/…/);
+      await page.untilText("this user cannot access any key");
+      await page.click("Grant this role", "button");
+      await page.untilText(/Effective permissions\s+read and write\s+\/app\/…/);
     }));
 
   it("turns authentication on: adds root, and logs the user in", () =>
@@ -73,7 +73,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
     withPage(async (page) => {
       page.expectComplaint(REFUSED);
       await page.open(url);
-      await page.untilText("This cluster shows this only to its users.");
+      await page.untilText("You must log in to see this.");
       await page.click("Log in", "button");
       await page.untilText("Password");
       await page.press("Escape");
@@ -84,7 +84,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await logIn(page, "alice", "wonderland");
       await page.untilText("alice Log out");
       await page.untilText("Only users with the role root see all users and roles.");
-      await page.untilText(/May touch\s+read and write\s+\/app\/…/);
+      await page.untilText(/Effective permissions\s+read and write\s+\/app\/…/);
       await page.click("Leases and locks", "link");
       await page.untilText("Leases");
       await page.click("Log out", "button");
@@ -102,7 +102,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       const token = await tokenOf("root", "secret");
       await api.call("/v3/auth/user/changepw", { name: "root", password: "secret2" }, token);
       await page.click("Allow it", "button");
-      await page.untilText("Your log-in has ended.");
+      await page.untilText("Your login has expired.");
       await page.type("Password", "secret2");
       await page.press("Enter");
       await page.untilText("root Log out");
@@ -119,8 +119,8 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await page.click("Log in", "button");
       await logIn(page, "root", "secret2");
       await page.click("Turn it off …", "button");
-      await page.untilText("whoever reaches a member may read, change and delete everything");
-      await page.click("Let everybody in", "button");
+      await page.untilText("anyone who can reach a member may read, change and delete everything");
+      await page.click("Disable authentication", "button");
       await page.untilText("Authentication is off");
       await api.put("/app/a", "");
     }));

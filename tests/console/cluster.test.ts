@@ -35,13 +35,13 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];
       await withPage(async (page) => {
         await page.open(`${follower.clientUrl}/ui/`);
-        await page.click("Let it lead", "button");
-        await page.untilText("Only the leader can hand over");
+        await page.click("Make leader", "button");
+        await page.untilText("Only the leader can transfer leadership");
         await page.untilText(`quorate ctl --endpoints=${leader.clientUrl} move-leader`);
         await page.press("Escape");
-        await page.untilNoText("Only the leader can hand over");
+        await page.untilNoText("Only the leader can transfer leadership");
         await page.open(`${leader.clientUrl}/ui/`);
-        await page.click("Let it lead", "button");
+        await page.click("Make leader", "button");
         await page.untilText(`takes over from ${leader.name}`);
         await page.press("Tab");
         await page.press("Tab");
@@ -58,15 +58,15 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       await withPage(async (page) => {
         await page.open(`${leader.clientUrl}/ui/`);
         await page.untilText(`${learner.name} is a learner`);
-        await page.click("Give it its vote", "button");
+        await page.click("Promote to voter", "button");
         await page.untilText(`give ${learner.name} its vote: after this step 3 of 3 voters answer, and 2 are needed`);
-        await page.click(`Give ${learner.name} its vote`, "button");
+        await page.click(`Promote ${learner.name}`, "button");
         await page.untilText(`${learner.name} votes now.`);
         await page.untilText("leads 3 voting members");
 
         await page.click(`Remove ${leader.name}`, "button");
         await page.untilText(`hand leadership from ${leader.name} to`);
-        await page.click("First let", "button");
+        await page.click("First transfer leadership", "button");
         await page.untilText(`takes over from ${leader.name}`);
         await page.click("Cancel", "button");
 
@@ -98,11 +98,11 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
         await page.untilText("quorate cluster rescue");
         await page.untilNoText("quorate cluster replace");
         await page.click("Keys", "link");
-        await page.untilText("The cluster does not answer, so this is what one member has");
+        await page.untilText("The cluster is unavailable. This is one member's local data");
         await page.click("kept", "link");
         await page.untilText("a value");
         await Promise.all(others.map((each) => each.start()));
-        await page.untilNoText("The cluster does not answer");
+        await page.untilNoText("The cluster is unavailable");
       });
     }));
 
@@ -114,7 +114,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
         await page.open(`${asked.clientUrl}/ui/`);
         await page.untilText("Everything is well");
         await asked.end("SIGKILL");
-        await page.untilText("This page has lost its member");
+        await page.untilText("Lost the connection to this member");
         await page.click(other.name, "link");
         await page.untilText(`${asked.name} at ${asked.clientUrl.replace("http://", "")} does not answer`);
       });
@@ -127,7 +127,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       await withPage(async (page) => {
         await page.open(`${observer.clientUrl}/ui/`);
         await page.untilText("leads 3 voting members");
-        await page.untilText(/<b>near<\/b> \(this page comes from here\)\s+up to date\s+m\d/);
+        await page.untilText(/<b>near<\/b> \(serves this page\)\s+up to date\s+m\d/);
         await page.click("Keys", "link");
         await (await cluster.leader()).calls.put("seen-by-observer", "v");
         await page.untilText("seen-by-observer");

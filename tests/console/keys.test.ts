@@ -82,10 +82,10 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.type("Value", "one\ntwo\nmine\n");
       await put("edit/text", "one\ntheirs\n");
       await page.untilText("Somebody else has changed this key");
-      await page.click("Look at the change", "button");
+      await page.click("Review changes", "button");
       await page.untilText("What the other change did");
       assert.equal(await stored("edit/text"), "one\ntheirs\n");
-      await page.click("Save mine in its place", "button");
+      await page.click("Overwrite with mine", "button");
       await page.untilText("History");
       assert.equal(await stored("edit/text"), "one\ntwo\nmine\n");
     });
@@ -140,7 +140,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await openKeys(page, "old/key");
       await page.click("History", "tab");
       await page.untilText("first");
-      await page.click("Bring back", "button");
+      await page.click("Restore", "button");
       await page.until("the first value is back", async () => (await stored("old/key")) === "first");
     });
   });
@@ -157,7 +157,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.click("its history", "treeitem");
       await page.untilText(inIndia);
       await page.untilText("not logged in delete from 127.0.0.1");
-      await page.click("Bring back", "button");
+      await page.click("Restore", "button");
       await page.until("the value is back", async () => (await stored("lost/key")) === "precious");
     });
   });
@@ -187,7 +187,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       const buttons = await page.run<string>(
         "[...document.querySelectorAll('button')].map((b) => b.textContent).join()",
       );
-      assert.doesNotMatch(buttons, /New|Edit|Delete|Bring back|Create/);
+      assert.doesNotMatch(buttons, /New|Edit|Delete|Restore|Create/);
       await page.click("Back to now", "link");
       await page.untilText("There is no key of this name");
       await page.untilNoText("Read-only");
@@ -251,7 +251,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.click("Delete all keys below gone/", "button");
       await page.untilText("gone/b");
       assert.equal(await page.run("document.querySelector('dialog .danger').disabled"), true);
-      await page.type("Type gone/ to go on", "gone/");
+      await page.type("Type gone/ to confirm", "gone/");
       await page.click("Delete 3 keys", "button");
       await page.untilNoText("Type gone/");
       const { count } = await call<{ count: string }>("kv/range", { key: btoa("gone"), range_end: btoa("gonf") });

@@ -41,9 +41,9 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
       await page.untilText("Held by");
       await page.click("/locks/deploy", "link");
       await page.untilText(
-        /Has the lock\s+Lease [0-9a-f]+, ends in [\s\S]*\/programs\/first[\s\S]*Waiting\s+1[\s\S]*\/programs\/second/,
+        /Has the lock\s+Lease [0-9a-f]+, expires in [\s\S]*\/programs\/first[\s\S]*Waiting\s+1[\s\S]*\/programs\/second/,
       );
-      await page.click("Take the lock away …", "button");
+      await page.click("Force-release the lock …", "button");
       // The second look names what goes with the lease.
       await page.untilText("These 2 keys are deleted for everybody:");
       await page.untilText(`/locks/deploy/${first.replace(/^0+/, "")} /programs/first`);
@@ -85,10 +85,10 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
     withPage(async (page) => {
       const id = await program("short", {});
       await page.open(url);
-      await page.type("Id of a lease", id);
+      await page.type("Lease ID", id);
       await page.press("Enter");
       await page.untilText(`Lease ${id}`);
-      await page.untilText("1, deleted when it ends");
+      await page.untilText("1, deleted when it expires");
       assert.equal(await page.run("document.querySelector('.key-links a').hash"), "#/keys//programs/short");
       await api.call("/v3/lease/revoke", { ID: BigInt(`0x${id}`).toString() });
       await page.untilText("There is no such lease.");

@@ -48,7 +48,7 @@ describe("the console", { skip: without("chromium") }, () => {
         "the title follows",
         async () => (await page.run("document.title")) === "Leases and locks · Quorate",
       );
-      await page.click("No log-in needed", "link");
+      await page.click("No login needed", "link");
       await page.untilText("Authentication is off");
     }));
 

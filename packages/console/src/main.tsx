@@ -45,7 +45,7 @@ function Shell() {
         {isWaiting && page.name !== "cluster" && (
           <div class="long-wait">
             <Notice kind="warning">
-              The answer takes long. <a href={hrefOf("cluster")}>See how the cluster is</a>
+              The request is taking a long time. <a href={hrefOf("cluster")}>View the cluster status</a>
             </Notice>
           </div>
         )}

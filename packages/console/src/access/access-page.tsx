@@ -71,7 +71,7 @@ function UsersAndRoles() {
                 names={names.value.roles}
                 read={readRole}
                 onNew={setAdded}
-                empty="No roles yet. A role says which keys its users may read and write."
+                empty="No roles yet. A role defines which keys its users may read and write."
               >
                 {(permissions) => (
                   <>

@@ -30,8 +30,8 @@ export function AuthenticationCard({ isOn, mayChange, onChanged }: Authenticatio
         <h2>{isOn ? "Authentication is on" : "Authentication is off"}</h2>
         <p>
           {isOn
-            ? "Clients have to log in, and each user may touch only what the user's roles allow."
-            : "Whoever reaches a member may read, change and delete everything. Users and roles count only when it is on."}
+            ? "Clients have to log in, and each user may access only what the user's roles allow."
+            : "Anyone who can reach a member may read, change and delete everything. Users and roles apply only when authentication is on."}
         </p>
       </div>
       {mayChange && (
@@ -49,10 +49,16 @@ export function AuthenticationCard({ isOn, mayChange, onChanged }: Authenticatio
 function TurnOff({ onClose }: { onClose: () => void }) {
   const run = (member: Member): Promise<string> => turnAuthentication(member, false).then(() => "");
   return (
-    <Confirmation title="Turn authentication off" button="Let everybody in" isDangerous run={run} onClose={onClose}>
+    <Confirmation
+      title="Turn authentication off"
+      button="Disable authentication"
+      isDangerous
+      run={run}
+      onClose={onClose}
+    >
       <p>
-        From then on, whoever reaches a member may read, change and delete everything, without a password. Users, roles
-        and passwords are kept for when you turn it on again.
+        From then on, anyone who can reach a member may read, change and delete everything, without a password. Users,
+        roles and passwords are kept for when you turn it on again.
       </p>
     </Confirmation>
   );

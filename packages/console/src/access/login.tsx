@@ -20,7 +20,7 @@ export function Account() {
   if (!isOn) {
     return (
       <a class="account" href={hrefOf("access")} title="Authentication is off">
-        No log-in needed
+        No login needed
       </a>
     );
   }
@@ -67,7 +67,7 @@ export function LogIn() {
     <Dialog title={lastUser === null ? "Log in" : "Log in again"} onClose={() => member.askToLogIn(false)}>
       <form onSubmit={submit}>
         {lastUser !== null && (
-          <Notice kind="info">Your log-in has ended. What you have typed on the page is still there.</Notice>
+          <Notice kind="info">Your login has expired. What you have typed on the page is still there.</Notice>
         )}
         <label>
           User

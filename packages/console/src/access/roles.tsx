@@ -46,7 +46,7 @@ export function RoleView({ name }: { name: string }) {
         <>
           <Card title="Allows">
             {name === ROOT && <Notice kind="info">This role may do everything, which cannot be changed.</Notice>}
-            {value.length === 0 && <Empty>Nothing yet. Say below which keys its users may touch.</Empty>}
+            {value.length === 0 && <Empty>Nothing yet. Grant access to keys below.</Empty>}
             {name !== ROOT && (
               <PermissionList
                 permissions={value}
@@ -140,7 +140,7 @@ function GrantForm({ role, onGranted }: { role: string; onGranted: () => void })
     <Card title="Allow more">
       <form onSubmit={submit}>
         <div class="grant">
-          <Choice label="Right" value={rights} choices={ACCESS_TYPES} onChange={setRights} />
+          <Choice label="Access" value={rights} choices={ACCESS_TYPES} onChange={setRights} />
           <Choice label="Keys" value={kind} choices={KINDS} onChange={setKind} />
           {kind !== "all" && (
             <TextField
@@ -259,7 +259,7 @@ function AffectedUsers({ users: { names, hasMore } }: { users: RoleUsers }) {
   if (names.length === 0) return <p>{hasMore ? "Users who have it lose it." : "No user has it."}</p>;
   return (
     <>
-      <p>These users lose it, and can then touch only what their other roles allow:</p>
+      <p>These users lose it, and can then access only what their other roles allow:</p>
       <ul class="names">
         {names.slice(0, NAMED).map((user) => (
           <li key={user}>

@@ -51,7 +51,7 @@ export function UserView({ name }: { name: string }) {
           </option>
         ))}
       </select>
-      <button type="submit">Give this role</button>
+      <button type="submit">Grant this role</button>
     </form>
   );
   const title = (
@@ -71,15 +71,15 @@ export function UserView({ name }: { name: string }) {
       {user.value != null && (
         <>
           <Card title="Roles" tool={giving}>
-            {roles.length === 0 && <Empty>None, so this user may not touch any key.</Empty>}
+            {roles.length === 0 && <Empty>None, so this user cannot access any key.</Empty>}
             <ul class="given">
               {roles.map((role) => (
                 <li key={role}>
                   <Link to={hrefOf("access", `role/${role}`)} text={shownText(role)} />
                   {mayChange && (
                     <Button
-                      text="Take away"
-                      aria-label={`Take role ${shownText(role)} away`}
+                      text="Revoke"
+                      aria-label={`Revoke role ${shownText(role)}`}
                       onClick={() => void change("user/revoke", { name, role })}
                     />
                   )}
@@ -113,7 +113,7 @@ export function UserAccess({ roles }: { roles: readonly string[] }) {
     [roles.join("\n")],
   );
   return (
-    <Card title="May touch" error={error}>
+    <Card title="Effective permissions" error={error}>
       {value?.length === 0 && <Empty>No keys at all.</Empty>}
       {value !== undefined && <PermissionList permissions={value} limit={PERMISSIONS_SHOWN} />}
     </Card>

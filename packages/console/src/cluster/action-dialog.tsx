@@ -53,10 +53,10 @@ function Lead({ member, report, onClose }: MemberActionProps) {
   const name = nameOf(member);
   return (
     <MemberSpecificAction
-      title={`Let ${name} lead`}
+      title={`Transfer leadership to ${name}`}
       at={leader}
       askedId={report.askedId}
-      why="Only the leader can hand over, and this page talks to another member."
+      why="Only the leader can transfer leadership, and this page is connected to another member."
       words={`move-leader ${member.id}`}
       run={async (caller) => {
         await caller.call("/v3/maintenance/transfer-leadership", { targetID: decimalOf(member.id) });
@@ -80,7 +80,7 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
       title={`Defragment ${name}`}
       at={member}
       askedId={report.askedId}
-      why="Each member defragments its own database, and this page talks to another one."
+      why="Each member defragments its own database, and this page is connected to another member."
       words="defrag"
       run={async (caller) => {
         await caller.call("/v3/maintenance/defragment");
@@ -90,8 +90,8 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
     >
       <p>
         This copies the records of {name} into a new database without gaps, which frees about{" "}
-        {sizeText(Math.max(0, databaseBytes - databaseBytesInUse))}. Reads and writes go on meanwhile. The disk needs
-        room for the copy: {sizeText(databaseBytesInUse)}, and 512 MiB beside it.
+        {sizeText(Math.max(0, databaseBytes - databaseBytesInUse))}. Reads and writes continue meanwhile. The disk needs
+        space for the copy: {sizeText(databaseBytesInUse)}, plus 512 MiB.
       </p>
     </MemberSpecificAction>
   );
@@ -116,13 +116,13 @@ function Disarm({ alarms, report, onClose }: DisarmProps) {
     <Confirmation title={`Disarm the ${which} ${type}`} button={`Disarm the ${which}`} run={run} onClose={onClose}>
       {type === "NOSPACE" ? (
         <p>
-          The cluster takes writes again. {members.map(usedText).join(", ")}: make room first, or the alarm comes back
-          with the next writes.
+          The cluster will accept writes again. {members.map(usedText).join(", ")}: free space first, or the alarm comes
+          back with the next writes.
         </p>
       ) : (
         <p>
-          The cluster takes writes again. Replace {members.map(nameOf).join(", ") || "the member that differs"} first:
-          as long as its data differs, clients that ask it get wrong answers.
+          The cluster will accept writes again. Replace {members.map(nameOf).join(", ") || "the member that differs"}{" "}
+          first: as long as its data differs, its clients receive wrong data.
         </p>
       )}
     </Confirmation>
@@ -130,5 +130,5 @@ function Disarm({ alarms, report, onClose }: DisarmProps) {
 }
 
 function usedText(member: ReportedMember): string {
-  return `${nameOf(member)} ${member.report === null ? "does not say how full it is" : `has ${usageText(member.report)}`}`;
+  return `${nameOf(member)} ${member.report === null ? "does not report its usage" : `has ${usageText(member.report)}`}`;
 }

@@ -20,7 +20,7 @@ interface ChangeDialogProps {
 export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }: ChangeDialogProps) {
   const name = nameOf(member);
   const isRemoval = kind === "remove";
-  const title = isRemoval ? `Remove ${name}` : `Give ${name} its vote`;
+  const title = isRemoval ? `Remove ${name}` : `Promote ${name}`;
   const seats = memberStatesOf(report, earlier);
   const isListed = seats.some(({ id }) => id === member.id);
   const change = isRemoval
@@ -48,7 +48,7 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
         {refusal !== null && <Notice kind="error">{refusal}</Notice>}
         {refusal === null && first === undefined && <p>Nothing is left to do.</p>}
         {refusal === null && successor !== undefined && (
-          <Button text={`First let ${nameOf(successor)} lead …`} onClick={() => onLead(successor)} />
+          <Button text={`First transfer leadership to ${nameOf(successor)} …`} onClick={() => onLead(successor)} />
         )}
       </Dialog>
     );
@@ -63,14 +63,14 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
       title={title}
       at={able.find(({ id }) => id === report.askedId) ?? able[0]}
       askedId={report.askedId}
-      why="That takes a voter that stays, and this page talks to another member."
+      why="This request must go to a voter that stays in the cluster, and this page is connected to another member."
       words={`member ${kind} ${member.id}`}
       isDangerous={isRemoval}
       run={run}
       onClose={onClose}
     >
       {plan}
-      {isRemoval && <p>A member that was removed ends and keeps its files. It can come back only as a new one.</p>}
+      {isRemoval && <p>A removed member exits and keeps its files. It can rejoin only as a new member.</p>}
     </MemberSpecificAction>
   );
 }

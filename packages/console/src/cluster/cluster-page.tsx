@@ -107,7 +107,7 @@ export function ClusterPage(_: PageProps) {
 const HEADLINES: Readonly<Record<Health, string>> = {
   healthy: "Everything is well",
   degraded: "The cluster works, but needs your attention",
-  unknown: "Nobody can say whether the cluster works",
+  unknown: "The cluster's health is unknown",
   down: "Nothing can be written",
 };
 
@@ -220,10 +220,10 @@ function LostMember({ report }: { report: ClusterReport }) {
   const kind = report.isSeenByObserver === true ? "observer" : "member";
   return (
     <section class="card verdict down" aria-live="polite">
-      <h1>This page has lost its {kind}</h1>
+      <h1>Lost the connection to this {kind}</h1>
       <p>
-        {asked === undefined ? `The ${kind}` : nameOf(asked)} does not answer. The page goes on trying, and shows below
-        what was true last.
+        {asked === undefined ? `The ${kind}` : nameOf(asked)} does not answer. The page keeps retrying, and shows below
+        the last known state.
       </p>
       <OtherConsoles members={report.members.filter(({ id }) => id !== report.askedId)} />
     </section>
@@ -249,7 +249,7 @@ function OtherConsoles({ members }: { members: readonly ReportedMember[] }) {
   if (urls.length === 0) return null;
   return (
     <p class="row">
-      Go on at
+      Continue at
       {urls.map(({ name, url }) => (
         <a key={url} href={`${url}/ui/`}>
           {name}

@@ -41,8 +41,8 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
       <dl class="facts">
         {!isSilent && (
           <>
-            <Fact name="Log">{behind === null ? "unknown" : <Progress behind={behind} />}</Fact>
-            <Fact name="Round trip">{isAsked ? "this page comes from here" : durationText(roundTripMs ?? 0)}</Fact>
+            <Fact name="Raft log">{behind === null ? "unknown" : <Progress behind={behind} />}</Fact>
+            <Fact name="Round trip">{isAsked ? "serves this page" : durationText(roundTripMs ?? 0)}</Fact>
           </>
         )}
         {report !== null && <Writes report={report} />}
@@ -62,10 +62,10 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
         </Fact>
       </dl>
       <footer class="row">
-        {isVoting && !isLeader && <Button text="Let it lead …" onClick={() => onAction({ kind: "lead", member })} />}
+        {isVoting && !isLeader && <Button text="Make leader …" onClick={() => onAction({ kind: "lead", member })} />}
         {isVoting && <Button text="Defragment …" onClick={() => onAction({ kind: "defragment", member })} />}
         {member.isLearner && !isSilent && !isObserverMember(member) && (
-          <Button text="Give it its vote …" onClick={() => onAction({ kind: "promote", member })} />
+          <Button text="Promote to voter …" onClick={() => onAction({ kind: "promote", member })} />
         )}
         <Button
           text="Remove …"
@@ -79,7 +79,7 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
 
 function Role({ member, isLeader }: { member: ReportedMember; isLeader: boolean }) {
   if (member.kind === "silent") {
-    return member.name === "" ? <span class="badge">Expected</span> : <span class="badge bad">Does not answer</span>;
+    return member.name === "" ? <span class="badge">Expected</span> : <span class="badge bad">Unreachable</span>;
   }
   if (isLeader) return <span class="badge accent">Leader</span>;
   if (isObserverMember(member)) return <span class="badge">Observer</span>;

@@ -53,7 +53,7 @@ export function MemberSpecificAction({
           {/* An etcd member has no console. */}
           {at.kind === "reported" ? (
             <p>
-              Go on <a href={`${url}/ui/`}>at the console of {nameOf(at)}</a>, or run:
+              Continue <a href={`${url}/ui/`}>at the console of {nameOf(at)}</a>, or run:
             </p>
           ) : (
             <p>Run this instead:</p>

@@ -46,7 +46,7 @@ export function ObserverList({ observers, report }: { observers: readonly Observ
             <tr key={observer.id}>
               <td>
                 {shortened(observer.name) || observer.id}
-                {observer.id === report.askedId && <span class="faint"> (this page comes from here)</span>}
+                {observer.id === report.askedId && <span class="faint"> (serves this page)</span>}
               </td>
               <td data-label="State">
                 <span class={`badge ${COLORS[observer.condition]}`}>{conditionText(observer)}</span>

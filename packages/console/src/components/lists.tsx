@@ -115,7 +115,7 @@ export function Pager({ count, start, pageSize, onMove }: PagerProps) {
   if (count <= pageSize) return null;
   const end = Math.min(start + pageSize, count);
   return (
-    <nav class="row pager" aria-label="Parts of the list">
+    <nav class="row pager" aria-label="Pagination">
       <span class="faint">
         {countText(start + 1)} to {countText(end)} of {countText(count)}
       </span>

@@ -27,12 +27,12 @@ export function ErrorNotice({ error, action }: ErrorNoticeProps) {
   const { page } = useRoute();
   if (error === null) return null;
   const told = action === undefined ? error : refusalInWords(error, session?.user ?? null, action);
-  if (hasLoginExpired(told)) return <Notice kind="warning">Your log-in had ended. Try again.</Notice>;
+  if (hasLoginExpired(told)) return <Notice kind="warning">Your login had expired. Try again.</Notice>;
   if (told.message === NO_USER) {
     return (
       <Notice kind="info">
         <div class="row">
-          This cluster shows this only to its users.
+          You must log in to see this.
           <Button text="Log in" class="primary" onClick={() => member.askToLogIn(true)} />
         </div>
       </Notice>
@@ -41,13 +41,13 @@ export function ErrorNotice({ error, action }: ErrorNoticeProps) {
   const mayBeCluster = page !== "cluster" && page !== "" && (isUnanswered(told) || isFromLearner(told));
   return (
     <Notice kind="error">
-      {sentenceOf(told.message)} {mayBeCluster && <a href={hrefOf("cluster")}>See how the cluster is</a>}
+      {sentenceOf(told.message)} {mayBeCluster && <a href={hrefOf("cluster")}>View the cluster status</a>}
     </Notice>
   );
 }
 
 function sentenceOf(text: string): string {
-  const plain = text.replace(/^etcdserver: /, "").replace(/^context deadline exceeded$/, "no answer came in time");
+  const plain = text.replace(/^etcdserver: /, "").replace(/^context deadline exceeded$/, "the request timed out");
   return `${plain.charAt(0).toUpperCase()}${plain.slice(1)}.`;
 }
 

@@ -96,7 +96,7 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
           <TextField
             label={
               <span>
-                Type <bdi class="mono key-name">{prefix}</bdi> to go on
+                Type <bdi class="mono key-name">{prefix}</bdi> to confirm
               </span>
             }
             class="mono"

@@ -145,9 +145,9 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />
       <div class="row">
         <button type="submit" class="primary" disabled={isBusy || problem !== null || isUnchanged}>
-          {isNew ? "Create" : !isSeen ? "Look at the change" : isOvertaken ? "Save mine in its place" : "Save"}
+          {isNew ? "Create" : !isSeen ? "Review changes" : isOvertaken ? "Overwrite with mine" : "Save"}
         </button>
-        {compared !== null && <Button text="Go on writing" onClick={() => setCompared(null)} />}
+        {compared !== null && <Button text="Continue editing" onClick={() => setCompared(null)} />}
         <Button text="Discard" class="quiet push" onClick={() => onEnd(null)} />
       </div>
     </form>

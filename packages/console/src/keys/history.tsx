@@ -127,7 +127,7 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
                     ) : revision === current?.modRevision ? (
                       <span class="badge good">current</span>
                     ) : (
-                      past === null && <Button text="Bring back" class="quiet" onClick={() => bringBack(each)} />
+                      past === null && <Button text="Restore" class="quiet" onClick={() => bringBack(each)} />
                     )}
                   </td>
                 </tr>

@@ -180,7 +180,7 @@ function Facts({ record, hasJustChanged, children }: FactsProps) {
         </Fact>
       )}
       <Fact name="Revision">
-        {modRevision} {hasJustChanged && <span class="badge accent">changed while you look</span>}
+        {modRevision} {hasJustChanged && <span class="badge accent">just changed</span>}
       </Fact>
       <Fact name="Version">
         {countText(version)}, created at revision {createRevision}
@@ -224,8 +224,8 @@ function LeaseFact({ id }: { id: string }) {
   return (
     <>
       <Link class="mono" to={hrefOf("leases", id)} text={id} />
-      {value === null && " has ended"}
-      {value != null && `, which ends in ${durationText(value.secondsLeft)} if nobody renews it`}
+      {value === null && " has expired or was revoked"}
+      {value != null && `, which expires in ${durationText(value.secondsLeft)} if nobody renews it`}
     </>
   );
 }

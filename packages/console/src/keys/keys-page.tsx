@@ -48,8 +48,8 @@ function Keys({ place, moment }: PageProps) {
     <div class={`keys-page ${text === "" || !hasKeys ? "" : "has-key"} ${hasKeys && past !== null ? "is-past" : ""}`}>
       {areOld && (
         <Notice kind="warning">
-          The cluster does not answer, so this is what one member has, and may be old. Changes wait until it does.{" "}
-          <a href={hrefOf("cluster")}>See how the cluster is</a>
+          The cluster is unavailable. This is one member's local data, which may be stale. Writes wait until the cluster
+          recovers. <a href={hrefOf("cluster")}>View the cluster status</a>
         </Notice>
       )}
       <header class="row">

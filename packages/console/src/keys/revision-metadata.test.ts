@@ -8,7 +8,7 @@ test("a version without a user says whether there was none, it is unknown, or it
     [{ time, user: "ann", address: "10.0.0.7", request: "txn" }, "ann: txn from 10.0.0.7"],
     [{ time, address: "local", request: "lease-revoke" }, "not logged in: lease revoked from a Unix socket"],
     [{ time, request: "delete" }, "only root sees who: delete"],
-    [{ time, request: "lease-expiry" }, "nobody: its lease ran out"],
+    [{ time, request: "lease-expiry" }, "nobody: lease expired"],
     [{ user: "ann", request: "put" }, "ann: put from unknown address"],
     [{ request: "put" }, "unknown: put"],
     [{}, "unknown: "],

@@ -19,7 +19,7 @@ interface Author {
 
 export function authorOf({ time, user, address, request }: RevisionMetadata): Author {
   if (request === undefined) return { user: null, note: "unknown", details: "" };
-  if (request === "lease-expiry") return { user: null, note: "nobody", details: "its lease ran out" };
+  if (request === "lease-expiry") return { user: null, note: "nobody", details: "lease expired" };
   const how = request === "lease-revoke" ? "lease revoked" : request;
   const details = `${how} from ${address === "local" ? "a Unix socket" : (address ?? "unknown address")}`;
   if (user !== undefined) return { user, note: "", details };

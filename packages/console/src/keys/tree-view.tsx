@@ -207,7 +207,7 @@ function Note({ row, search, moment, explain }: Pick<RowProps, "row" | "search" 
   if (search === "") return <span class="faint">{moment === "" ? "There are no keys yet" : "There were no keys"}</span>;
   return (
     <span class="faint">
-      No key begins like this · <span class="tree-action">its history</span>
+      No key has this prefix · <span class="tree-action">its history</span>
     </span>
   );
 }
@@ -240,12 +240,12 @@ function SearchNote({
   if (kind === "more") {
     return (
       <span class="tree-name" title={`Searched the names${upTo}`}>
-        <span class="tree-action">Search on</span>
+        <span class="tree-action">Continue searching</span>
         <bdi class="faint">searched{upTo}</bdi>
       </span>
     );
   }
-  if (isRefusal(level.error)) return <span class="faint">Only who may read all keys can search there</span>;
+  if (isRefusal(level.error)) return <span class="faint">Substring search requires read access to all keys</span>;
   return <Failed message={explain(level.error!).message} />;
 }
 

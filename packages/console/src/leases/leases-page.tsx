@@ -48,7 +48,7 @@ function AllLeases() {
           <LockList ids={null} round={round} />
           <Card title="Leases" tool={<FindLease />}>
             <Notice kind="info">
-              The list is only for those who may read every key that has a lease. You can open one by its id.
+              The list is only for those who may read every key that has a lease. You can open a lease by its ID.
             </Notice>
           </Card>
         </>

@@ -42,7 +42,7 @@ export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
           <thead>
             <tr>
               <th>Lease</th>
-              <th>Ends in</th>
+              <th>Expires in</th>
               <th>Granted for</th>
               <th>Its keys</th>
               <th />
@@ -54,7 +54,7 @@ export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
                 <td>
                   <Link class="mono whole" to={hrefOf("leases", lease.id)} text={lease.id} />
                 </td>
-                <td data-label="Ends in">
+                <td data-label="Expires in">
                   <TimeLeft lease={lease} />
                 </td>
                 <td data-label="Granted for" class="whole">
@@ -87,8 +87,8 @@ export function FindLease() {
     if (id !== null) goTo("leases", id);
   };
   return (
-    <Find label="Id of a lease" hint="Id" onFind={open}>
-      {isWrong && <span class="notice error">An id has up to 16 digits from 0 to 9 and a to f.</span>}
+    <Find label="Lease ID" hint="ID" onFind={open}>
+      {isWrong && <span class="notice error">An ID has up to 16 hexadecimal digits.</span>}
     </Find>
   );
 }
@@ -111,13 +111,13 @@ export function LeaseView({ id }: { id: string }) {
       <ErrorNotice error={error} />
       {value === null && !revocation.done && (
         <section class="card">
-          <Empty>There is no such lease. It has ended, and its keys are gone with it.</Empty>
+          <Empty>There is no such lease. It has expired or was revoked, and its keys were deleted.</Empty>
         </section>
       )}
       {value != null && (
         <section class="card">
           <dl class="facts">
-            <Fact name="Ends in">
+            <Fact name="Expires in">
               <TimeLeft lease={value} /> if nobody renews it
             </Fact>
             <Fact name="Granted for">{durationText(value.grantedSeconds)}</Fact>
@@ -126,7 +126,7 @@ export function LeaseView({ id }: { id: string }) {
               {value.keys?.length === 0 && "none"}
               {value.keys !== null && value.keys.length > 0 && (
                 <>
-                  {countText(value.keys.length)}, deleted when it ends
+                  {countText(value.keys.length)}, deleted when it expires
                   <KeyLinks keys={value.keys} limit={NAMED} />
                 </>
               )}
@@ -173,11 +173,11 @@ export function RevokeLease({ id, lock, onClose }: RevokeLeaseProps) {
     await revokeLease(member, id);
     return lock === null
       ? `Lease ${id} is revoked.`
-      : `Lease ${id} is revoked, and ${isolated(lock.name)} is free for the next.`;
+      : `Lease ${id} is revoked, and ${isolated(lock.name)} is free for the next waiter.`;
   };
   return (
     <Confirmation
-      title={lock === null ? "Revoke a lease" : lock.isElection ? "Take the lead away" : "Take the lock away"}
+      title={lock === null ? "Revoke a lease" : lock.isElection ? "Revoke the leadership" : "Force-release the lock"}
       button="Revoke the lease"
       isDangerous
       isReady={lease != null}
@@ -186,7 +186,7 @@ export function RevokeLease({ id, lock, onClose }: RevokeLeaseProps) {
     >
       <ErrorNotice error={error} />
       {lease === undefined && error === null && <p class="faint">Looking for its keys …</p>}
-      {lease === null && <p>Lease {id} has ended already.</p>}
+      {lease === null && <p>Lease {id} has already expired or been revoked.</p>}
       {lease != null && <Consequences lease={lease} lock={lock} />}
     </Confirmation>
   );
@@ -198,7 +198,8 @@ function Consequences({ lease, lock }: { lease: Lease; lock: HeldLock | null }) 
   return (
     <>
       <p>
-        Lease <span class="mono">{id}</span> ends at once, and cannot be renewed any more. <DeletedKeys keys={keys} />
+        Lease <span class="mono">{id}</span> is revoked immediately, and can no longer be renewed.{" "}
+        <DeletedKeys keys={keys} />
       </p>
       {keys !== null && keys.length > 0 && (
         <TruncatedList class="key-links" names={keys.slice(0, LOST_NAMED).map(textOfKey)} count={keys.length}>
@@ -208,7 +209,7 @@ function Consequences({ lease, lock }: { lease: Lease; lock: HeldLock | null }) 
       {(lock !== null || locks.length > 0) && (
         <Notice kind="warning">
           Revoking does not stop {lock?.isElection ? "the program that leads" : holderText(Math.max(1, locks.length))}.
-          It may go on as if nothing had happened until it notices. If two at once would do harm, stop it first.
+          It may keep running until it notices. If two concurrent holders would do harm, stop it first.
         </Notice>
       )}
     </>

@@ -162,8 +162,8 @@ export function LockView({ name, text }: LockViewProps) {
       )}
       {lasting >= 0 && lasting < value!.count - 1 && (
         <Notice kind="warning">
-          Data lies below this name: <KeyLink text={textOfKey(value!.contenders[lasting]!.contender.key)} /> has no
-          lease. Whoever comes after it waits until somebody deletes it.
+          An ordinary key has this prefix: <KeyLink text={textOfKey(value!.contenders[lasting]!.contender.key)} /> has
+          no lease. Whoever comes after it waits until somebody deletes it.
         </Notice>
       )}
       {holder !== undefined && (
@@ -172,7 +172,7 @@ export function LockView({ name, text }: LockViewProps) {
           {holder.contender.lease !== null && (
             <footer class="row card-end">
               <Button
-                text={isElection ? "Take the lead away …" : "Take the lock away …"}
+                text={isElection ? "Revoke the leadership …" : "Force-release the lock …"}
                 class="danger"
                 onClick={() => revocation.ask(holder.contender.lease)}
               />
@@ -232,7 +232,7 @@ function Holder({ contender, lease }: HolderProps) {
         Lease <Link class="mono" to={hrefOf("leases", contender.lease)} text={contender.lease} />
         {lease !== null && (
           <>
-            , ends in <TimeLeft lease={lease} /> unless renewed
+            , expires in <TimeLeft lease={lease} /> unless renewed
           </>
         )}
         , here since revision {createRevision}

@@ -17,7 +17,7 @@ const BINARY_STEPS: readonly number[] = Array.from({ length: 45 }, (_, i) => 2 *
 
 const CHARTS: readonly Omit<ChartProps, "samples">[] = [
   {
-    title: "Requests a second",
+    title: "Requests per second",
     textOf: rateText,
     steps: DECIMAL_STEPS,
     lines: [
@@ -26,11 +26,11 @@ const CHARTS: readonly Omit<ChartProps, "samples">[] = [
       { label: "Others", of: "othersPerSecond" },
     ],
   },
-  latencies("How long reads take", "them", "readMedian", "read99th"),
-  latencies("How long writes take", "them", "writeMedian", "write99th"),
-  latencies("How long the disk takes to sync the log", "the syncs", "syncMedian", "sync99th"),
+  latencies("Read latency", "readMedian", "read99th"),
+  latencies("Write latency", "writeMedian", "write99th"),
+  latencies("WAL fsync latency", "syncMedian", "sync99th"),
   {
-    title: "Writes that wait to be committed",
+    title: "Uncommitted writes",
     textOf: countText,
     steps: DECIMAL_STEPS,
     lines: [{ label: "Proposals", of: "proposalsWaiting" }],
@@ -51,17 +51,17 @@ const CHARTS: readonly Omit<ChartProps, "samples">[] = [
     lines: [{ label: "In use", of: "memoryBytes" }],
   },
   {
-    title: "Processor",
+    title: "CPU",
     textOf: (value) => `${Math.round(100 * value)} %`,
     steps: PERCENT_STEPS,
-    lines: [{ label: "Of one processor", of: "processors" }],
+    lines: [{ label: "Share of one core", of: "processors" }],
   },
 ];
 
-function latencies(title: string, which: string, median: Figure, slowest: Figure): Omit<ChartProps, "samples"> {
+function latencies(title: string, median: Figure, slowest: Figure): Omit<ChartProps, "samples"> {
   const lines = [
-    { label: `Half of ${which}`, of: median },
-    { label: "99 of 100", of: slowest },
+    { label: "Median", of: median },
+    { label: "99th percentile", of: slowest },
   ];
   return { title, textOf: timeText, lines };
 }
@@ -76,7 +76,7 @@ export function LoadPage(_: PageProps) {
     <div class="stack">
       <header>
         <h1 class="tight">Load</h1>
-        <p class="faint">What this member has done in the last five minutes, as long as you have looked.</p>
+        <p class="faint">This member's activity in the last five minutes, sampled while this page is open.</p>
       </header>
       <ErrorNotice error={error} />
       <div class="grid">

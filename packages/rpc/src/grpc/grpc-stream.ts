@@ -152,7 +152,7 @@ export abstract class GrpcStream extends Stream {
   #allocate(bytes: number, oldBytes: number): Buffer | null {
     const { torn } = this.connection;
     if (!torn.ensureCapacity(bytes - oldBytes)) {
-      this.#reject(StatusCode.Unavailable, "grpc: too many messages are waiting for their end");
+      this.#reject(StatusCode.Unavailable, "grpc: too many incomplete messages are buffered");
       return null;
     }
     torn.change(bytes - oldBytes);

@@ -79,7 +79,7 @@ const DROPPED_BYTES_MAX = 256 * 1024;
 const HEAD_END = Buffer.from("\r\n\r\n");
 const HEAD_TOO_LARGE: Refusal = { status: 431, reason: "the request's head is too large" };
 const HEAD_TOO_SLOW: Refusal = { status: 408, reason: "the request's head took too long" };
-const BODY_TOO_SLOW: Refusal = { status: 408, reason: "the request's body stood still for too long" };
+const BODY_TOO_SLOW: Refusal = { status: 408, reason: "the request's body stalled for too long" };
 const BAD_CHUNK: Refusal = { status: 400, reason: "the request's body has malformed chunks" };
 
 const KEEP_ALIVE = "connection: keep-alive\r\n";

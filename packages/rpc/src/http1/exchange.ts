@@ -40,7 +40,7 @@ export interface ExchangeCarrier extends ServerPeer {
 /** How the client finds the end of an answer that was begun. */
 type Framing = "length" | "chunks" | "none";
 
-const OUT_OF_MEMORY_BODY = "too many answers wait to be read\n";
+const OUT_OF_MEMORY_BODY = "too many responses are waiting to be read\n";
 
 export class Http1Exchange implements HttpExchange {
   readonly request: Http1Request;

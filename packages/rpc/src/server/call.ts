@@ -386,7 +386,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 }
 
-const TOO_MANY_UNREAD = "grpc: too many answers are waiting to be read";
+const TOO_MANY_UNREAD = "grpc: too many responses are waiting to be read";
 /** Messages up to this size are queued without asking for memory: an error would hardly be shorter. */
 const SMALL_MESSAGE_BYTES = 1024;
 /** Everything around the message in an answer that is written at once. */
