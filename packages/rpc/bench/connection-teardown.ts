@@ -1,6 +1,6 @@
 /**
- * How long does the end of a connection with very many open streams hold the event loop? A client opens them and its
- * socket breaks; the figures are the longest turn of the loop and the time until every call has heard of it:
+ * Measures how long closing a connection with very many open streams blocks the event loop. A client opens the streams
+ * and its socket breaks. Reports the longest event-loop turn and the time until every call is cancelled:
  *
  *   node packages/rpc/bench/connection-teardown.ts [streams]          (default 100000)
  */
@@ -50,7 +50,7 @@ console.log(
   `${open} streams opened in ${(performance.now() - beganMs).toFixed(0)} ms, ${MEGABYTES.toFixed(0)} MiB in use`,
 );
 
-// Time of this thread, so that what else the machine does is not counted.
+// Uses this thread's CPU time, so that other load on the machine is not counted.
 const usedMs = (): number => process.threadCpuUsage().user / 1000 + process.threadCpuUsage().system / 1000;
 let longestMs = 0;
 const endMs = performance.now();

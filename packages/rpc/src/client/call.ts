@@ -1,5 +1,6 @@
 /**
- * One call of a client. It waits for a connection and a free stream, runs on a {@link ClientStream}, and ends exactly once.
+ * A client-side gRPC call. It waits for a connection and a free stream, runs on a {@link ClientStream}, and completes
+ * exactly once. A unary call that the server did not process is retried once.
  *
  *   waiting ──▶ running ──▶ ended
  *      ▲           │
@@ -15,25 +16,30 @@ import { ErrorCode, FrameFlag } from "../http2/frames.ts";
 import type { AbortReason } from "../http2/streams.ts";
 import type { RequestHead, ResponseHead } from "./header-cache.ts";
 
-/** Called once: after `unary` has returned, or by `cancel`. The response may be kept. */
+/**
+ * Completion callback of a unary call. Called once, after `unary` has returned or from `cancel`. The callback may
+ * retain the response.
+ */
 export type UnaryDone = (error: RpcError | null, response: Uint8Array | null) => void;
 
 export interface ClientStreamHandler {
-  /** The answer's headers, by lower-case name; one character per byte. Not called if the answer has only trailers. */
+  /**
+   * Receives the response headers by lower-case name, one character per byte. Not called for a trailers-only response.
+   */
   headers?(call: ClientCall, metadata: ReadonlyMap<string, string>): void;
-  /** One message of the server, borrowed until return. */
+  /** Receives one message from the server. The buffer is valid only during the call. */
   message(call: ClientCall, buffer: Uint8Array, start: number, end: number): void;
-  /** The call has ended; nothing follows. `error` is null for status OK. */
+  /** Called last, when the call completes. `error` is null for status OK. */
   ended(call: ClientCall, error: RpcError | null): void;
-  /** Half of what was queued has left since `send` returned false, so more may be sent. */
+  /** Called when the send queue has half drained after `send` returned false, so more may be sent. */
   drained?(call: ClientCall): void;
 }
 
-/** What a call needs from its client. */
+/** The callbacks from a call to its client. */
 interface CallCallbacks {
-  /** The call has ended. */
+  /** Called when the call completes. */
   callEnded(call: ClientCall): void;
-  /** Repeats a call that the server has not seen. False if that is not possible now. */
+  /** Retries a call that the server did not process. Returns false if a retry is not possible. */
   retry(call: ClientCall): boolean;
 }
 
@@ -43,13 +49,13 @@ export class ClientCall implements Timed {
   deadlineSlot = -1;
   deadlineBefore: Timed | null = null;
   deadlineAfter: Timed | null = null;
-  /** The answer's headers, by lower-case name; null until they have come. */
+  /** The response headers by lower-case name; null until they arrive. */
   headers: ReadonlyMap<string, string> | null = null;
   readonly #callbacks: CallCallbacks;
   readonly #handler: ClientStreamHandler | null;
   readonly #done: UnaryDone | null;
   readonly #message: Uint8Array | null;
-  /** Messages that were sent before there was a stream. */
+  /** Messages buffered until the call has a stream. */
   #early: Buffer[] | null = null;
   #stream: ClientStream | null = null;
   #isEnded = false;
@@ -80,7 +86,7 @@ export class ClientCall implements Timed {
     return bytes;
   }
 
-  /** Sends one message; copied. False if much is queued, or the call has ended. */
+  /** Sends a copy of one message. Returns false if the send queue is full or the call has completed. */
   send(buffer: Uint8Array, start: number, end: number): boolean {
     if (this.#isEnded || this.#isHalfClosed) return false;
     if (this.#stream === null) {
@@ -91,7 +97,7 @@ export class ClientCall implements Timed {
     return this.#stream.send(buffer, start, end);
   }
 
-  /** Tells the server that no more messages will come. */
+  /** Signals to the server that the client will send no more messages. */
   halfClose(): void {
     if (this.#isEnded || this.#isHalfClosed) return;
     this.#isHalfClosed = true;
@@ -99,21 +105,21 @@ export class ClientCall implements Timed {
   }
 
   /**
-   * Gives the server no more window for this call, so that it stops sending when the window is used up. The messages that arrive
-   * until then are still passed on: at most `streamWindowBytes` of them. Other calls are not held up.
+   * Stops granting flow-control window for this call, so the server stops sending once the window is used up. Messages
+   * already in flight, at most `streamWindowBytes`, are still delivered. Other calls are not affected.
    */
   pause(): void {
     this.#isPaused = true;
     this.#stream?.pause();
   }
 
-  /** Lets the server send on after `pause`. */
+  /** Lets the server continue sending after `pause`. */
   resume(): void {
     this.#isPaused = false;
     this.#stream?.resume();
   }
 
-  /** Ends the call at once with CANCELLED, unless it has ended. */
+  /** Fails the call immediately with CANCELLED, unless it has already completed. */
   cancel(): void {
     this.#cut(new RpcError(StatusCode.Canceled, "context canceled"));
   }
@@ -122,7 +128,7 @@ export class ClientCall implements Timed {
     this.#cut(new RpcError(StatusCode.DeadlineExceeded, "context deadline exceeded"));
   }
 
-  /** The connection has opened `stream` for the call: sends what was waiting for it. */
+  /** Called when the connection has opened `stream` for this call. Sends the buffered messages. */
   started(stream: ClientStream): void {
     this.#stream = stream;
     if (this.#isPaused) stream.pause();
@@ -141,7 +147,7 @@ export class ClientCall implements Timed {
     this.#handler?.headers?.(this, metadata);
   }
 
-  /** False for a second message of a unary call, which is an error. */
+  /** Delivers a response message. Returns false for a second message on a unary call, which is an error. */
   messageReceived(buffer: Buffer, start: number, end: number): boolean {
     if (this.#handler !== null) this.#handler.message(this, buffer, start, end);
     else {
@@ -155,7 +161,10 @@ export class ClientCall implements Timed {
     this.#handler?.drained?.(this);
   }
 
-  /** The server has not seen the call: repeats it, if it is unary and was not repeated before, or ends it with `error`. */
+  /**
+   * Handles a call that the server did not process: retries a unary call once, and otherwise fails the call with
+   * `error`.
+   */
   unseen(error: RpcError): void {
     this.#stream = null;
     if (this.#message !== null && !this.#hasRetried && !this.#isEnded) {
@@ -166,7 +175,7 @@ export class ClientCall implements Timed {
     this.finish(unseen(error));
   }
 
-  /** Ends the call, unless it has ended. */
+  /** Completes the call, unless it has already completed. */
   finish(error: RpcError | null): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
@@ -190,11 +199,11 @@ export class ClientCall implements Timed {
   }
 }
 
-/** What a call's stream uses of its connection. */
+/** The connection as seen by a call's stream. */
 interface CallConnection extends Connection {
-  /** Why the connection ends, for the errors of its calls. */
+  /** Why the connection is closing. Used as the error message of its calls. */
   readonly closeMessage: string;
-  /** There never was a connection: its socket was broken from the start. */
+  /** True if the socket was already destroyed when the connection was created. */
   readonly neverConnected: boolean;
 }
 
@@ -217,7 +226,7 @@ export class ClientStream extends GrpcStream {
     return false;
   }
 
-  /** Sends the only message of a call and ends this side's half of the stream with it. */
+  /** Sends the call's only message and half-closes the stream. */
   sendLast(message: Uint8Array): void {
     this.writeMessage(message, 0, message.length, message, 0, 0, FrameFlag.EndStream);
     if (this.sending !== null) this.sending.endsStream = true;
@@ -247,7 +256,7 @@ export class ClientStream extends GrpcStream {
     this.connection.resetStream(this, ErrorCode.Cancel);
   }
 
-  /** Takes in a header block of the answer. */
+  /** Processes a response header block (headers or trailers). */
   head(head: ResponseHead, endsStream: boolean): void {
     if (head.isMalformed || head.isTooLarge) {
       const text = head.isTooLarge ? "header list larger than announced" : "malformed header block";
@@ -291,7 +300,10 @@ export class ClientStream extends GrpcStream {
     this.#fail(code, text, ErrorCode.Cancel);
   }
 
-  /** The server has closed the stream with DATA and thus sent no status. If there are trailers, they have ended the call. */
+  /**
+   * Called when the server closes the stream with a DATA frame, without a status. Trailers would have completed the
+   * call already.
+   */
   remoteEnded(): void {
     this.#fail(StatusCode.Internal, "server closed the stream without sending trailers", ErrorCode.Cancel);
   }
@@ -310,7 +322,7 @@ export class ClientStream extends GrpcStream {
     }
   }
 
-  /** According to its GOAWAY the server has not seen this stream. */
+  /** Called when the server's GOAWAY shows that it did not process this stream. */
   unseen(): void {
     this.connection.forgetStream(this);
     this.#call.unseen(new RpcError(StatusCode.Unavailable, this.connection.closeMessage));
@@ -322,7 +334,7 @@ export class ClientStream extends GrpcStream {
 
   #ended(trailers: ResponseHead): void {
     this.isRemoteClosed = true;
-    // The server has answered, so it does not need the rest of the request.
+    // The server has responded, so it does not need the rest of the request.
     if (this.isLocalClosed) this.connection.forgetStream(this);
     else this.connection.resetStream(this, ErrorCode.Cancel);
     const code = trailers.grpcStatus;

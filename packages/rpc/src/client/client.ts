@@ -1,6 +1,6 @@
 /**
- * A gRPC client of one server, with one connection at a time. It connects for the first call, and again for the next call
- * after the connection was lost. It does not repeat calls, except unary ones that the server says it has not seen.
+ * A gRPC client for one server, with one connection at a time. It connects on the first call, and reconnects on the
+ * next call after the connection is lost. It retries only unary calls that the server reports as unprocessed.
  *
  * @example
  * const client = new RpcClient({ connect: () => net.connect(2379), authority: "localhost:2379", clock, timers });
@@ -21,7 +21,7 @@ import { ClientCall, ClientStream, type ClientStreamHandler, type UnaryDone } fr
 import { RequestHeads, type ResponseHead, ResponseHeadReader } from "./header-cache.ts";
 
 export interface RpcClientOptions {
-  /** A new socket to the server, connected or connecting. Errors are reported by the socket. */
+  /** Creates a socket to the server, connected or still connecting. The socket emits any errors. */
   connect(): Duplex;
   /** The value of `:authority`. */
   readonly authority: string;
@@ -29,19 +29,22 @@ export interface RpcClientOptions {
   readonly scheme?: "http" | "https";
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The defaults are more generous than a server's: see `CLIENT_LIMITS`. */
+  /** The defaults are higher than a server's: see `CLIENT_LIMITS`. */
   readonly limits?: Partial<RpcLimits>;
   readonly userAgent?: string;
 }
 
 export interface CallOptions {
-  /** Must not change after its first use. Calls with the same object are cheaper than with equal ones. */
+  /**
+   * Must not be mutated after its first use. Encoded headers are cached by object identity, so reuse the object across
+   * calls.
+   */
   readonly metadata?: Metadata;
-  /** The clock's time at which the call ends with DEADLINE_EXCEEDED. Default: none. */
+  /** The monotonic time at which the call fails with DEADLINE_EXCEEDED. Default: no deadline. */
   readonly deadlineMs?: number;
 }
 
-/** A client has chosen its server and asked for its answers, so it accepts more than a server does from its clients. */
+/** A client's limits are higher than a server's, because it chose the server and requested the responses. */
 const CLIENT_LIMITS: Partial<RpcLimits> = {
   maxMessageBytes: 0x7fff_ff00,
   streamWindowBytes: 4 * 1024 * 1024,
@@ -85,7 +88,7 @@ export class RpcClient {
     this.#heads = new RequestHeads({ scheme, authority, userAgent });
   }
 
-  /** How many calls are running or waiting. */
+  /** The number of running and pending calls. */
   get callCount(): number {
     let count = this.#waiting.size;
     for (const connection of this.#connections.members) count += connection.streamCount;
@@ -93,24 +96,24 @@ export class RpcClient {
   }
 
   /**
-   * Starts a call with one message each way. `message` must not change before `done` is called. Throws InvalidMetadata; all
-   * other errors, a closed client and too many waiting calls among them, are passed to `done`.
+   * Starts a unary call. `message` must not be mutated before `done` is called. Throws InvalidMetadata; all other
+   * errors, including a closed client and too many pending calls, are passed to `done`.
    */
   unary(path: string, message: Uint8Array, options: CallOptions, done: UnaryDone): ClientCall {
     return this.#begin(path, options, message, done, null);
   }
 
-  /** Starts a call with any number of messages each way. Throws InvalidMetadata. */
+  /** Starts a bidirectional streaming call. Throws InvalidMetadata. */
   stream(path: string, options: CallOptions, handler: ClientStreamHandler): ClientCall {
     return this.#begin(path, options, null, null, handler);
   }
 
-  /** Writes out what calls have queued. Without it, that happens in the next turn. */
+  /** Writes queued data to the socket. Otherwise it is written in the next event-loop turn. */
   flush(): void {
     this.#connections.flush();
   }
 
-  /** Ends every call with UNAVAILABLE and closes the connection. */
+  /** Fails every call with UNAVAILABLE and closes the connection. */
   close(): void {
     this.#isClosed = true;
     for (const connection of [...this.#connections.members]) {
@@ -138,7 +141,7 @@ export class RpcClient {
       return this.#reject(call, new RpcError(StatusCode.ResourceExhausted, text));
     }
     if (deadlineMs !== Number.POSITIVE_INFINITY) this.#deadlines.add(call);
-    // Calls that find others waiting stand in line.
+    // A new call queues behind calls that are already pending.
     if (this.#waiting.size > 0 || this.#isDispatching || !this.#connection().hasCapacity) {
       this.#waiting.add(call);
       this.#dispatch();
@@ -159,13 +162,13 @@ export class RpcClient {
     retry: (call: ClientCall): boolean => {
       if (this.#isClosed) return false;
       this.#waiting.add(call);
-      // Not at once: the connection is in the middle of ending the old stream.
+      // Deferred, because the connection is still closing the old stream.
       this.#options.timers.nextTurn(() => this.#dispatch());
       return true;
     },
   };
 
-  /** Opens streams for waiting calls, in order, while there is room. */
+  /** Opens streams for pending calls, in order, up to the connection's stream limit. */
   #dispatch(): void {
     if (this.#isDispatching || this.#isClosed) return;
     this.#isDispatching = true;
@@ -177,7 +180,7 @@ export class RpcClient {
     this.#isDispatching = false;
   }
 
-  /** Opens a stream for a call that no longer waits. The connection must have room. */
+  /** Opens a stream for a dequeued call. The connection must be below its stream limit. */
   #open(call: ClientCall): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (call.deadlineMs <= nowMs) this.#options.timers.nextTurn(() => call.deadlinePassed());
@@ -196,7 +199,7 @@ export class RpcClient {
     this.#connections.remove(connection);
     if (this.#current === connection) this.#current = null;
     if (this.#waiting.size === 0 || this.#isClosed) return;
-    // Calls that only waited for a stream try the next connection, unless the server could not be reached at all.
+    // Calls that were still waiting for a stream move to the next connection, unless the server was unreachable.
     if (connection.isEstablished) this.#options.timers.nextTurn(() => this.#dispatch());
     else this.#failWaiting(connection.closeMessage);
   }
@@ -208,20 +211,23 @@ export class RpcClient {
   }
 }
 
-/** What all connections of a client share. */
+/** State shared by all connections of a client. */
 interface ClientContext extends ConnectionOwner {
-  /** The connection can take more calls than before, or none any more. */
+  /** Called when the connection can accept more calls than before, or has stopped accepting calls. */
   capacityChanged(connection: ClientConnection): void;
 }
 
-/** How many streams are opened before the server's SETTINGS say how many may be. */
+/** The concurrent stream limit that applies until the server's SETTINGS arrive. */
 const INITIAL_MAX_STREAMS = 100;
 
-/** The client's end of an HTTP/2 connection: it opens streams for calls, encodes their headers, and reads those of answers. */
+/**
+ * The client side of an HTTP/2 connection. Opens streams for calls, encodes request headers and decodes response
+ * headers.
+ */
 export class ClientConnection extends Connection {
-  /** Why the connection ends, for the errors of its calls. */
+  /** Why the connection is closing. Used as the error message of its calls. */
   closeMessage = "connection closed";
-  /** The server has sent its SETTINGS, so that later errors are not failures to connect. */
+  /** True once the server's SETTINGS have arrived. Later errors are not failures to connect. */
   isEstablished = false;
   readonly neverConnected: boolean;
   protected readonly isServer = false;
@@ -247,7 +253,7 @@ export class ClientConnection extends Connection {
     this.writeSettings(settings);
   }
 
-  /** Whether a stream can be opened now. */
+  /** True if another stream can be opened. */
   get hasCapacity(): boolean {
     return !this.isDraining && this.streams.size < this.#maxStreams;
   }
@@ -256,7 +262,7 @@ export class ClientConnection extends Connection {
   open(call: ClientCall, nowMs: number): void {
     const stream = new ClientStream(this, this.#nextStreamId, this.peerInitialWindow, nowMs, call);
     this.#nextStreamId += 2;
-    // Stream ids are never reused, so after the last one the connection closes when its streams have ended.
+    // Stream IDs are never reused, so after the last ID the connection drains and closes.
     if (this.#nextStreamId >= STREAM_ID_MAX) this.isDraining = true;
     const block = call.head.encode(this.#encoder, call.deadlineMs - nowMs);
     this.addStream(stream);
@@ -302,7 +308,7 @@ export class ClientConnection extends Connection {
     else (stream as ClientStream).head(head, endsStream);
   }
 
-  /** A client does not limit its server's pings. */
+  /** The client does not rate-limit the server's pings. */
   protected pingReceived(): void {}
 
   protected goAwayReceived(lastStreamId: number, code: number, debugText: string): void {
@@ -323,7 +329,7 @@ export class ClientConnection extends Connection {
   protected override settingsApplied(): void {
     if (!this.isEstablished) {
       this.isEstablished = true;
-      // SETTINGS without a limit of streams mean that there is none.
+      // SETTINGS without a stream limit mean that streams are unlimited.
       if (this.#maxStreams === INITIAL_MAX_STREAMS) this.#maxStreams = Number.POSITIVE_INFINITY;
     }
     this.#context.capacityChanged(this);

@@ -1,6 +1,6 @@
 /**
- * The header blocks of a client: those of its requests, and those of answers. Programs make the same few calls again and again, and
- * get answers that begin and end alike, so blocks are kept and used again.
+ * Caches a client's encoded request headers and decoded response headers. Applications repeat the same few calls and
+ * receive identical headers and trailers, so header blocks are reused.
  */
 import { encodeValue, formatTimeout, type Metadata } from "../grpc/headers.ts";
 import { decodeStatusMessage, StatusCode } from "../grpc/status.ts";
@@ -10,9 +10,8 @@ import { FieldKind, type HeaderField } from "../hpack/header-field.ts";
 import type { RpcLimits } from "../limits.ts";
 
 /**
- * The headers of calls. Programs make the same few calls again and again, so their fields are prepared once for each path and
- * metadata. The encoded block is kept as well, and fits the next call as long as the connection's dynamic table and the timeout are
- * the same.
+ * The request headers for one combination of path and metadata. The encoded block is cached too, and is reused as long
+ * as the connection's HPACK dynamic table and the timeout are unchanged.
  */
 export class RequestHead {
   readonly #fields: readonly EncodableField[];
@@ -25,9 +24,13 @@ export class RequestHead {
     this.#fields = fields;
   }
 
-  /** The header block for the next request of the encoder's connection, borrowed until the next call. Infinity: no timeout. */
+  /**
+   * Returns the header block for the next request on the encoder's connection, valid until the next call. A `leftMs` of
+   * Infinity means no timeout.
+   */
   encode(encoder: HpackEncoder, leftMs: number): Buffer {
-    // Calls that are made alike differ by microseconds. Rounded, their blocks are equal, and the server knows them again as well.
+    // Timeouts of similar calls differ by microseconds. Rounding makes their header blocks equal, so both client and
+    // server can cache them.
     const timeoutMs = leftMs > ROUNDED_MS ? Math.ceil(leftMs) : leftMs;
     const version = encoder.tableVersion;
     if (this.#encoder === encoder && this.#tableVersion === version && this.#timeoutMs === timeoutMs)
@@ -40,7 +43,7 @@ export class RequestHead {
     for (const { name, value } of fields) size += name.length + value.length + 12;
     const into = scratch.take(size);
     const block = into.subarray(0, encoder.encode(fields, into, 0));
-    // A block that has changed the table means something else when it is sent again.
+    // A block that modified the dynamic table cannot be cached, because it would decode differently the second time.
     if (encoder.tableVersion === version) {
       this.#encoder = encoder;
       this.#tableVersion = version;
@@ -51,7 +54,7 @@ export class RequestHead {
   }
 }
 
-/** The heads that a client has prepared. */
+/** A client's cache of request headers, by metadata and path. */
 export class RequestHeads {
   readonly #pseudo: readonly EncodableField[];
   readonly #others: readonly EncodableField[];
@@ -71,7 +74,7 @@ export class RequestHeads {
     ];
   }
 
-  /** Throws InvalidMetadata. */
+  /** Returns the cached headers for a path and metadata, creating them if needed. Throws InvalidMetadata. */
   of(path: string, metadata: Metadata = NO_METADATA): RequestHead {
     let byPath = this.#prepared.get(metadata);
     const known = byPath?.get(path);
@@ -99,23 +102,26 @@ const NO_METADATA: Metadata = [];
 const NO_BLOCK: Buffer = Buffer.alloc(0);
 /** Timeouts longer than this are sent in whole milliseconds, rounded up. */
 const ROUNDED_MS = 1000;
-/** A client needs a few: with a leader and without, with the token of now and of before. */
+/**
+ * A client needs only a few metadata objects: with and without require-leader, and with the current and the previous
+ * auth token.
+ */
 const KEPT_METADATA = 8;
 const KEPT_PATHS = 64;
-/** Holds a header block until it is framed. */
+/** Scratch buffer for a header block until it is copied into a frame. */
 const scratch = new Scratch(4096);
 
-/** What the headers of an answer say, its trailers, or both in one block. */
+/** The parsed headers of a response, its trailers, or both in one block. */
 export class ResponseHead implements FieldSink {
   httpStatus = "";
   contentType = "";
   encoding = "";
-  /** -1 if there is none, Unknown if it is not a number. */
+  /** The grpc-status: -1 if absent, Unknown if it is not a number. */
   grpcStatus = -1;
   grpcMessage = "";
   isMalformed = false;
   isTooLarge = false;
-  /** All other fields; of several with the same name only the first. */
+  /** All other header fields. If a name repeats, only the first value is kept. */
   metadata: ReadonlyMap<string, string> = NO_FIELDS;
   readonly #limits: RpcLimits;
   #isPastPseudo = false;
@@ -168,12 +174,12 @@ export class ResponseHead implements FieldSink {
 }
 
 /**
- * Reads the header blocks that a connection receives. Most answers begin and end with the same bytes. A block that was decoded before,
- * with the same dynamic table and without changing it, gets the same {@link ResponseHead}, so heads never change after they were
- * read.
+ * Decodes the response header blocks of one connection. Most responses have identical headers and trailers, so a block
+ * that was decoded before with the same dynamic table, and did not modify it, returns the cached {@link ResponseHead}.
+ * These objects are therefore immutable once decoded.
  */
 export class ResponseHeadReader {
-  /** The head that the last `begin` has returned. */
+  /** The result of the last `begin` call. */
   begun: ResponseHead;
   readonly #decoder: HpackDecoder;
   readonly #limits: RpcLimits;
@@ -185,7 +191,7 @@ export class ResponseHeadReader {
     this.begun = new ResponseHead(limits);
   }
 
-  /** A head for a block that others decode. */
+  /** Creates an empty head for a multi-frame block, which the caller decodes. */
   begin(): ResponseHead {
     this.begun = new ResponseHead(this.#limits);
     return this.begun;
@@ -204,6 +210,6 @@ export class ResponseHeadReader {
 }
 
 const NO_FIELDS: ReadonlyMap<string, string> = new Map();
-/** The headers and trailers of a good answer, and a few errors. */
+/** Enough cache entries for the headers and trailers of a successful response, and a few errors. */
 const SEEN_BLOCKS = 8;
 const SEEN_BLOCK_BYTES = 128;

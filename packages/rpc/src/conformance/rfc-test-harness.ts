@@ -1,9 +1,10 @@
 /**
- * Sends frames to a server and writes down its answer, so that a test of an RFC's rule is one row: a claim, the frames, and the
- * expected transcript. Each row is played a second time byte by byte, and nothing may be left of the connection afterwards.
+ * Harness for RFC conformance tests. Sends frames to a server and records its response, so each test is one row: a
+ * claim, the frames and the expected transcript. Each row is replayed byte by byte, and the connection must leak no
+ * state afterwards.
  *
- * The server answers `GET /word` with that word (or with the request's `origin`, for rows about header fields), and gRPC calls
- * as testing/services.ts says.
+ * The server responds to `GET /word` with that word (or with the request's `origin`, for rows about header fields), and
+ * serves the gRPC methods of testing/services.ts.
  */
 import assert from "node:assert/strict";
 import test from "node:test";
@@ -17,13 +18,13 @@ import { CountingObserver, testMethods } from "../testing/services.ts";
 
 export type Fields = readonly (readonly [name: string, value: string])[];
 
-/** The server reads and answers each buffer of `sent` by itself. */
+/** One conformance test. The server reads and responds to each buffer of `sent` separately. */
 export type Rule = readonly [claim: string, sent: readonly Buffer[], said: string];
 
 const { EndStream, EndHeaders } = FrameFlag;
 export const ENDS: number = EndHeaders | EndStream;
 
-/** Streams that the server allows at once. */
+/** The test server's limit on concurrent streams. */
 export const STREAMS_MAX = 20;
 
 export function getFields(word = "hello"): [string, string][] {
@@ -38,11 +39,14 @@ export function getFields(word = "hello"): [string, string][] {
 export function headers(streamId: number, fields: Fields, flags: number = ENDS): Buffer {
   return frame(FrameType.Headers, flags, streamId, literalBlock(fields));
 }
-/** A GET, with the end of its stream unless `flags` say otherwise. */
+/** Builds a GET request, with END_STREAM unless `flags` override it. */
 export function get(streamId: number, more: Fields = [], flags: number = ENDS): Buffer {
   return headers(streamId, [...getFields(), ...more], flags);
 }
-/** The head of a gRPC call: Echo gives the message back, Chat does so at once, Hold never answers. */
+/**
+ * Builds the HEADERS frame of a gRPC call. Echo returns the message, Chat streams it back immediately, and Hold never
+ * responds.
+ */
 export function call(streamId: number, method = "Echo", more: Fields = [], flags: number = EndHeaders): Buffer {
   return headers(streamId, [...requestFields(`/t.Test/${method}`), ...more], flags);
 }
@@ -52,7 +56,7 @@ export function data(streamId: number, bytes: Uint8Array | string, flags: number
 export function continuation(streamId: number, fields: Fields, flags: number = EndHeaders): Buffer {
   return frame(FrameType.Continuation, flags, streamId, literalBlock(fields));
 }
-/** Weight 1 to 256. */
+/** Builds a PRIORITY frame. `weight` is 1 to 256. */
 export function priority(streamId: number, dependsOn = 0, weight = 16, isExclusive = false): Buffer {
   return frame(FrameType.Priority, 0, streamId, priorityFields(dependsOn, weight, isExclusive));
 }
@@ -69,12 +73,12 @@ export function windowUpdate(streamId: number, bytes: number): Buffer {
 }
 export const ping: Buffer = frame(FrameType.Ping, 0, 0, Buffer.from("are you?"));
 
-/** The transcript of a connection that ends for this reason. */
+/** Returns the transcript of a connection that is closed with this error code. */
 export function goaway(code: keyof typeof ErrorCode): string {
   return `goaway ${code}`;
 }
 
-/** The frames in words, separated by commas. DATA is written as its text, however it was cut into frames. */
+/** Describes the frames as comma-separated text. Consecutive DATA frames are merged and shown as their payload. */
 function transcript(frames: readonly WireFrame[]): string {
   const words: string[] = [];
   for (const one of frames) {
@@ -88,7 +92,7 @@ function transcript(frames: readonly WireFrame[]): string {
   return words.join(", ");
 }
 
-/** "" for a frame that is left out. */
+/** Describes one frame, or returns "" if the transcript omits it. */
 function wordOf(one: WireFrame): string {
   const { type, flags, streamId, payload, fields } = one;
   const isAck = (flags & FrameFlag.Ack) !== 0;
@@ -157,7 +161,7 @@ function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): st
   return said;
 }
 
-/** Makes a test of each rule. `isGreeted`: the client's preface and SETTINGS are sent first. */
+/** Registers a test for each rule. If `isGreeted`, the client preface and SETTINGS are sent first. */
 export function rules(section: string, rows: readonly Rule[], isGreeted = true): void {
   for (const [claim, sent, said] of rows) {
     test(`${section}: ${claim}`, () => {

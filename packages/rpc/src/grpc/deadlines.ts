@@ -1,20 +1,20 @@
 /**
- * Watches the deadlines of all calls of a server or client with a single timer. Time is a wheel of slots of 8 ms. Each slot
- * is a doubly linked list through the calls themselves, so that adding and removing a call changes only a few fields: nearly
- * every call ends before its deadline. The timer fires for the next slot that is not empty.
+ * A timer wheel that tracks the deadlines of all calls of a server or client with a single timer. Each 8 ms slot is an
+ * intrusive doubly linked list, so adding and removing a call is cheap; nearly every call completes before its
+ * deadline. The timer fires for the next non-empty slot.
  *
  *   slot of tick t = t & 1023:   … │ 41 │ 42 ─▶ call ⇄ call ⇄ call │ 43 │ …      1024 × 8 ms = 8 s around
  *
- * A deadline that is further away than the wheel reaches stays in its slot until the right round. Calls whose deadline has
- * passed are moved to a list of their own, and only so many of them are ended in a turn, because a client may give any number
- * of calls the same deadline.
+ * A deadline beyond the wheel's range stays in its slot until the right rotation. Expired calls move to a separate
+ * list, and only a limited number are failed per event-loop turn, because a client can give any number of calls the
+ * same deadline.
  *
  * Invariants: a call is in at most one list; a call never expires before its deadline, and at most a slot plus the
  * timer's delay after it.
  */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 
-/** The fields of a call that this file uses. `deadlineSlot` is -1 while the call is in no list. */
+/** The fields of a call that the timer wheel uses. `deadlineSlot` is -1 while the call is in no list. */
 export interface Timed {
   deadlineMs: number;
   deadlineSlot: number;
@@ -25,22 +25,25 @@ export interface Timed {
 
 const SLOT_MS = 8;
 const SLOT_COUNT = 1024;
-/** The list of calls whose deadline has passed and that were not told yet. */
+/** The slot for expired calls that have not been notified yet. */
 const DUE_SLOT: number = SLOT_COUNT;
-/** The most calls told in one turn. What each costs depends on its service, so the time is limited as well. */
+/**
+ * The maximum number of calls expired per event-loop turn. The cost of each depends on its service, so the time is
+ * limited too.
+ */
 const EXPIRIES_PER_TURN = 1000;
 const EXPIRIES_PER_CLOCK_CHECK = 50;
 const EXPIRY_MS_PER_TURN = 10;
 
 export class Deadlines {
-  /** How many calls are being watched. */
+  /** The number of calls being tracked. */
   count = 0;
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #slots: (Timed | null)[] = new Array<Timed | null>(SLOT_COUNT + 1).fill(null);
   #timer: Timer | null = null;
   #timerTick = 0;
-  /** All slots up to this tick were looked at. */
+  /** All slots up to this tick have been processed. */
   #doneTick: number;
   #isExpiring = false;
 
@@ -50,7 +53,7 @@ export class Deadlines {
     this.#doneTick = Math.floor(clock.monotonicMs() / SLOT_MS);
   }
 
-  /** Starts watching `call`, whose `deadlineMs` must be finite. */
+  /** Starts tracking `call`, whose `deadlineMs` must be finite. */
   add(call: Timed): void {
     const tick = Math.max(Math.ceil(call.deadlineMs / SLOT_MS), this.#doneTick + 1);
     this.#put(call, tick % SLOT_COUNT);
@@ -67,7 +70,7 @@ export class Deadlines {
     this.count++;
   }
 
-  /** Stops watching `call`, if it is watched. */
+  /** Stops tracking `call`, if it is tracked. */
   remove(call: Timed): void {
     const slot = call.deadlineSlot;
     if (slot < 0) return;
@@ -82,7 +85,7 @@ export class Deadlines {
     this.count--;
   }
 
-  /** Cancels the timer. Calls that are still watched will not be told. */
+  /** Cancels the timer. Calls that are still tracked will not be notified. */
   stop(): void {
     if (this.#timer !== null) this.#timer.cancel();
     this.#timer = null;
@@ -100,7 +103,7 @@ export class Deadlines {
     this.#timer = null;
     const nowMs = this.#clock.monotonicMs();
     const nowTick = Math.floor(nowMs / SLOT_MS);
-    // After a long pause every slot is looked at once, not once for each missed round.
+    // After a long pause, each slot is scanned only once, not once per missed rotation.
     let tick = Math.max(this.#doneTick + 1, nowTick - SLOT_COUNT + 1);
     this.#doneTick = Math.max(this.#doneTick, nowTick);
     for (; tick <= nowTick; tick++) this.#collect(tick % SLOT_COUNT, nowMs);
@@ -111,7 +114,7 @@ export class Deadlines {
     if (this.count > 0 && this.#timer === null) this.#armNext();
   };
 
-  /** Moves the calls of a slot whose deadline has passed to the list of such calls. */
+  /** Moves the expired calls of a slot to the due list. */
   #collect(slot: number, nowMs: number): void {
     let call: Timed | null = this.#slots[slot] ?? null;
     while (call !== null) {
@@ -124,7 +127,10 @@ export class Deadlines {
     }
   }
 
-  /** Tells calls one by one, always the first in the list, since a call that is told may remove others from it. */
+  /**
+   * Notifies expired calls one at a time, always from the head of the list, because a callback may remove other calls
+   * from it.
+   */
   readonly #expireDue = (): void => {
     if (!this.#isExpiring) return;
     const untilMs = this.#clock.monotonicMs() + EXPIRY_MS_PER_TURN;

@@ -1,12 +1,12 @@
 /**
- * An HTTP/2 stream with gRPC messages, of a server or a client: it cuts received DATA into messages and writes messages as
- * DATA.
+ * An HTTP/2 stream that carries gRPC messages, on a server or a client. Splits received DATA into messages and frames
+ * outgoing messages as DATA.
  *
  *    │ compressed? (1) │ length (4) │ message ... │ compressed? │ length │ message ...
  *
- * A message that lies whole in one DATA frame is passed on in place. Only one that is torn across frames is gathered in a
- * buffer. The buffer grows with the bytes that arrive and not by the length in the prefix, or a peer could make a server
- * reserve memory by announcing messages that it never sends.
+ * A message contained in one DATA frame is delivered without copying. Only a message that spans frames is reassembled
+ * in a buffer. The buffer grows with the bytes received, not by the length prefix; otherwise a peer could make the
+ * server allocate memory by announcing messages that it never sends.
  */
 
 import type { gunzipSync } from "node:zlib";
@@ -20,18 +20,18 @@ import { StatusCode } from "./status.ts";
 
 export const MESSAGE_PREFIX_BYTES = 5;
 
-/** A message whose end has not arrived. */
+/** A partially received message. */
 interface PartialMessage {
   /** Prefix and message, in [0, filled). */
   bytes: Buffer;
   filled: number;
-  /** Length of prefix and message; 0 while the prefix is incomplete. */
+  /** The total length of prefix and message; 0 while the prefix is incomplete. */
   whole: number;
 }
 
 export abstract class GrpcStream extends Stream {
   readonly connection: Connection;
-  /** The peer's grpc-encoding. "" and "identity" stand for no compression. */
+  /** The peer's grpc-encoding. "" and "identity" mean no compression. */
   protected peerEncoding = "";
   #partial: PartialMessage | null = null;
 
@@ -40,12 +40,15 @@ export abstract class GrpcStream extends Stream {
     this.connection = connection;
   }
 
-  /** A message was received; borrowed until return. `isLast`: the peer has closed its half of the stream with it. */
+  /**
+   * Handles a received message, valid only during the call. `isLast` is true if the peer half-closed the stream with
+   * it.
+   */
   protected abstract message(buffer: Buffer, start: number, end: number, isLast: boolean): void;
-  /** The peer has sent a message that can not be accepted. Must end the call. */
+  /** Handles an unacceptable message from the peer. Must fail the call. */
   protected abstract messageRejected(code: StatusCode, text: string): void;
 
-  /** Whether a message has begun and not ended. */
+  /** True if a message has been partially received. */
   protected get hasPartialMessage(): boolean {
     return this.#partial !== null;
   }
@@ -83,7 +86,7 @@ export abstract class GrpcStream extends Stream {
     }
   }
 
-  /** The length in a message's prefix, or -1 if the message was refused. */
+  /** Returns the length from a message's prefix, or -1 if the message was rejected. */
   #prefix(buffer: Buffer, at: number): number {
     const flag = buffer[at]!;
     const length = buffer[at + 1]! * 0x100_0000 + ((buffer[at + 2]! << 16) | (buffer[at + 3]! << 8) | buffer[at + 4]!);
@@ -135,7 +138,7 @@ export abstract class GrpcStream extends Stream {
     this.message(inflated, 0, inflated.length, isLast);
   }
 
-  /** Begins a torn message with `buffer[start, end)`. */
+  /** Starts buffering a partial message with `buffer[start, end)`. */
   #keep(buffer: Buffer, start: number, end: number, whole: number): void {
     const filled = end - start;
     const size = Math.min(Math.max(whole, MESSAGE_PREFIX_BYTES), Math.max(filled * 2, FIRST_PARTIAL_BYTES));
@@ -147,7 +150,8 @@ export abstract class GrpcStream extends Stream {
   }
 
   /**
-   * A buffer for a torn message, to replace one of `oldBytes`. If there is no memory for it, ends the call and returns null.
+   * Allocates a buffer for a partial message, replacing one of `oldBytes`. If the memory budget is exhausted, fails the
+   * call and returns null.
    */
   #allocate(bytes: number, oldBytes: number): Buffer | null {
     const { torn } = this.connection;
@@ -159,7 +163,7 @@ export abstract class GrpcStream extends Stream {
     return Buffer.allocUnsafeSlow(bytes);
   }
 
-  /** Adds the received bytes to a torn message. Returns where the next message begins. */
+  /** Appends received bytes to the partial message. Returns the offset of the next message. */
   #appendToPartial(partial: PartialMessage, buffer: Buffer, start: number, end: number): number {
     let at = start;
     if (partial.whole === 0) {
@@ -191,7 +195,7 @@ export abstract class GrpcStream extends Stream {
     return at;
   }
 
-  /** Whether a DATA frame of `bytes` may be put into the output at once, without queuing it. */
+  /** True if a DATA frame of `bytes` can be written directly to the output buffer, without queuing. */
   protected canSendNow(bytes: number): boolean {
     return (
       this.sending === null && bytes <= FRAME_BYTES_MAX && bytes <= this.sendWindow && this.connection.canSendNow(bytes)
@@ -262,7 +266,7 @@ export abstract class GrpcStream extends Stream {
     this.#queued(framed, shared.length);
   }
 
-  /** Sends one message whose tail of `tailBytes` is in several pieces, none of which is copied. */
+  /** Sends one message whose tail of `tailBytes` consists of several buffers, none of which is copied. */
   protected writePieces(
     head: Uint8Array,
     headStart: number,
@@ -287,7 +291,7 @@ export abstract class GrpcStream extends Stream {
     this.#queued(MESSAGE_PREFIX_BYTES);
   }
 
-  /** Reads on from the source, after it had returned null. */
+  /** Resumes reading from the body source after it returned null. */
   protected sourceReady(): void {
     if (this.sending === null || !this.sending.isSourceWaiting) return;
     this.sending.isSourceWaiting = false;
@@ -310,7 +314,7 @@ export abstract class GrpcStream extends Stream {
   }
 }
 
-/** The prefix of a message, in a buffer that is valid until the next call. */
+/** Returns a message's length prefix, in a buffer that is valid until the next call. */
 function writePrefix(length: number): Buffer {
   prefix[0] = 0;
   writeUint32(prefix, 1, length);
@@ -327,9 +331,9 @@ const FIRST_PARTIAL_BYTES = 1024;
 const LOADED: { gunzip: typeof gunzipSync | null } = { gunzip: null };
 
 /**
- * Decompresses gzip. Node's part for it is loaded with the first compressed message, because most programs never get one.
+ * Decompresses gzip. `node:zlib` is loaded lazily, because most programs never receive a compressed message.
  *
- * Throws RangeError if the result has more than `maxBytes`, and another error for what is no gzip.
+ * Throws RangeError if the result exceeds `maxBytes`, and another error for invalid gzip data.
  */
 function gunzip(bytes: Uint8Array, maxBytes: number): Buffer {
   // biome-ignore lint/style/noRestrictedGlobals: Decompressing is a computation; only its loading is put off.

@@ -1,7 +1,7 @@
 /**
- * The headers of gRPC calls: the content-type, the timeout (one to eight digits and a unit), and metadata, the headers that belong to
- * the application. Values of metadata are sent as they are, but those of names ending in "-bin" are bytes in base64. Inside this package
- * a value is a string with one character per byte.
+ * Parses and formats gRPC headers: the content-type, the timeout (one to eight digits and a unit), and application
+ * metadata. Metadata values are sent verbatim, except that names ending in "-bin" carry base64-encoded bytes. Within
+ * this package a value is a string with one character per byte.
  */
 import type { HeaderField } from "../hpack/header-field.ts";
 
@@ -23,7 +23,7 @@ const UNIT_MS: ReadonlyMap<string, number> = new Map([
   ["n", 0.000_001],
 ]);
 
-/** The timeout in milliseconds, or what is wrong with the value, in grpc-go's words. */
+/** Parses a grpc-timeout value into milliseconds. Returns grpc-go's error message if the value is invalid. */
 export function parseTimeout(value: string): number | string {
   if (value.length < 2) return `transport: timeout string is too short: ${quoted(value)}`;
   if (value.length > 9) return `transport: timeout string is too long: ${quoted(value)}`;
@@ -40,7 +40,7 @@ export function parseTimeout(value: string): number | string {
   return amount * scale;
 }
 
-/** The header for `timeoutMs`, rounded up, in the finest unit for which the digits suffice. */
+/** Formats `timeoutMs` as a grpc-timeout value, rounded up, in the finest unit that fits eight digits. */
 export function formatTimeout(timeoutMs: number): string {
   if (!(timeoutMs > 0)) return "0n";
   if (timeoutMs < 100_000)
@@ -53,7 +53,7 @@ export function formatTimeout(timeoutMs: number): string {
   return `${Math.min(Math.ceil(timeoutMs / 3_600_000), 99_999_999)}H`;
 }
 
-/** The text in quotes, as Go's %q prints it. One character stands for one byte. */
+/** Quotes the text as Go's %q does. Each character represents one byte. */
 export function quoted(text: string): string {
   let out = '"';
   for (let i = 0; i < text.length; i++) {
@@ -65,7 +65,7 @@ export function quoted(text: string): string {
   return `${out}"`;
 }
 
-/** Names in lower case, with their values. Only names ending in "-bin" may have bytes. */
+/** gRPC metadata: lower-case names with their values. Only names ending in "-bin" may have binary values. */
 export type Metadata = readonly (readonly [name: string, value: string | Uint8Array])[];
 
 export class InvalidMetadata extends Error {
@@ -85,8 +85,8 @@ export function firstValue(fields: readonly HeaderField[], name: string): string
 }
 
 /**
- * The bytes of a "-bin" value, whose base64 may have padding or not. If it has several values, joined with commas, those of the
- * first. Undefined if it is not base64.
+ * Decodes a "-bin" value from padded or unpadded base64. Of several comma-separated values, decodes the first. Returns
+ * undefined for invalid base64.
  */
 export function decodeBinaryValue(value: string): Uint8Array | undefined {
   const comma = value.indexOf(",");
@@ -97,7 +97,7 @@ export function decodeBinaryValue(value: string): Uint8Array | undefined {
   return Buffer.from(first, "base64");
 }
 
-/** A value as it is sent. Throws {@link InvalidMetadata} for a name or value that must not be sent. */
+/** Encodes a metadata value for the wire. Throws {@link InvalidMetadata} for an invalid name or value. */
 export function encodeValue(name: string, value: string | Uint8Array): string {
   if (!/^[0-9a-z_.-]+$/.test(name)) throw new InvalidMetadata(`name ${JSON.stringify(name)}`);
   if (name.startsWith("grpc-") || RESERVED.has(name)) throw new InvalidMetadata(`name ${name} is reserved`);

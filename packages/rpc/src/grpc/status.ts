@@ -1,18 +1,16 @@
-/**
- * The encoding of gRPC's status messages, and the error that a client's caller gets.
- */
+/** Encodes and decodes gRPC status messages, and defines the error that client calls fail with. */
 import { StatusCode } from "@quorate/protobuf";
 import { ErrorCode } from "../http2/frames.ts";
 
 export { StatusCode };
 
-/** The error of a call that did not end with status OK. */
+/** The error of a call that completed with a status other than OK. */
 export class RpcError extends Error {
   readonly kind = "RpcError";
   readonly code: number;
-  /** Trailers (or, for an answer of trailers only, headers) by lower-case name; see {@link Metadata}. */
+  /** The trailers (or the headers of a trailers-only response) by lower-case name; see {@link Metadata}. */
   readonly trailers: ReadonlyMap<string, string>;
-  /** The server has certainly not seen the call, so it may be repeated whatever it does. */
+  /** True if the server definitely did not process the call, so a retry is safe even if the call is not idempotent. */
   isUnseen = false;
   constructor(code: number, message: string, trailers: ReadonlyMap<string, string> = NO_TRAILERS) {
     super(message);
@@ -22,7 +20,7 @@ export class RpcError extends Error {
   }
 }
 
-/** The error of a call that never reached its server. */
+/** Marks `error` as belonging to a call that never reached the server. */
 export function unseen(error: RpcError): RpcError {
   error.isUnseen = true;
   return error;
@@ -72,7 +70,7 @@ function hexDigit(c: number): number {
   return lower >= 0x61 && lower <= 0x66 ? lower - 0x61 + 10 : -1;
 }
 
-/** The status of a call whose stream the server has reset, as the gRPC specification says. */
+/** Maps an RST_STREAM error code to a gRPC status, following the gRPC specification. */
 export function statusOfReset(code: number): StatusCode {
   switch (code) {
     case ErrorCode.RefusedStream:
@@ -89,7 +87,7 @@ export function statusOfReset(code: number): StatusCode {
   }
 }
 
-/** The status of a call whose answer is not gRPC. */
+/** Maps the HTTP status of a non-gRPC response to a gRPC status. */
 export function statusOfHttp(httpStatus: string): StatusCode {
   switch (httpStatus) {
     case "400":

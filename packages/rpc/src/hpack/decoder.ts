@@ -1,14 +1,14 @@
 /**
- * Decodes the header blocks that one connection receives (HPACK, RFC 7541). It must be given every block, in order, and passes
- * the fields to a sink.
+ * Decodes the header blocks that one connection receives (HPACK, RFC 7541). It must be given every block, in order, and
+ * passes the fields to a sink.
  *
- * The dynamic table holds {@link HeaderField} objects, so an indexed field costs no more than reading an array. Two shortcuts
- * matter with blocks of grpc-go and grpc-js. `tableVersion` lets the caller recognise a whole block that it has seen before
- * (see server/request-head.ts). `:path` literals, which grpc-js sends Huffman-coded in every request, are looked up by their
- * encoded bytes. Doing that for other literals made requests with a deadline slower.
+ * The dynamic table holds {@link HeaderField} objects, so an indexed field costs one array read. Two optimizations
+ * matter for grpc-go and grpc-js clients. `tableVersion` lets the caller cache entire blocks (see
+ * server/request-head.ts). `:path` literals, which grpc-js sends Huffman-coded in every request, are cached by their
+ * encoded bytes. Caching other literals made requests with a deadline slower.
  *
- * Invariants: the table never exceeds the size that the peer has set, which never exceeds the announced one. After an
- * HpackError the table is not the same as the peer's any more, so the connection must end with COMPRESSION_ERROR.
+ * Invariants: the table never exceeds the size that the peer has set, which never exceeds the announced size. After an
+ * HpackError the table is out of sync with the peer's, so the connection must close with COMPRESSION_ERROR.
  */
 import { FieldKind, HeaderField, STATIC_FIELDS, STATIC_TABLE_SIZE } from "./header-field.ts";
 import { huffmanDecode } from "./huffman.ts";
@@ -18,7 +18,7 @@ export interface FieldSink {
   field(field: HeaderField, listBytes: number): void;
 }
 
-/** A header block that breaks RFC 7541. Always fatal to the connection. */
+/** A header block that violates RFC 7541. Always fatal to the connection. */
 export class HpackError extends Error {
   readonly kind = "HpackError";
   constructor(problem: string) {
@@ -37,9 +37,9 @@ export class HpackDecoder {
   #newest = 0;
   #count = 0;
   #sizeBytes = 0;
-  /** Rises with every change to the table, so a block with the same bytes and the same version has the same fields. */
+  /** Incremented on every table change, so blocks with the same bytes and version decode to the same fields. */
   tableVersion = 0;
-  /** Where the integer or string that was read last ends: a second result of the methods that read one. */
+  /** The offset after the last integer or string read: a second return value of the read methods. */
   #at = 0;
   readonly #paths: PathMemo[] = [];
   #nextPath = 0;
@@ -64,11 +64,13 @@ export class HpackDecoder {
   }
 
   /**
-   * Decodes a whole block, or whole fields of one that comes in pieces, whose list had `listBytesBefore` bytes before them.
-   * Passes the fields to the sink in order, and returns the size of the list in bytes. The buffer is borrowed until return.
+   * Decodes a complete block, or the complete fields of a fragmented block whose earlier fields totaled
+   * `listBytesBefore`. Passes the fields to the sink in order and returns the header list size in bytes. The buffer is
+   * not retained.
    *
-   * Throws {@link HpackError} for a broken block. Stops as soon as the list is larger than `maxListBytes`, since each byte of a
-   * block can be one more field. In both cases the connection must end, because the table is not the peer's any more.
+   * Throws {@link HpackError} for a malformed block. Stops as soon as the list exceeds `maxListBytes`, since each byte
+   * of a block can be another field. In both cases the connection must close, because the table is out of sync with the
+   * peer's.
    */
   decode(
     buffer: Buffer,
@@ -118,8 +120,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Takes in a literal field without decoding its value, which must be larger than the table. `buffer[start, end)` holds the
-   * field up to the value's bytes. Returns the field with a placeholder for the value. Throws {@link HpackError}.
+   * Consumes a literal field without decoding its value, which must be larger than the table. `buffer[start, end)`
+   * holds the field up to the value's bytes. Returns the field with a placeholder value. Throws {@link HpackError}.
    */
   skipValue(buffer: Buffer, start: number, end: number): HeaderField {
     const isForTable = buffer[start]! >= 0x40;
@@ -157,7 +159,7 @@ export class HpackDecoder {
     return new HeaderField(named.name, this.#string(buffer, this.#at, end), named);
   }
 
-  /** Reads a `:path` literal. One that was seen lately is found by its encoded bytes. */
+  /** Reads a `:path` literal. Recently seen paths are cached by their encoded bytes. */
   #path(buffer: Buffer, start: number, end: number, named: HeaderField): HeaderField {
     for (let i = 0; i < this.#paths.length; i++) {
       const memo = this.#paths[i]!;
@@ -235,7 +237,7 @@ export class HpackDecoder {
     if (to > end) throw new HpackError("string cut short");
     this.#at = to;
     if (first < 0x80) return buffer.toString("latin1", from, to);
-    // A code has five bits at least, so the text is no longer than 8/5 of this.
+    // A Huffman code has at least five bits, so the decoded text is at most 8/5 of the encoded length.
     const text = scratch.take(length * 2);
     const decoded = huffmanDecode(buffer, from, to, text);
     if (decoded < 0) throw new HpackError("broken Huffman code");
@@ -244,8 +246,8 @@ export class HpackDecoder {
 }
 
 /**
- * Remembers the latest short blocks, and what their reader has made of them. A block means the same again if it has the same bytes, and
- * came with the same dynamic table and did not change it.
+ * Caches the parsed form of recent short header blocks. An entry matches if the bytes and the dynamic table version are
+ * the same; blocks that modify the table must not be cached.
  */
 export class BlockCache<Head> {
   readonly #blocksMax: number;
@@ -253,7 +255,7 @@ export class BlockCache<Head> {
   readonly #seen: CachedBlock<Head>[] = [];
   #next = 0;
 
-  /** Remembers so many blocks, each of at most `bytesMax`. */
+  /** Caches up to `blocksMax` blocks of at most `bytesMax` bytes each. */
   constructor(blocksMax: number, bytesMax: number) {
     this.#blocksMax = blocksMax;
     this.#bytesMax = bytesMax;
@@ -272,7 +274,7 @@ export class BlockCache<Head> {
     return null;
   }
 
-  /** The block is copied. With more than fit, the oldest is replaced. */
+  /** Caches a copy of the block. If the cache is full, the oldest entry is replaced. */
   keep(block: Buffer, start: number, end: number, tableVersion: number, head: Head): void {
     const length = end - start;
     if (length > this.#bytesMax) return;
@@ -295,11 +297,11 @@ interface PathMemo {
   readonly field: HeaderField;
 }
 
-/** Most connections use a handful of methods. With more, the oldest memo is replaced. */
+/** Most connections use only a few methods. If the path cache is full, the oldest entry is replaced. */
 const MEMO_PATHS_MAX = 8;
 const MEMO_PATH_BYTES_MAX = 128;
 
-/** A buffer that is used again and again for bytes that are needed only within one call. It grows when it is too small. */
+/** A reusable buffer for temporary bytes that are needed only within one function call. Grows on demand. */
 export class Scratch {
   #bytes: Buffer;
 
@@ -314,5 +316,5 @@ export class Scratch {
   }
 }
 
-/** Holds the bytes of a Huffman-coded string until they are made a string. */
+/** Holds Huffman-decoded bytes until they are converted to a string. */
 const scratch = new Scratch(1024);

@@ -30,7 +30,7 @@ export function literalBlock(fields: readonly (readonly [name: string, value: st
 const TABLE_BYTES_MAX = 4096;
 
 export class HpackEncoder {
-  /** Rises with every change to the table: between two blocks of the same version, equal fields give equal bytes. */
+  /** Incremented on every table change. At the same version, equal fields encode to equal bytes. */
   tableVersion = 0;
   #limitBytes = TABLE_BYTES_MAX;
   /** The lowest limit since the last block; -1 if it has not changed. The next block must begin with it (section 4.2). */
@@ -57,9 +57,9 @@ export class HpackEncoder {
   }
 
   /**
-   * Appends one whole block at `at` and returns the position after it. `into` must have room for 12 bytes plus, for
-   * each field, name + value + 12. Sensitive fields, such as tokens, are sent as "never indexed". Names in `UNINDEXED_NAMES` have a
-   * different value in each request, which would only push other fields out of the table.
+   * Writes one complete block at `at` and returns the offset after it. `into` needs 12 bytes plus, for each field, name
+   * + value + 12. Sensitive fields, such as tokens, are sent as "never indexed". `UNINDEXED_NAMES` have a different
+   * value in each request, so indexing them would only evict other fields.
    */
   encode(fields: readonly EncodableField[], into: Buffer, at: number): number {
     let position = at;
@@ -81,7 +81,7 @@ export class HpackEncoder {
     if (sequence !== undefined) return writeInteger(into, at, this.#wireIndex(sequence), 0x80, 0x7f);
     if (field.sensitive === true) return writeLiteral(into, at, field.name, field.value, 0x10, 0x0f);
     const sizeBytes = field.name.length + field.value.length + 32;
-    // A field that takes a large part of the table would only push out fields that are used more often.
+    // Indexing a large field would only evict fields that are used more often.
     if (UNINDEXED_NAMES.has(field.name) || sizeBytes > this.#limitBytes / 2) {
       return writeLiteral(into, at, field.name, field.value, 0x00, 0x0f);
     }

@@ -1,11 +1,11 @@
-/** Header fields as HPACK (RFC 7541) knows them: those that a peer has sent, and the 61 of the static table. */
+/** HPACK (RFC 7541) header fields: fields decoded from a peer, and the 61 fields of the static table. */
 
 /**
- * A decoded header field. It is made once, when it arrives as a literal, and then stays in the dynamic table, where later
- * requests find it. So everything that depends on the field alone is found out only once: which header it is (`kind`),
- * whether its bytes are legal, and a memo of the receiver's, such as the method that a `:path` names.
+ * A decoded header field. It is created once, when it arrives as a literal, and later requests reuse it from the
+ * dynamic table. Everything that depends only on the field is therefore computed once: which header it is (`kind`),
+ * whether its bytes are legal, and a value cached by the receiver, such as the method that a `:path` names.
  *
- * Names and values have one character per byte on the wire (latin1). Whoever needs text as UTF-8 must decode it.
+ * Names and values have one character per wire byte (latin1). Callers that need UTF-8 text must decode them.
  */
 export class HeaderField {
   readonly name: string;
@@ -17,10 +17,10 @@ export class HeaderField {
   readonly isWellFormed: boolean;
   /** The field's size in tables and header lists (RFC 7541, section 4.1). */
   readonly sizeBytes: number;
-  /** For the receiver's own use. Must not be set on fields of the static table. */
+  /** A value cached by the receiver. Must not be set on fields of the static table. */
   memo: object | null = null;
 
-  /** `named`: a field of the same name, if there is one, so that the name need not be checked again. */
+  /** `named` is an existing field with the same name, if any, so that the name need not be validated again. */
   constructor(name: string, value: string, named: HeaderField | null) {
     this.name = name;
     this.value = value;
@@ -174,13 +174,13 @@ const PAIRS: readonly (readonly [string, string])[] = [
  */
 export const STATIC_TABLE_SIZE = 61;
 
-/** All decoders share these fields, so they must not get a memo. */
+/** All decoders share these fields, so their `memo` must never be set. */
 export const STATIC_FIELDS: readonly HeaderField[] = [
   new HeaderField("", "", null),
   ...PAIRS.map(([name, value]) => new HeaderField(name, value, null)),
 ];
 
-/** The first index with a name, by which literals refer to the name. */
+/** Maps a name to its first index in the static table. Literals use this index to refer to the name. */
 export const STATIC_NAME_INDEX: ReadonlyMap<string, number> = new Map(
   PAIRS.map(([name], position) => [name, position + 1] as const).reverse(),
 );

@@ -61,7 +61,7 @@ const LENGTHS = new Uint8Array(257);
 const MAY_END = new Uint8Array(256);
 const transitions: Uint32Array = buildTransitions();
 
-/** How many bytes `text` (one byte per character) takes when it is encoded. */
+/** Returns the Huffman-encoded length of `text` (one byte per character), in bytes. */
 export function huffmanLength(text: string): number {
   let bits = 0;
   for (let i = 0; i < text.length; i++) bits += LENGTHS[text.charCodeAt(i)]!;
@@ -169,8 +169,9 @@ function buildTransitions(): Uint32Array {
 }
 
 /**
- * Writes the entries for twice as many bits: those of `table[at]`, followed by each of the `width` entries of its next state. Walking
- * the tree for every entry would be hot enough for V8's optimizing compiler, which takes 5 MB of a process that has no other use for it.
+ * Builds the transitions for twice as many bits: those of `table[at]`, followed by each of the `width` entries of its
+ * next state. Walking the tree for every entry would trigger V8's optimizing compiler, which costs 5 MB in a process
+ * that otherwise does not need it.
  */
 function join(table: Uint32Array, at: number, width: number, into: Uint32Array): void {
   const first = table[at]!;

@@ -1,24 +1,23 @@
 /**
- * A request over HTTP that is not gRPC, and its answer. Handlers see the same whether it came over HTTP/1.1 or as a stream of
- * HTTP/2.
+ * A non-gRPC HTTP request and its response. Handlers use the same interface for HTTP/1.1 and HTTP/2.
  *
- *   the head ─▶ handler ─┬─ readBody(reader) ─▶ reader.received* ─▶ reader.ended
- *                        ├─ respond ─────────────────────▶ answered: the whole answer at once
- *                        ├─ begin ─▶ send* ─▶ end ───────▶ answered: of any length, as fast as the client reads
- *                        └─ switchTo ────────────────────▶ the connection is the handler's (HTTP/1.1 only)
- *   the client goes away before the answer is complete ─▶ owner.cancelled
+ *   headers ─▶ handler ─┬─ readBody(reader) ─▶ reader.received* ─▶ reader.ended
+ *                       ├─ respond ─────────────▶ the whole response in one call
+ *                       ├─ begin ─▶ send* ─▶ end ▶ a streamed response, as fast as the client reads
+ *                       └─ switchTo ────────────▶ the handler takes over the socket (HTTP/1.1 only)
+ *   the client disconnects before the response is complete ─▶ owner.cancelled
  */
 import type { Duplex } from "node:stream";
 import type { ServerPeer } from "../server/method.ts";
 
-/** Names in lower case. */
+/** HTTP headers by lower-case name. */
 export type HeaderFields = Readonly<Record<string, string>>;
 
 export interface HttpRequest {
   readonly method: string;
   /** The path with its query, exactly as received. */
   readonly target: string;
-  /** Host and port that the client asked for: the header Host, or :authority. */
+  /** The requested host and port: the Host header, or :authority. */
   readonly host: string;
   readonly isTls: boolean;
   readonly version: "1.0" | "1.1" | "2";
@@ -27,73 +26,82 @@ export interface HttpRequest {
    * by ", ".
    */
   header(name: string): string | undefined;
-  /** The names of all headers, in lower case; one that came several times may be there as often. */
+  /** Returns all header names in lower case. A repeated header may be listed several times. */
   names(): readonly string[];
 }
 
-/** Whether such an answer has no body. A length would be that of another answer (RFC 9110, section 8.6). */
+/**
+ * True if a response with this status has no body. A Content-Length would describe a different response (RFC 9110,
+ * section 8.6).
+ */
 export function isBodiless(status: number): boolean {
   return status === 204 || status === 304;
 }
 
-/** Gets the body of a request. */
+/** Receives the body of a request. */
 export interface BodyReader {
-  /** A piece of the body, borrowed until return. */
+  /** Receives a chunk of the body, valid only during the call. */
   received(bytes: Buffer): void;
-  /** The whole body has arrived. Called once, unless the client goes away before. */
+  /** Called once when the whole body has arrived, unless the client disconnects first. */
   ended(): void;
 }
 
-/** Hears what happens to an exchange whose answer is not complete. */
+/** Receives events of an exchange whose response is not yet complete. */
 export interface ExchangeOwner {
-  /** The client has gone. Called at most once; nothing can be sent any more. */
+  /** Called at most once, when the client has disconnected. Nothing more can be sent. */
   cancelled(): void;
   /**
-   * The client has closed its side after the request (HTTP/1.1 only). Nearly always it has gone, which shows 90 s later; a few
-   * still wait for the answer. May be called again.
+   * Called when the client half-closes after its request (HTTP/1.1 only). Usually the client has disconnected, which is
+   * detected 90 s later; a few clients still wait for the response. May be called more than once.
    */
   sideClosed?(): void;
-  /** More may be sent: much of what was queued has left since `send` returned false. */
+  /** Called when the send queue has drained enough after `send` returned false. */
   drained?(): void;
 }
 
-/** One request and its answer. The methods that answer do nothing once `isOpen` is false. */
+/** One request and its response. The response methods do nothing once `isOpen` is false. */
 export interface HttpExchange {
   readonly request: HttpRequest;
   readonly connection: ServerPeer;
-  /** False once the answer is complete, or the client has gone. */
+  /** False once the response is complete or the client has disconnected. */
   readonly isOpen: boolean;
   owner: ExchangeOwner | null;
-  /** Sent with the answer, besides the headers that are given with it. At first there are none. */
+  /** Headers added to those passed to `respond` or `begin`. Initially empty. */
   commonHeaders: HeaderFields;
 
   /**
-   * Passes the body to `reader` from now on, perhaps at once. Until then the client can send only what the connection buffers.
-   * What arrives after the answer is dropped.
+   * Starts passing the request body to `reader`, possibly synchronously. Until then the client can send only as much as
+   * the connection buffers. Data that arrives after the response is discarded.
    */
   readBody(reader: BodyReader): void;
-  /** Lets the client wait with the rest of its body until `resumeBody`. A few more pieces may still arrive. */
+  /** Applies backpressure to the request body until `resumeBody`. A few more chunks may still arrive. */
   pauseBody(): void;
   resumeBody(): void;
 
-  /** Answers with a whole body; its content-length is added. To a HEAD request the body is not sent. Bytes are not copied. */
+  /**
+   * Sends a complete response and adds its content-length. The body is omitted for HEAD requests. Bytes are not copied.
+   */
   respond(status: number, headers: HeaderFields, body: string | Uint8Array): void;
-  /** Begins an answer whose pieces follow by `send`. Without a content-length among the headers it may have any length. */
+  /**
+   * Starts a streamed response, whose chunks are written with `send`. Without a content-length header it may have any
+   * length.
+   */
   begin(status: number, headers: HeaderFields): void;
-  /** Sends a piece; bytes are copied. False if much is queued: wait for `owner.drained` before you send more. */
+  /** Sends a copy of a chunk. Returns false if the queue is full: wait for `owner.drained` before sending more. */
   send(piece: string | Uint8Array): boolean;
-  /** Bytes queued for this answer, which wait for the client to read. */
+  /** The number of response bytes queued until the client reads them. */
   readonly queuedBytes: number;
-  /** Completes an answer that was begun. */
+  /** Completes a streamed response. */
   end(): void;
-  /** Gives an answer up in the middle, so that the client notices that it is not whole. */
+  /** Aborts the response so that the client can detect that it is truncated. */
   cutOff(): void;
   /**
-   * Answers 101 with these headers and hands over the connection, which from then on carries another protocol (WebSocket). Its
-   * first bytes may already be waiting in it, so listen to it at once. Null over HTTP/2, and then nothing was answered.
+   * Responds with 101 Switching Protocols and returns the socket, which then carries another protocol (WebSocket). Data
+   * may already be buffered in the socket, so attach listeners immediately. Over HTTP/2, sends nothing and returns
+   * null.
    */
   switchTo(headers: HeaderFields): Duplex | null;
 }
 
-/** Answers a request; called with its head. */
+/** Handles a request. Called as soon as the request headers have arrived. */
 export type HttpHandler = (exchange: HttpExchange) => void;

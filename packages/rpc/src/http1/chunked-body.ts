@@ -1,20 +1,20 @@
 /**
- * Cuts the pieces of a request's or an answer's body out of its chunks (RFC 9112, section 7.1):
+ * Decodes a request or response body in chunked transfer encoding (RFC 9112, section 7.1):
  *
  *   5 ; extension CR LF │ hello CR LF │ 0 CR LF │ trailers, which are ignored │ CR LF
  *
- * Line ends other than CR LF are refused, and so are sizes that another program might read differently.
+ * Rejects line endings other than CR LF, and chunk sizes that another parser might interpret differently.
  */
 const [LF, CR, SEMICOLON] = [10, 13, 59] as const;
-/** So many more bytes than data may come as extensions and trailers. Nobody needs them, and they are no part of the body. */
+/** The maximum by which chunk extensions and trailers, which are ignored, may exceed the data bytes. */
 const IGNORED_BYTES_MAX = 16 * 1024;
-/** 2^48 bytes, far above any body. */
+/** Allows chunk sizes up to 2^48 bytes, far above any body. */
 const SIZE_DIGITS_MAX = 12;
 
 type Step = "size" | "extension" | "sizeEnd" | "data" | "dataEnd" | "dataEndLf" | "trailer" | "trailerEnd" | "lastLf";
 
 export class ChunkedBody {
-  /** The last piece that was read, in the bytes given to `read`. */
+  /** The offsets of the last decoded data, within the buffer passed to `read`. */
   pieceStart = 0;
   pieceEnd = 0;
   isDone = false;
@@ -26,8 +26,8 @@ export class ChunkedBody {
   #isLineEmpty = true;
 
   /**
-   * Reads up to the end of the next piece, or of the body, or of `bytes`. Returns where it has stopped, or -1 if the chunks are
-   * malformed.
+   * Reads to the end of the next run of data, of the body, or of `bytes`. Returns the offset reached, or -1 if the
+   * encoding is malformed.
    */
   read(bytes: Buffer, start: number): number {
     this.pieceStart = start;
@@ -39,7 +39,8 @@ export class ChunkedBody {
         at = Math.min(bytes.length, at + this.#leftBytes);
         this.pieceEnd = at;
         this.#leftBytes -= at - this.pieceStart;
-        // A stream between members never ends, and something on its way might add an extension to each chunk.
+        // Data offsets the ignored bytes, because streams between members are endless and a proxy might add an
+        // extension to each chunk.
         this.#ignoredBytes = Math.max(0, this.#ignoredBytes - (at - this.pieceStart));
         if (this.#leftBytes === 0) this.#step = "dataEnd";
         return at;
@@ -49,7 +50,7 @@ export class ChunkedBody {
     return at;
   }
 
-  /** Reads a byte outside the pieces. False if it must not be there. */
+  /** Consumes one framing byte. Returns false if the byte is invalid here. */
   #take(byte: number): boolean {
     switch (this.#step) {
       case "size":

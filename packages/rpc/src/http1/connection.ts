@@ -1,22 +1,22 @@
 /**
- * A client's connection over HTTP/1.1. Requests are answered one at a time, in the order they came:
+ * The server side of an HTTP/1.1 connection. Requests are handled one at a time, in order:
  *
- *    ┌──▶ idle ──bytes──▶ head ──▶ the handler gets the exchange ──▶ its body is read, its answer is written ──┐
- *    │                      └─ malformed, too large or too slow: answered by an error ─┐                       │
- *    └──── the client may go on ◀──────────────────────────────────────────────────────┼───── both complete ◀──┘
- *                                                       closing, gently ◀──────────────┴────────────┘
+ *   idle ─▶ read headers ─▶ handler: read body, write response ─▶ idle (keep-alive), or lingering close
+ *             └─ malformed, too large or too slow ─▶ error response ─▶ lingering close
  *
- * Bytes that cannot be read yet are held: those of the next request, or of a body that nobody wants yet. If they are many, the
- * socket is paused. A chunk is read when there is time ({@link ReadScheduler}), and so is each further request in it.
+ * Bytes that cannot be processed yet (a pipelined request, or a body without a reader) are buffered. If the buffer
+ * grows large, the socket is paused. Each chunk, and each further request in it, is read within the time budget of
+ * {@link ReadScheduler}.
  *
- * A client may close its side before it has its answer. One that has gone looks the same at first. But its system refuses the
- * keep-alive probes of ours after a minute, and the next write then fails, even an empty one: see `sweep`.
+ * A client may half-close before it has its response, which at first looks the same as a disconnect. A disconnected
+ * client's kernel rejects our TCP keepalive probes after a minute, and the next write then fails, even an empty one:
+ * see `sweep`.
  *
- * An idle connection stays until its client closes it: proxies keep theirs for later requests, and would lose one that crosses our
- * closing. How many there may be is the business of who accepts them.
+ * An idle connection stays open until the client closes it: proxies reuse connections, and would lose a request that
+ * races with our close. The listener limits the number of connections.
  *
- * Closing gently means to end our side after the last answer, and to read and drop what the client still sends until it ends its
- * own. A socket that is closed with unread bytes makes the system throw away the answer.
+ * A lingering close half-closes after the last response, then discards input until the client closes too. Closing a
+ * socket with unread bytes makes the kernel discard the response.
  */
 import type { Duplex } from "node:stream";
 import { type Clock, NO_BYTES } from "@quorate/platform";
@@ -32,34 +32,37 @@ import { CHUNKED, type HeadReader, type Refusal } from "./request-head.ts";
 import type { HttpDate } from "./response-head.ts";
 import { fieldLines, type ResponseHeadCache, statusLine } from "./response-head.ts";
 
-/** What the caller of `RpcServer.acceptHttp1` knows about the socket, and wants done with its requests. */
+/** Options of `RpcServer.acceptHttp1`: properties of the socket, and how to handle its requests. */
 export interface AcceptedHttp1 extends AcceptedSocket {
-  /** Answers the requests. */
+  /** Handles the requests. */
   readonly handler: HttpHandler;
-  /** The system's socket, if that is another one: the TCP connection beneath TLS. */
+  /** The underlying TCP socket, if the connection uses TLS. */
   readonly carrier?: Duplex;
-  /** How long a request's head may take to arrive. A body of known length may stand still for three times as long. */
+  /** The timeout for receiving the request headers. A body of known length may stall for three times as long. */
   readonly headMs: number;
   readonly hooks?: Http1Hooks;
 }
 
-/** Hears whether a connection is in use. */
+/** Callbacks that report whether a connection is busy or idle. */
 export interface Http1Hooks {
-  /** A request has arrived. */
+  /** Called when a request arrives. */
   asked(): void;
-  /** The answer under way has several pieces, and may take any time. */
+  /** Called when a streamed response begins, which may last indefinitely. */
   streams(): void;
-  /** The client has closed its side before it had all answers. It may have gone, which shows only when it is written to. */
+  /**
+   * Called when the client half-closes with responses outstanding. It may have disconnected, which only a write can
+   * reveal.
+   */
   mayHaveGone(): void;
-  /** All requests have their answers, and these have left. */
+  /** Called when all responses are complete and written to the socket. */
   answered(): void;
 }
 
-/** What all connections of a server share. */
+/** State shared by all HTTP/1.1 connections of a server. */
 export interface Http1Context {
   readonly clock: Clock;
   readonly reading: ReadScheduler;
-  /** Bounds the answers that wait to be read. */
+  /** The memory budget for responses that clients have not read yet. */
   readonly unsent: MemoryBudget;
   readonly heads: HeadReader;
   readonly answerHeads: ResponseHeadCache;
@@ -69,11 +72,11 @@ export interface Http1Context {
   connectionClosed(connection: Http1Connection, reason: CloseReason): void;
 }
 
-/** A client that has got its last answer has this long to close its side. */
+/** How long a client has to close its side after the last response. */
 const LINGER_MS = 5000;
-/** While so many bytes are held, the socket is paused. */
+/** The socket is paused while this many bytes are buffered. */
 const HELD_BYTES_MAX = 64 * 1024;
-/** The rest of a body that nobody wants is read up to this size, so that the connection can be used again. */
+/** An unwanted request body is drained up to this size, so that the connection can be reused. */
 const DROPPED_BYTES_MAX = 256 * 1024;
 
 const HEAD_END = Buffer.from("\r\n\r\n");
@@ -96,44 +99,44 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #commonName: string | null | undefined = undefined;
 
   #exchange: Http1Exchange | null = null;
-  /** What is left of the request's body; {@link CHUNKED} while `#chunks` reads it. */
+  /** The remaining bytes of the request body; {@link CHUNKED} while `#chunks` decodes it. */
   #bodyBytes = 0;
   #chunks: ChunkedBody | null = null;
-  /** The reader of the body was told that it has ended. */
+  /** True once the body reader's `ended` has been called. */
   #isBodyEnded = false;
-  /** Bytes of the body that were dropped because the request was answered before. */
+  /** The number of body bytes discarded because the response was already complete. */
   #droppedBytes = 0;
-  /** The client waits to be told that it may send the body. */
+  /** True while the client waits for 100 Continue. */
   #awaitsContinue = false;
 
-  /** Bytes that arrived and were not read, from `#at` on. */
+  /** Received bytes that have not been processed, starting at `#at`. */
   #unread: Buffer | null = null;
   #at = 0;
-  /** A head was begun in `#unread`, and this much of it holds no end. */
+  /** How many bytes of incomplete headers in `#unread` have been searched for the terminating empty line. */
   #searchedBytes = 0;
   #isReading = false;
   #isPaused = false;
-  /** `readOn` will be called. */
+  /** True if a `readOn` call is scheduled. */
   #isWaiting = false;
-  /** Requests wait until the client has read more of the answers. */
+  /** True while further requests are deferred until the client reads its responses. */
   #isHeld = false;
-  /** The client has closed its side. */
+  /** True once the client has half-closed. */
   #hasEnded = false;
 
   #isDirty = false;
-  /** The hooks were told of a request, and not yet of the answer. */
+  /** True between the `asked` and `answered` hooks. */
   #isBusy = false;
-  /** The connection closes after this answer. */
+  /** True if the connection closes after the current response. */
   #isLast = false;
-  /** The last answer is complete: what still comes is dropped. */
+  /** True once the last response is complete. Further input is discarded. */
   #isClosing = false;
-  /** The client may still be sending. */
+  /** True if the client may still be sending, which requires a lingering close. */
   #mustLinger = false;
-  /** Our side is closed. */
+  /** True once the server has half-closed. */
   #hasFinished = false;
   #isEvicted = false;
   #closeReason: CloseReason | null = null;
-  /** When the connection became idle, a head was begun, or something of a body or an answer moved. */
+  /** When the connection became idle, a request began, or a body or response last made progress. */
   #sinceMs: number;
 
   constructor(socket: Duplex, context: Http1Context, accepted: AcceptedHttp1) {
@@ -144,7 +147,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.#accepted = accepted;
     this.#sinceMs = context.clock.monotonicMs();
     this.outbox = new Outbox(socket, accepted.isTcp ?? false, limits.turnBytes, context.unsent, () => this.giveUp());
-    // Clients may close their side before they have their answers.
+    // Clients may half-close before they have received their responses.
     socket.allowHalfOpen = true;
     socket.on("data", this.#onData);
     socket.on("end", this.#onEnd);
@@ -153,7 +156,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     socket.on("close", this.#onClose);
   }
 
-  /** Requests without a complete answer. */
+  /** The number of requests without a complete response (0 or 1). */
   get streamCount(): number {
     return this.#exchange?.isOpen === true ? 1 : 0;
   }
@@ -169,7 +172,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
 
   readonly #onData = (chunk: Buffer): void => this.receive(chunk);
 
-  /** Reads bytes of the client, now or when there is time. They must not change afterwards. */
+  /** Processes bytes from the client, now or when the time budget allows. The chunk must not be mutated afterwards. */
   receive(chunk: Buffer): void {
     if (this.#isClosing) return;
     if (this.#unread === null) this.#unread = chunk;
@@ -204,7 +207,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.socket.pause();
   }
 
-  /** Reads what can be read now, and writes what was answered meanwhile. */
+  /** Processes as much buffered input as possible, and schedules a flush of the responses produced. */
   #read(nowMs: number): void {
     if (this.#isReading) return;
     this.#isReading = true;
@@ -233,14 +236,14 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.#pauseOrResume();
   }
 
-  /** The client has much to read before it may ask for more. */
+  /** True if so much output is pending that further requests must wait. */
   #isFull(): boolean {
     return this.outbox.isBlocked || this.outbox.bytes >= this.highWaterBytes;
   }
 
   #pauseOrResume(): void {
     const heldBytes = this.#unread === null ? 0 : this.#unread.length - this.#at;
-    // A head that has not all arrived waits for the client, whatever its size.
+    // Incomplete headers never pause the socket, because only more input can complete them.
     const waitsForUs = this.#exchange !== null || this.#isHeld || this.#isWaiting;
     if (waitsForUs && heldBytes >= HELD_BYTES_MAX) this.#pause();
     else if (this.#isPaused) {
@@ -249,7 +252,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     }
   }
 
-  /** Reads the next request and calls its handler. False if its head has not all arrived, or is refused. */
+  /** Parses the next request and calls the handler. Returns false if the headers are incomplete or rejected. */
   #readHead(nowMs: number): boolean {
     const unread = this.#unread!;
     // Some clients send an empty line after a body.
@@ -304,7 +307,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.#at = 0;
   }
 
-  /** Passes on a piece of the body, or its end. False if there is none, or nobody wants it. */
+  /** Delivers the next chunk of the body, or its end. Returns false if no data is buffered or no reader is ready. */
   #readBody(exchange: Http1Exchange, nowMs: number): boolean {
     const { isOpen, reader } = exchange;
     if (isOpen && (reader === null || exchange.isBodyPaused)) return false;
@@ -341,16 +344,16 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     return true;
   }
 
-  /** The answer is complete, and the request's body was read or will be dropped. */
+  /** Called when the response is complete and the request body has been read or will be discarded. */
   #finishExchange(nowMs: number): void {
     this.#exchange = null;
     this.#sinceMs = nowMs;
-    // The hooks have yet to hear of it if the answer left before the request's body was read to its end.
+    // Triggers the `answered` hook, in case the response was flushed before the request body was fully read.
     this.touched();
     if (this.#isLast) this.#beginClosing("local");
   }
 
-  /** Answers what is no valid request, and closes the connection. */
+  /** Sends an error response to an invalid request, and closes the connection. */
   #reject({ status, reason }: Refusal): void {
     const exchange = this.#exchange;
     this.#exchange = null;
@@ -371,11 +374,11 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     if (!this.#isReading && !this.#isWaiting) this.#readEnd();
   };
 
-  /** The client sends nothing more, and what it has sent was read as far as possible. */
+  /** Handles the client's half-close, once its buffered input has been processed as far as possible. */
   #readEnd(): void {
     const exchange = this.#exchange;
     if (this.#isClosing || this.#isWaiting || this.#isHeld) return;
-    // A request that has not all arrived never will.
+    // An incomplete request can never be completed after a half-close.
     if (exchange === null) this.#beginClosing("peer");
     else if (this.#bodyBytes !== 0 && this.#unread === null) {
       if (exchange.isOpen) this.destroy("peer");
@@ -404,8 +407,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   answered(): void {
     if (this.#isReading) return;
     if (this.#bodyBytes === 0 || this.#isLast) this.#finishExchange(this.#context.clock.monotonicMs());
-    // The next request begins in a later turn: this call may come from the middle of other work. A client that did not wait for
-    // this answer lets the others go first.
+    // Defer the next request to a later event-loop turn, because the caller may be in the middle of other work.
+    // Pipelining clients get low priority.
     if (this.#unread !== null || this.#hasEnded) this.#wait(false);
   }
 
@@ -445,7 +448,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     else if (outbox.isEmpty && !outbox.isBlocked) this.#allLeft();
     if (this.#isHeld && !this.#isFull()) {
       this.#isHeld = false;
-      // Clients that have asked for little are answered first.
+      // Queue with low priority, so that clients with small requests are served first.
       this.#wait(false);
     }
     const exchange = this.#exchange;
@@ -483,7 +486,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.destroy("local");
   }
 
-  /** Ends the connection when everything was written. */
+  /** Closes the connection once all output has been written. */
   #beginClosing(reason: CloseReason): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
@@ -492,7 +495,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.touched();
   }
 
-  /** Takes no further requests: closes now if there is none, or else after its answer. */
+  /** Stops accepting requests. Closes now if idle, otherwise after the current response. */
   drain(): void {
     this.#isLast = true;
     if (this.#exchange === null) this.#beginClosing("drained");
@@ -502,7 +505,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.destroy(reason);
   }
 
-  /** Closes the socket at once. */
+  /** Closes the socket immediately. */
   destroy(reason: CloseReason): void {
     if (this.isClosed) return;
     this.isClosed = true;
@@ -526,7 +529,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   readonly #onError = (): void => this.destroy("socket-error");
   readonly #onClose = (): void => this.destroy("peer");
 
-  /** Called once a second. */
+  /** Checks the connection's timeouts. Called once per second. */
   sweep(nowMs: number): void {
     const sinceMs = nowMs - this.#sinceMs;
     const { headMs } = this.#accepted;
@@ -534,19 +537,22 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     if (this.#isClosing) {
       if (this.#hasFinished && this.socket.writableLength === 0 && sinceMs >= LINGER_MS) this.destroy("local");
     } else if (this.#isWaiting || this.#isHeld) {
-      // The client waits for us.
+      // No timeout applies while the server itself defers reading.
     } else if (exchange === null) {
       if (this.#searchedBytes > 0 && sinceMs >= headMs) this.#reject(HEAD_TOO_SLOW);
     } else if (this.#waitsForBody(exchange)) {
       if (sinceMs >= 3 * headMs) this.#reject(BODY_TOO_SLOW);
     } else if (this.#hasEnded) {
-      // The exchange may have got its owner since.
+      // Notify again, because the exchange's owner may have been set after the half-close.
       if (this.#bodyBytes === 0) exchange.sideClosed();
       if (!this.isClosed && !this.outbox.isBlocked) (this.#accepted.carrier ?? this.socket).write(NO_BYTES);
     }
   }
 
-  /** The client has yet to send a body of known length, or one that was answered already. Others may stand still for ever. */
+  /**
+   * True if the body timeout applies: the client still owes a body of known length, or one whose response is complete.
+   * Other bodies may stall indefinitely.
+   */
   #waitsForBody({ isOpen, reader, isBodyPaused }: Http1Exchange): boolean {
     if (!isOpen) return true;
     return this.#bodyBytes > 0 && this.#unread === null && reader !== null && !isBodyPaused;

@@ -1,4 +1,7 @@
-/** A request over HTTP/1.1 and its answer. connection.ts reads the request, and this class writes the answer into the outbox. */
+/**
+ * An HTTP/1.1 request and its response. connection.ts reads the request, and this class writes the response to the
+ * outbox.
+ */
 import type { Duplex } from "node:stream";
 import { assert } from "@quorate/platform";
 import {
@@ -14,30 +17,33 @@ import type { ServerPeer } from "../server/method.ts";
 import type { Http1Request } from "./request-head.ts";
 import type { ResponseHeadCache } from "./response-head.ts";
 
-/** What an exchange needs of its connection. */
+/** The connection as seen by an exchange. */
 export interface ExchangeCarrier extends ServerPeer {
   readonly outbox: Outbox;
   readonly answerHeads: ResponseHeadCache;
-  /** `send` returns false while so much is queued. */
+  /** `send` returns false while this many bytes are queued. */
   readonly highWaterBytes: number;
-  /** The lines Date and Connection of an answer that begins now. With `mustClose` the connection's end is the answer's end. */
+  /**
+   * Returns the Date and Connection header lines for a response. `mustClose` means that closing the connection delimits
+   * the body.
+   */
   connectionLines(mustClose: boolean): string;
-  /** Something was put into the outbox. */
+  /** Schedules a flush after a write to the outbox. */
   touched(): void;
-  /** The exchange wants the body, or wants it again. */
+  /** Starts or resumes delivery of the request body. */
   bodyWanted(): void;
-  /** The exchange has begun an answer of several pieces, which may take any time. */
+  /** Reports that a streamed response has begun, which may last indefinitely. */
   streams(): void;
   answered(): void;
-  /** Closes the connection so that the client notices that the answer is not whole. */
+  /** Closes the connection so that the client can detect that the response is truncated. */
   cutOff(): void;
-  /** Closes the connection soon, but not within this call, and then tells the exchange. */
+  /** Closes the connection asynchronously, and then cancels the exchange. */
   giveUp(): void;
-  /** Gives the socket away. */
+  /** Transfers ownership of the socket to the caller. */
   handOver(): Duplex;
 }
 
-/** How the client finds the end of an answer that was begun. */
+/** How the end of a streamed response is signaled to the client. */
 type Framing = "length" | "chunks" | "none";
 
 const OUT_OF_MEMORY_BODY = "too many responses are waiting to be read\n";
@@ -48,14 +54,14 @@ export class Http1Exchange implements HttpExchange {
   isOpen = true;
   owner: ExchangeOwner | null = null;
   commonHeaders: HeaderFields = NO_HEADERS;
-  /** Gets the body; null until somebody wants it. */
+  /** Receives the request body; null until `readBody` is called. */
   reader: BodyReader | null = null;
   isBodyPaused = false;
-  /** `send` has returned false, and the owner waits to be told. */
+  /** True if `send` returned false and the owner is waiting for `drained`. */
   isOwnerWaiting = false;
   #hasBegun = false;
   #framing: Framing = "none";
-  /** With a length: what has yet to be sent. */
+  /** The bytes still to be sent of a response with a content-length. */
   #leftBytes = 0;
 
   constructor(request: Http1Request, connection: ExchangeCarrier) {
@@ -90,7 +96,7 @@ export class Http1Exchange implements HttpExchange {
   respond(status: number, headers: HeaderFields, body: string | Uint8Array): void {
     if (!this.isOpen) return;
     if (this.#hasBegun) {
-      // The client has been told another status, and can only learn that the answer is not whole.
+      // A status has already been sent, so the only way to signal the error is to truncate the response.
       this.cutOff();
       return;
     }
@@ -185,19 +191,19 @@ export class Http1Exchange implements HttpExchange {
     return this.connection.handOver();
   }
 
-  /** The client has gone. */
+  /** Called when the client has disconnected. */
   gone(): void {
     if (!this.isOpen) return;
     this.isOpen = false;
     this.owner?.cancelled();
   }
 
-  /** The client has closed its side. */
+  /** Called when the client has half-closed. */
   sideClosed(): void {
     if (this.isOpen) this.owner?.sideClosed?.();
   }
 
-  /** Much of what was queued has left. */
+  /** Called when the send queue has drained below half the high-water mark. */
   drained(): void {
     this.isOwnerWaiting = false;
     if (this.isOpen) this.owner?.drained?.();
@@ -222,8 +228,9 @@ const NO_HEADERS: HeaderFields = {};
 const PLAIN_TEXT: HeaderFields = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
 
 /**
- * What an HTTP/1.1 connection has yet to write. Small pieces are put together in one slab, so that a turn's answers take one write.
- * What the socket cannot take waits in a queue, of which each flush writes a part: a large answer never holds the event loop.
+ * The write buffer of an HTTP/1.1 connection. Small pieces are coalesced in one slab, so the responses of an event-loop
+ * turn need one write. What the socket cannot accept is queued, and each flush writes a bounded part, so a large
+ * response never blocks the event loop.
  *
  *    queue: │ waiting for the client to read ─ ─ ─ ─│ ──turnBytes per flush──▶ output ──▶ socket
  */
@@ -235,10 +242,10 @@ export class Outbox {
   readonly #keepsNothing: boolean;
   readonly #turnBytes: number;
   readonly #share: BudgetShare;
-  /** Made when the socket is full for the first time. */
+  /** Created lazily, when output first has to be queued. */
   #queue: SendQueue | null = null;
 
-  /** `keepsNothing`: see `Output.flush`. `onEvicted` is called if others need the memory that is held here. */
+  /** For `keepsNothing`, see `Output.flush`. `onEvicted` is called if the memory budget evicts this connection. */
   constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, unsent: MemoryBudget, onEvicted: () => void) {
     this.#socket = socket;
     this.#keepsNothing = keepsNothing;
@@ -246,12 +253,12 @@ export class Outbox {
     this.#share = new BudgetShare(unsent, onEvicted);
   }
 
-  /** Bytes that have not left for the client. */
+  /** The number of bytes not yet sent to the client. */
   get bytes(): number {
     return (this.#queue?.bytes ?? 0) + this.#output.bytes + this.#socket.writableLength;
   }
 
-  /** Nothing is left to be given to the socket. */
+  /** True if everything has been handed to the socket. */
   get isEmpty(): boolean {
     return this.#output.bytes === 0 && (this.#queue === null || this.#queue.bytes === 0);
   }
@@ -271,7 +278,7 @@ export class Outbox {
     output.used += output.slab.write(text, output.used, "latin1");
   }
 
-  /** Appends text as UTF-8, which takes `bytes`. */
+  /** Appends text as UTF-8. `bytes` is its encoded length. */
   putText(text: string, bytes: number): void {
     if (bytes >= SHARED_PIECE_BYTES || this.#mustQueue()) {
       this.putShared(Buffer.from(text));
@@ -299,7 +306,7 @@ export class Outbox {
     else this.#queued().appendShared(shared);
   }
 
-  /** Writes as much as a turn may. False if there is more to write, and the socket can take it in the next turn. */
+  /** Writes up to `turnBytes`. Returns false if more remains that the socket can accept in the next event-loop turn. */
   flush(): boolean {
     const output = this.#output;
     const queue = this.#queue;
@@ -312,7 +319,7 @@ export class Outbox {
     return this.isBlocked || this.isEmpty;
   }
 
-  /** Tells the budget how much is held. */
+  /** Reports the buffered bytes to the memory budget. */
   countHeld(): void {
     const share = this.#share;
     const held = this.isBlocked || !this.isEmpty ? this.bytes : 0;
@@ -325,7 +332,7 @@ export class Outbox {
     this.#share.change(-this.#share.heldBytes);
   }
 
-  /** Whether what comes next must wait behind the queue, or for the socket. */
+  /** True if new data must be queued, because the socket is full or earlier data is pending. */
   #mustQueue(): boolean {
     return this.isBlocked || this.#output.bytes >= this.#turnBytes || (this.#queue !== null && this.#queue.bytes > 0);
   }

@@ -1,12 +1,12 @@
 /**
- * Reads the head of a request over HTTP/1.1 (RFC 9112), in one pass over its bytes.
+ * Parses the request line and headers of an HTTP/1.1 request (RFC 9112) in one pass.
  *
- * Whatever two programs could read differently is refused, since a proxy in front of this server might take a part of one request
- * for another request: several lengths, a length beside chunks, spaces before a colon, folded lines, and line ends other than CR LF.
+ * To prevent request smuggling through a proxy, anything ambiguous is rejected: several lengths, a length together with
+ * chunked encoding, spaces before a colon, folded lines, and line endings other than CR LF.
  */
 import type { HttpRequest } from "../http/exchange.ts";
 
-/** Why a request cannot be served: the answer's status, and a sentence for whoever sent it. */
+/** Why a request is rejected: the response status and an explanation for the client. */
 export interface Refusal {
   readonly status: number;
   readonly reason: string;
@@ -17,7 +17,7 @@ const refusal = (status: number, reason: string): Refusal => ({ status, reason }
 const BAD_LINE: Refusal = refusal(400, "the request line is not METHOD TARGET HTTP/1.1");
 const BAD_VERSION: Refusal = refusal(505, "only HTTP/1.0, HTTP/1.1 and HTTP/2 are spoken here");
 const BAD_FIELD: Refusal = refusal(400, "a header line is malformed");
-/** People cut a header's value out of an answer, and put it into their next request. */
+/** A common mistake when users copy a header value from a response into their next request. */
 const EXTRA_RETURN: Refusal = refusal(
   400,
   "a header's value ends with a carriage return, as lines of curl -I do; tr -d '\\r' removes it",
@@ -32,7 +32,7 @@ const BAD_EXPECTATION: Refusal = refusal(417, "the only expectation known here i
 
 const [TAB, LF, CR, SPACE, COLON, SLASH] = [9, 10, 13, 32, 58, 47] as const;
 
-/** Bytes that a method and a header's name consist of. */
+/** Lookup table of the bytes allowed in methods and header names. */
 const TOKEN: Uint8Array = table((byte) => /[!#$%&'*+\-.^_`|~0-9A-Za-z]/.test(String.fromCharCode(byte)));
 const TARGET: Uint8Array = table((byte) => byte > SPACE && byte !== 127);
 const VALUE: Uint8Array = table((byte) => (byte >= SPACE && byte !== 127) || byte === TAB);
@@ -43,19 +43,19 @@ function table(isIn: (byte: number) => boolean): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, byte) => (isIn(byte) ? 1 : 0));
 }
 
-/** A length or a missing one; `CHUNKED` if the body comes in chunks. */
+/** The value of `bodyBytes` for a body in chunked encoding. */
 export const CHUNKED = -1;
 
 export class HeadReader {
-  /** Set when `read` has returned null: the end of the head has not arrived if this is null as well. */
+  /** Why `read` returned null. Null if the headers are merely incomplete. */
   refusal: Refusal | null = null;
-  /** Where the head ends in the bytes that were read. */
+  /** The offset after the headers in the parsed buffer. */
   end = 0;
   /** The size of the request's body in bytes, or {@link CHUNKED}. */
   bodyBytes = 0;
-  /** The client wants to send further requests. */
+  /** True if the client wants to reuse the connection. */
   keepsAlive = true;
-  /** The client sends the body only after it was told to continue. */
+  /** True if the client waits for 100 Continue before sending the body. */
   expectsContinue = false;
   #hostStart = 0;
   #hostEnd = 0;
@@ -64,7 +64,7 @@ export class HeadReader {
   #isChunked = false;
   #mustClose = false;
 
-  /** Reads the head that begins at `start`. The request keeps `bytes`. */
+  /** Parses the request that begins at `start`. The returned request retains `bytes`. */
   read(bytes: Buffer, start: number, isTls: boolean): Http1Request | null {
     this.refusal = null;
     const end = bytes.length;
@@ -94,7 +94,7 @@ export class HeadReader {
     return this.#finish(bytes, method, targetStart, targetEnd, fieldsStart, isTls, minor === 1 ? "1.1" : "1.0");
   }
 
-  /** False if the fields have not all arrived, or are refused. */
+  /** Parses the header lines. Returns false if they are incomplete or rejected. */
   #readFields(bytes: Buffer, fieldsStart: number): boolean {
     this.bodyBytes = 0;
     this.expectsContinue = false;
@@ -136,7 +136,7 @@ export class HeadReader {
     }
   }
 
-  /** Takes note of a header that says how the request is to be read. */
+  /** Interprets a header that affects framing or connection handling. */
   #notice(bytes: Buffer, nameStart: number, nameEnd: number, valueStart: number, valueEnd: number): Refusal | null {
     switch (nameEnd - nameStart) {
       case 4:
@@ -177,7 +177,7 @@ export class HeadReader {
   }
 
   #noticeLength(value: string): Refusal | null {
-    // 15 digits are exact in a number.
+    // A JavaScript number represents 15 digits exactly.
     if (this.#hasLength || !/^\d{1,15}$/.test(value)) return BAD_LENGTH;
     this.#hasLength = true;
     this.bodyBytes = Number(value);
@@ -218,7 +218,7 @@ export class HeadReader {
   }
 }
 
-/** The common methods need no new string. */
+/** Returns the method, without allocating a string for GET and POST. */
 function methodOf(bytes: Buffer, start: number, end: number): string {
   if (end - start === 3 && bytes[start] === 71 && bytes[start + 1] === 69 && bytes[start + 2] === 84) return "GET";
   if (end - start === 4 && bytes[start] === 80 && bytes[start + 1] === 79 && bytes[start + 2] === 83) {
@@ -227,7 +227,7 @@ function methodOf(bytes: Buffer, start: number, end: number): string {
   return bytes.toString("latin1", start, end);
 }
 
-/** The head of a request over HTTP/1.1. Its bytes are kept, and a header is looked for in them when somebody asks for it. */
+/** The request line and headers of an HTTP/1.1 request. Retains the raw bytes and looks up headers on demand. */
 export class Http1Request implements HttpRequest {
   readonly method: string;
   readonly target: string;
@@ -237,7 +237,7 @@ export class Http1Request implements HttpRequest {
   readonly #bytes: Buffer;
   readonly #fieldsStart: number;
 
-  /** `bytes` must stay as they are. `fieldsStart`: where the header lines begin, which the reader has checked. */
+  /** `bytes` must not be mutated. `fieldsStart` is the offset of the header lines, which the parser has validated. */
   constructor(
     method: string,
     target: string,
@@ -282,7 +282,7 @@ export class Http1Request implements HttpRequest {
   }
 }
 
-/** Whether `bytes` have `name`, which is in lower case, at `start`, in upper or lower case. */
+/** True if `bytes` match the lower-case `name` at `start`, ignoring case. */
 export function isName(bytes: Buffer, start: number, name: string): boolean {
   for (let i = 0; i < name.length; i++) {
     const byte = bytes[start + i]!;

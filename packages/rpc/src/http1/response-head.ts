@@ -1,4 +1,7 @@
-/** The heads of answers that are not gRPC: the status line and the headers, whose values and date are the same over HTTP/2. */
+/**
+ * Formats the status line and headers of non-gRPC responses. HTTP/2 responses share the header value escaping and the
+ * date.
+ */
 
 import type { Clock } from "@quorate/platform";
 import type { HeaderFields } from "../http/exchange.ts";
@@ -51,21 +54,23 @@ export function statusLine(status: number): string {
   return `HTTP/1.1 ${status} ${REASONS[status] ?? "Unknown"}\r\n`;
 }
 
-/** The lines of `headers`. */
+/** Formats `headers` as HTTP/1.1 header lines. */
 export function fieldLines(headers: HeaderFields): string {
   let lines = "";
   for (const name in headers) lines += `${name}: ${fieldValue(headers[name]!)}\r\n`;
   return lines;
 }
 
-/** The first lines of answers: the status and the handler's headers. Most answers have the same ones, so the latest are kept. */
+/**
+ * Formats a response's status line and headers. Caches the last result, because most responses have the same headers.
+ */
 export class ResponseHeadCache {
   #status = 0;
   #common: HeaderFields | null = null;
   #headers: HeaderFields | null = null;
   #lines = "";
 
-  /** The objects must not change afterwards. */
+  /** Returns the status line and header lines. The header objects must not be mutated afterwards. */
   linesOf(status: number, common: HeaderFields, headers: HeaderFields): string {
     if (status !== this.#status || common !== this.#common || headers !== this.#headers) {
       this.#status = status;
@@ -77,7 +82,7 @@ export class ResponseHeadCache {
   }
 }
 
-/** The time for the header Date, formatted once a second. */
+/** The value of the Date header, formatted at most once per second. */
 export class HttpDate {
   readonly #clock: Pick<Clock, "wallMs">;
   #second: number = Number.NaN;
@@ -98,10 +103,10 @@ export class HttpDate {
   }
 }
 
-/** Anything that could end a header's line, or has no single byte. */
+/** Matches characters that could terminate a header line or do not fit in one byte. */
 const UNSAFE = /[^\t\x20-\x7e\x80-\xff]/g;
 
-/** `value` as a header can hold it: other characters become question marks, so that no text of a user's can add a line. */
+/** Replaces unsafe characters in a header value with question marks, to prevent header injection. */
 export function fieldValue(value: string): string {
   return value.replace(UNSAFE, "?");
 }

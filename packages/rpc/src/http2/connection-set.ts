@@ -1,32 +1,32 @@
-/** What the connections of one server or client share: their timers, the memory for what waits, and the time to read. */
+/** State shared by all connections of one server or client: timers, memory budgets and the time budget for reading. */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
 import { SlabPool } from "./output-buffer.ts";
 
-/** What the set needs from its connections. */
+/** The interface that a {@link ConnectionSet} requires of its connections. */
 export interface ManagedConnection {
   flush(): void;
   sweep(nowMs: number): void;
   readonly streamCount: number;
-  /** Ends up to `count` streams of a closed connection. */
+  /** Aborts up to `count` streams of a closed connection. */
   endStreams(count: number): void;
 }
 
 const SWEEP_INTERVAL_MS = 1000;
-/** A sweep that comes so late shows that this process has paused, so it closes no connection for being silent. */
+/** A sweep delayed this long means that the process was paused, so that sweep enforces no timeouts. */
 const LATEST_SWEEP_MS = 3 * SWEEP_INTERVAL_MS;
 /**
- * The most streams of closed connections that are ended in one turn. What each costs depends on its service, so the time is
- * limited as well, and checked after every {@link ABORTS_PER_CLOCK_CHECK}.
+ * The maximum number of streams of closed connections aborted per event-loop turn. The cost of each depends on its
+ * service, so the time is limited too, and checked every {@link ABORTS_PER_CLOCK_CHECK} streams.
  */
 const ABORTS_PER_TURN = 1000;
 const ABORTS_PER_CLOCK_CHECK = 50;
 const ABORT_MS_PER_TURN = 10;
 
 /**
- * The connections of one server or client, and the work that is done for all of them together: flushing their output once per
- * turn, checking their timeouts and pings once a second with a single timer, and ending the streams of closed connections. Only
- * so many streams are ended in a turn, because a client may have opened a million of them.
+ * The connections of one server or client, and the work batched across them: flushing output once per event-loop turn,
+ * checking timeouts and keepalives once per second with a single timer, and aborting the streams of closed connections.
+ * Aborts are limited per turn, because a client may have opened a million streams.
  *
  * The timer runs only while there is a connection.
  */
@@ -42,7 +42,7 @@ export class ConnectionSet<C extends ManagedConnection> {
   #isTurnScheduled = false;
   #sweepTimer: Timer | null = null;
   #sweptMs = 0;
-  /** Closed connections with streams that were not told yet. */
+  /** Closed connections that still have streams to abort. */
   readonly #ending: Set<ManagedConnection> = new Set();
   #endingsLeft: number = ABORTS_PER_TURN;
   #endingMsLeft: number = ABORT_MS_PER_TURN;
@@ -70,7 +70,7 @@ export class ConnectionSet<C extends ManagedConnection> {
     this.#sweepTimer = null;
   }
 
-  /** Makes the next `flush` write out what `connection` has, at the latest in the next turn. */
+  /** Includes `connection` in the next `flush`, which happens at the latest in the next event-loop turn. */
   scheduleFlush(connection: ManagedConnection): void {
     this.#toFlush.push(connection);
     if (this.#isTurnScheduled) return;
@@ -86,7 +86,7 @@ export class ConnectionSet<C extends ManagedConnection> {
     for (let i = 0; i < connections.length; i++) connections[i]!.flush();
   }
 
-  /** Ends the streams of a closed connection, now or, if there are too many for this turn, in the next ones. */
+  /** Aborts the streams of a closed connection, spread over several event-loop turns if there are many. */
   scheduleEnding(connection: ManagedConnection): void {
     this.#ending.add(connection);
     this.#scheduleEndMore();
@@ -98,7 +98,7 @@ export class ConnectionSet<C extends ManagedConnection> {
       while (connection.streamCount > 0) {
         if (this.#endingsLeft <= 0 || this.#endingMsLeft <= 0) return;
         const beganMs = this.#clock.monotonicMs();
-        // Counted before: streams that end may close other connections, whose streams count for the same turn.
+        // Decrement first: aborting streams may close other connections, whose streams count against the same turn.
         this.#endingsLeft -= ABORTS_PER_CLOCK_CHECK;
         connection.endStreams(ABORTS_PER_CLOCK_CHECK);
         this.#endingMsLeft -= this.#clock.monotonicMs() - beganMs;
@@ -133,7 +133,8 @@ export class ConnectionSet<C extends ManagedConnection> {
     const sinceMs = nowMs - this.#sweptMs;
     this.#sweptMs = nowMs;
     this.spares.sweep();
-    // After a pause timers run before sockets are read, so the peers' answers may be there without having been seen.
+    // After a process pause, timers run before sockets are read, so the peers' responses may have arrived but still be
+    // unread.
     if (sinceMs >= LATEST_SWEEP_MS) return;
     for (const connection of this.members) connection.sweep(nowMs);
     this.flush();
@@ -141,21 +142,21 @@ export class ConnectionSet<C extends ManagedConnection> {
 }
 
 /**
- * Bounds the memory that peers can make a server hold on all connections together, for answers that wait to be read or for
- * messages whose end has not arrived. A connection may hold as much as is still free, so the greediest gets at most half of the
- * whole, and two of them a third each.
+ * Limits the memory that peers can make a server hold across all connections, for unread responses or incomplete
+ * messages. A connection may hold as much as is still free, so the largest consumer gets at most half of the budget,
+ * and two get a third each.
  *
- *    │ greediest: half │ next: a quarter │ ... │ free │ ◀── if none is free, small ones get the greediest's
+ *    │ largest: half │ next: a quarter │ ... │ free │ ◀── if none is free, the largest is evicted
  *
- * Small pieces are held without asking, and a client may have any number of connections, so all of the budget can be used up.
- * Other clients shall not suffer from that: the connection that holds the most is closed to make room for them.
+ * Small allocations skip the check, and a client may open any number of connections, so the budget can be exhausted. To
+ * protect other clients, the connection that holds the most is then closed.
  */
 export class MemoryBudget {
-  /** A connection that holds no more than this gets room at the cost of greedier ones. */
+  /** A connection that holds at most this much may evict larger consumers. */
   readonly littleBytes: number;
   readonly #maxBytes: number;
   #heldBytes = 0;
-  /** The shares that hold anything. */
+  /** The shares that currently hold memory. */
   readonly #holders: Set<BudgetShare> = new Set();
 
   constructor(maxBytes: number) {
@@ -167,14 +168,14 @@ export class MemoryBudget {
     return this.#maxBytes - this.#heldBytes;
   }
 
-  /** `share` now holds `bytes` more, or fewer if negative. */
+  /** Records that `share` holds `bytes` more, or fewer if negative. */
   change(share: BudgetShare, bytes: number): void {
     this.#heldBytes += bytes;
     if (share.heldBytes === 0) this.#holders.delete(share);
     else if (share.heldBytes === bytes) this.#holders.add(share);
   }
 
-  /** Frees `bytes` by taking all from those shares that hold more than that, greediest first; false if that is not enough. */
+  /** Frees `bytes` by evicting shares that hold more than that, largest first. Returns false if that is not enough. */
   evictFor(bytes: number): boolean {
     while (this.freeBytes < bytes) {
       let largest: BudgetShare | null = null;
@@ -198,34 +199,34 @@ export class BudgetShare {
   #isEvicted = false;
 
   /**
-   * `onEvicted` is called once, if other connections need the memory of this share. It is not counted from then on and must be
-   * released soon, but not within the call, which another connection makes in the middle of its work.
+   * `onEvicted` is called once, if other connections need this share's memory. The memory is then no longer counted and
+   * must be released soon, but not synchronously, because another connection makes the call in the middle of its work.
    */
   constructor(budget: MemoryBudget, onEvicted: () => void) {
     this.#budget = budget;
     this.#onEvicted = onEvicted;
   }
 
-  /** Whether there is room for `bytes` more without taking it from others. */
+  /** True if `bytes` more fit without evicting other connections. */
   mayHold(bytes: number): boolean {
     return !this.#isEvicted && this.heldBytes + bytes <= this.#budget.freeBytes;
   }
 
-  /** Whether there is room for `bytes` more. A share that holds little gets it from greedier ones, if necessary. */
+  /** Returns true if `bytes` more fit. A share that holds little evicts larger consumers if necessary. */
   ensureCapacity(bytes: number): boolean {
     if (this.mayHold(bytes)) return true;
     if (this.#isEvicted || this.heldBytes > this.#budget.littleBytes) return false;
     return this.#budget.evictFor(this.heldBytes + bytes);
   }
 
-  /** This share now holds `bytes` more, or fewer if negative, whether there is room or not. */
+  /** Records that this share holds `bytes` more, or fewer if negative, even if that exceeds the budget. */
   change(bytes: number): void {
     if (bytes === 0) return;
     this.heldBytes += bytes;
     if (!this.#isEvicted) this.#budget.change(this, bytes);
   }
 
-  /** Called by the budget, which does not count this share any more. */
+  /** Called when the budget evicts this share and stops counting it. */
   giveUp(): void {
     this.#isEvicted = true;
     this.#onEvicted();
@@ -233,20 +234,20 @@ export class BudgetShare {
 }
 
 export interface Reader {
-  /** There is time to read now. */
+  /** Called when the time budget allows reading to continue. */
   readOn(): void;
 }
 
-/** Chunks of at least this size are long. */
+/** Chunks of at least this size are read with low priority. */
 export const LONG_CHUNK_BYTES = 4096;
 
 const LONG_MS_PER_TURN = 10;
-/** A short chunk that comes this soon after the measured time began needs no new measurement, which would take a timer. */
+/** A short chunk that arrives within this time of the start of a time slice needs no new slice, which saves a timer. */
 const LITTLE_MS = 1;
 
 /**
- * Bounds the time that all connections of a server or client together are read from in one turn of the event loop. Node reads a
- * chunk from every ready socket in the same turn, and a chunk of 64 KiB can hold a thousand requests: many such chunks would
+ * Limits the time spent reading from all connections of a server or client in one event-loop turn. Node reads a chunk
+ * from every ready socket in the same turn, and a 64 KiB chunk can hold a thousand requests. Many such chunks would
  * delay heartbeats and all other clients, and so would thousands of chunks with a hundred requests each.
  *
  *     turn   waiting, short │ waiting, long │ sockets: short chunks … long ones … │ the rest waits
@@ -263,10 +264,10 @@ export class ReadScheduler {
   #long: Reader[] = [];
   /** Whether `#next` will be called in the next turn. */
   #isScheduled = false;
-  /** When the time that is being measured began: in this turn, or just before it. */
+  /** When the current time slice began: in this event-loop turn, or just before it. */
   #beganMs = Number.NEGATIVE_INFINITY;
 
-  /** `longMs`: the time in a turn for long chunks, of which short ones get twice as much. */
+  /** `longMs` is the time budget per event-loop turn for long chunks. Short chunks get twice as much. */
   constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN) {
     this.#clock = clock;
     this.#timers = timers;
@@ -280,7 +281,7 @@ export class ReadScheduler {
     return true;
   }
 
-  /** Calls `readOn` in a later turn, when there is time. */
+  /** Queues `reader`, whose `readOn` is called in a later event-loop turn. */
   wait(reader: Reader, isShort = false): void {
     (isShort ? this.#short : this.#long).push(reader);
     this.#schedule();
@@ -307,12 +308,12 @@ export class ReadScheduler {
     this.#begin(this.#clock.monotonicMs());
     const shortRead = this.#readSome(short);
     const longRead = this.#readSome(long);
-    // Readers that came again meanwhile wait behind those that have not had their turn.
+    // Readers that were requeued meanwhile go behind those that have not run yet.
     if (shortRead < short.length) this.#short = [...short.slice(shortRead), ...this.#short];
     if (longRead < long.length) this.#long = [...long.slice(longRead), ...this.#long];
   };
 
-  /** Lets at least one of `waiting` read, and more while there is time. Returns how many. */
+  /** Runs at least one waiting reader, and more while time remains. Returns how many ran. */
   #readSome(waiting: readonly Reader[]): number {
     let read = 0;
     while (read < waiting.length && (read === 0 || this.hasTime())) waiting[read++]!.readOn();
