@@ -1,7 +1,4 @@
-/**
- * Compare and swap, again and again until nobody else was faster. Each who changes the key writes only over what it has read, and one
- * of them succeeds.
- */
+/** Read-modify-write of one key with optimistic concurrency: compare-and-swap, retried after each conflict. */
 
 import { Backoff, type Random } from "@quorate/platform";
 import type { ClientCore } from "./core.ts";
@@ -14,7 +11,7 @@ import { get, type PutOptions, put, type TypedKey, type Written } from "./txn/op
 import { Txn } from "./txn/txn.ts";
 
 export interface UpdateOptions<Value = string> extends CallOptions, PutOptions {
-  /** What `change` gets if there is no such key. Default: the call rejects with NotFoundError. */
+  /** The value passed to `change` if the key does not exist. Default: the call rejects with NotFoundError. */
   readonly initial?: Value | undefined;
 }
 
@@ -23,8 +20,8 @@ interface ReadableKey<Value> extends TypedKey<Value> {
 }
 
 /**
- * A write whose outcome is unknown ends the update with UnknownOutcomeError: the key's value cannot tell whose it is, and changing
- * it again might be the second time.
+ * Implements `key.update`. A write with an unknown outcome is not retried and throws UnknownOutcomeError: the value
+ * does not show who wrote it, so a retry might apply `change` twice.
  */
 export async function updateKey<Value>(
   core: ClientCore,
@@ -35,7 +32,7 @@ export async function updateKey<Value>(
   const { initial, previous } = options;
   const deadline = new Deadline(core.cluster, options);
   const begin = new Txn(core.cluster, key.space);
-  // Only a timeout that the caller has given: a call without one gives up soon where no member was ever reached.
+  // Pass a timeout only if the caller set one, so that the call fails fast if no member was ever reached.
   let current = await key.get({ signal: options.signal, timeout: options.timeout, serializable: false });
   for (let losses = 1; ; losses++) {
     const isNew = current.revision === 0;
@@ -61,13 +58,13 @@ export async function updateKey<Value>(
   }
 }
 
-/** Attempts in a row without a pause. With fewer, those who have paused lose to those who have not. */
+/** The number of attempts between backoffs. With fewer, clients that back off are starved by those that do not. */
 const ATTEMPTS = 4;
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 100 });
 
 /**
- * Milliseconds until the next attempt, when others were faster `losses` times in a row. 0: write over what the lost attempt has found.
- * After a pause that has aged and would lose again, so the key has to be read anew.
+ * Returns the backoff in milliseconds after `losses` consecutive conflicts. With 0, retry with the value that the
+ * failed attempt returned. After a backoff that value is stale, so the key must be read again.
  */
 export function pauseAfter(losses: number, random: Random): number {
   return losses % ATTEMPTS === 0 ? random.below(BACKOFF.delayMs(losses) + 1) : 0;

@@ -1,4 +1,4 @@
-/** Joins the rooms of this package for a program. */
+/** The entry point: `connect` builds a client from its options. */
 import { Cluster } from "./cluster/cluster.ts";
 import { readEndpoints } from "./cluster/endpoints.ts";
 import { boundOf, type Duration, durationMs } from "./keys/options.ts";
@@ -8,34 +8,37 @@ import { type Store, storeOn } from "./store.ts";
 
 export interface ConnectOptions {
   /**
-   * What `quorate cluster client` has written, by its path or as its contents: the members' addresses, their authority, and this
-   * program's certificate. Addresses and `tls` that are given beside it come first. The certificate is read again for each connection,
-   * so it can be renewed while the program runs.
+   * A client file (credentials bundle) from `quorate cluster client`, as a path or as its contents. It holds the
+   * endpoints, the CA certificate and this program's certificate. Explicit endpoints and `tls` take precedence. The
+   * file is reread for each connection, so the certificate can be renewed while the program runs.
    */
   readonly file?: string | Uint8Array | undefined;
-  /** A prefix that all keys of this program have, and that it never sees, such as "app/". */
+  /** A prefix, such as "app/", that is added to every key and removed from every result. */
   readonly namespace?: string | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** For https:// endpoints, and those without http:// or https://. */
+  /** TLS options for https:// endpoints and for endpoints without a scheme. */
   readonly tls?: TlsOptions | undefined;
   /**
-   * How long a call may take that does not say. Default: "10s", and two to three seconds as long as no member was ever reached and every
-   * address refuses the connection.
+   * The default timeout of a call. Default: "10s"; but calls fail after two to three seconds if no member was ever
+   * reached and every endpoint refuses the connection.
    */
   readonly timeout?: Duration | undefined;
-  /** Learn from the cluster which members it has, beside those given. Default: true. */
+  /** Discover further endpoints from the cluster's member list. Default: true. */
   readonly discover?: boolean | undefined;
   /**
-   * Use the member or observer with the shortest round trip that can serve, and look again now and then. Reads then never go back
-   * behind a revision that this client has read or written. Default: false, and any member is used for as long as it serves.
+   * Use the available member or observer with the lowest latency, and measure again periodically. Reads then never see
+   * a revision older than one this client has read or written. Default: false, which uses any member until it fails.
    */
   readonly near?: boolean | undefined;
-  /** For reads, watches and replicas that have none. Transactions, `update` and the reads of recipes stay current. Default: none. */
+  /**
+   * The default staleness bound of reads, watches and replicas. Transactions, `update` and the reads of recipes ignore
+   * it. Default: none.
+   */
   readonly maxAge?: Duration | undefined;
-  /** As `maxAge`: the least revision of the store that they see. Default: none. */
+  /** The default minimum store revision, for the same calls as `maxAge`. Default: none. */
   readonly minReadRevision?: number | undefined;
-  /** The name under which `quorate top` shows this program. Default: that of its script. */
+  /** The name under which `quorate top` shows this program. Default: the name of its script. */
   readonly program?: string | undefined;
 }
 
@@ -54,20 +57,22 @@ const OPTIONS: Readonly<Record<keyof ConnectOptions, true>> = {
 };
 
 const TIMEOUT = "10s";
-/** A member that is just being restarted listens again sooner. */
+/**
+ * How long to retry refused connections before the first contact. A restarting member listens again within this time.
+ */
 const REFUSED_MS = 2_000;
 
 /**
- * A client of the cluster of a client file: `file`, or else the one that the variable QUORATE_CLIENT_FILE names. It connects with the
- * first call. Throws TypeError if the file cannot be used, or its certificate has ended.
+ * Creates a client from a client file: `file`, or else the file in the environment variable QUORATE_CLIENT_FILE. The
+ * first call opens the connection. Throws TypeError if the file is unusable or its certificate has expired.
  *
  * @example
  * const store = connect({ file: "app.pem" });
  */
 export function connect(options?: ConnectOptions): Store;
 /**
- * A client of a cluster, by the addresses of one or several members: "http://localhost:2379", or "https://a,b,c:2379". It connects
- * with the first call.
+ * Creates a client from the endpoints of one or more members: "http://localhost:2379", or "https://a,b,c:2379". The
+ * first call opens the connection.
  *
  * @example
  * const store = connect("http://localhost:2379", { namespace: "app/" });
@@ -76,7 +81,8 @@ export function connect(options?: ConnectOptions): Store;
 export function connect(endpoints: string | readonly string[], options?: ConnectOptions): Store;
 export function connect(...given: readonly unknown[]): Store {
   const [first, second = {}] = given;
-  // Addresses from a variable that is not set are a mistake, and must not lead to the cluster of another variable.
+  // An endpoints argument that is undefined (an unset environment variable) is an error, and must not fall back to
+  // QUORATE_CLIENT_FILE.
   if (given.length === 0 || isOptions(first)) {
     const options = (first ?? {}) as ConnectOptions;
     const file = options.file ?? clientFileIn();
@@ -95,7 +101,10 @@ export function connect(...given: readonly unknown[]): Store {
   return storeAt(first as string, options.file === undefined ? null : new ClientFileSource(options.file), options);
 }
 
-/** Other clients take addresses among their options, under names of their own, which must not be overlooked. */
+/**
+ * True for an object with known options only. Other clients accept endpoints as an option, which must not be silently
+ * ignored here.
+ */
 function isOptions(given: unknown): boolean {
   const isRecord = Object.prototype.toString.call(given) === "[object Object]";
   return isRecord && Object.keys(given as object).every((name) => Object.hasOwn(OPTIONS, name));
@@ -109,7 +118,7 @@ function storeAt(
   const { namespace = "", user, password = "", timeout = TIMEOUT, discover = true } = options;
   const tls = source === null ? options.tls : (): TlsOptions => source.tls(options.tls);
   const cluster = new Cluster(nodePlatform(tls, options.program), {
-    // As etcdctl does: who says whom to trust means TLS.
+    // As in etcdctl, TLS options imply https.
     endpoints: readEndpoints(endpoints, tls === undefined ? "http" : "https"),
     user: user === undefined ? null : { name: user, password },
     discovers: discover,

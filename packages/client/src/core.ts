@@ -1,4 +1,4 @@
-/** What all views of one client share: its calls, its leases and its watches. */
+/** The state that all namespaces of one client share: the cluster connection, lease keepalives and watch streams. */
 import type { Bound } from "@quorate/api";
 import type { Cluster } from "./cluster/cluster.ts";
 import { LeaseKeepAlive } from "./lease/lease-keepalive.ts";
@@ -8,7 +8,7 @@ export interface ClientCore {
   readonly cluster: Cluster;
   readonly leases: LeaseKeepAlive;
   readonly watches: WatchStreams;
-  /** For reads and watches that have no bound of their own. */
+  /** The default staleness bound of reads and watches. */
   readonly bound?: Bound | undefined;
 }
 

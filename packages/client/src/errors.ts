@@ -1,16 +1,15 @@
 /**
- * Every error that a call to the store can end with. All are {@link StoreError}, so one `catch` suffices for who does not care;
- * its subclasses are what programs decide by.
+ * The errors of calls to the store. All extend {@link StoreError}; programs branch on the subclass.
  *
  *     StoreError
- *     ├─ UnavailableError       no member could be asked; nothing was changed
- *     ├─ TimeoutError           no answer in time; nothing was changed
- *     ├─ UnknownOutcomeError    a write was sent and its answer was lost: it may be in the store, or not
- *     ├─ CompactedError         the history that was asked for is gone
- *     ├─ ConflictError          somebody else has changed the key
+ *     ├─ UnavailableError       no member was available; nothing was changed
+ *     ├─ TimeoutError           no response in time; nothing was changed
+ *     ├─ UnknownOutcomeError    the response to a write was lost: it may or may not be applied
+ *     ├─ CompactedError         the requested revision was compacted
+ *     ├─ ConflictError          another client changed the key
  *     ├─ NotFoundError          there is no such key, lease, user or member
  *     ├─ LeaseLostError         the lease has expired or was revoked
- *     ├─ AccessError            who asks is unknown, or may not do this
+ *     ├─ AccessError            authentication failed, or permission was denied
  *     ├─ NoSpaceError           the database is full: only reads and deletes are accepted
  *     ├─ CodecError             a value is not what the key's codec expects
  *     └─ ClosedError            the client was closed
@@ -18,7 +17,7 @@
  * A call whose `signal` is aborted rejects with the signal's reason, as `fetch` does.
  */
 
-/** gRPC's names of its status codes. */
+/** The names of gRPC's status codes. */
 export type StatusName =
   | "CANCELLED"
   | "UNKNOWN"
@@ -39,21 +38,18 @@ export type StatusName =
 
 export interface StoreErrorDetails {
   readonly code: StatusName;
-  /** The member that answered, such as "https://a:2379"; "" if none did. */
+  /** The member that responded, such as "https://a:2379"; "" if none did. */
   readonly endpoint?: string | undefined;
-  /** Whether the same call may succeed later, and does no harm if it is made again. */
+  /** True if the call is safe to retry and may then succeed. */
   readonly retryable?: boolean | undefined;
   readonly cause?: unknown;
 }
 
 export class StoreError extends Error {
   readonly code: StatusName;
-  /** The member that answered, such as "https://a:2379"; "" if none did. */
+  /** The member that responded, such as "https://a:2379"; "" if none did. */
   readonly endpoint: string;
-  /**
-   * Whether the same call may succeed later, and does no harm if it is made again. The client has already repeated it for as long as
-   * the call was given.
-   */
+  /** True if the call is safe to retry and may then succeed. The client has already retried it until its timeout. */
   readonly retryable: boolean;
 
   constructor(message: string, { code, endpoint = "", retryable = false, cause }: StoreErrorDetails) {
@@ -66,23 +62,26 @@ export class StoreError extends Error {
 }
 
 /**
- * No member could be asked, or none has a leader. Nothing was changed. The message says of each address what is wrong with it.
- * `retryable` is false if that will not pass by itself, as with a certificate that is not trusted.
+ * No member was reachable, or none has a leader. Nothing was changed. The message gives the reason for each endpoint.
+ * `retryable` is false for a permanent problem, such as an untrusted certificate.
  */
 export class UnavailableError extends StoreError {}
 
-/** No answer came in time. Nothing was changed: a write that may have been carried out ends with {@link UnknownOutcomeError}. */
+/**
+ * The call timed out, and nothing was changed. A write that may have been applied fails with
+ * {@link UnknownOutcomeError} instead.
+ */
 export class TimeoutError extends StoreError {}
 
 /**
- * A write was sent, and the connection was lost or the time was up before its answer came. It may be in the store, or get there
- * later, or never. Read before you write again, or write such that twice does no harm.
+ * A write was sent, but the connection was lost or the call timed out before the response arrived. The write may have
+ * been applied, may be applied later, or may never be. Read before you retry, or make the write idempotent.
  */
 export class UnknownOutcomeError extends StoreError {}
 
-/** The revision that was asked for is older than the history that the store keeps. */
+/** The requested revision has been compacted. */
 export class CompactedError extends StoreError {
-  /** The oldest revision that can still be read; 0 if the member has not told it. */
+  /** The oldest revision that can still be read; 0 if the member did not report it. */
   readonly compactRevision: number;
 
   constructor(message: string, details: StoreErrorDetails, compactRevision = 0) {
@@ -91,7 +90,7 @@ export class CompactedError extends StoreError {
   }
 }
 
-/** The key is not as the write expected it: it exists already, or somebody else has changed it. */
+/** A conditional write failed: the key already exists, or another client changed it. */
 export class ConflictError extends StoreError {}
 
 /** There is no such key, lease, user, role or member. */
@@ -100,19 +99,19 @@ export class NotFoundError extends StoreError {}
 /** The lease has expired or was revoked, and its keys are gone. */
 export class LeaseLostError extends StoreError {}
 
-/** The user or password is wrong, or the user may not do this. */
+/** The user name or password is wrong, or the user lacks permission. */
 export class AccessError extends StoreError {}
 
 /**
- * The database has reached its quota. Only reads and deletes are accepted. The write was not carried out, unless it was the one that
- * filled the database of an etcd: etcd carries that one out and answers so.
+ * The database has reached its quota, and accepts only reads and deletes. The write was not applied, with one
+ * exception: etcd applies the write that fills its database and still returns this error.
  */
 export class NoSpaceError extends StoreError {}
 
 /** A value cannot be encoded, or stored bytes are not what the key's codec expects. */
 export class CodecError extends StoreError {}
 
-/** The client was closed. A write that was under way may have been carried out; the message says if there was one. */
+/** The client was closed. An in-flight write may have been applied; the message mentions it if there was one. */
 export class ClosedError extends StoreError {
   constructor(message = "the client was closed") {
     super(message, { code: "CANCELLED" });

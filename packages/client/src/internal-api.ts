@@ -1,4 +1,7 @@
-/** What other APIs for programs stand on, such as that of npm's etcd3. Calls and streams are in `cluster`. */
+/**
+ * The client's internals on which other APIs are built, such as the etcd3-compatible one. Calls and streams are in
+ * `cluster`.
+ */
 export { type ClientCore, coreOn } from "./core.ts";
 export * from "./errors.ts";
 export { type KeyRange, KeySpace, prefixRange } from "./keys/key-space.ts";

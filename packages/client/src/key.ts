@@ -1,4 +1,4 @@
-/** A key with the type of its value, made by `store.key`. */
+/** A typed handle for one key, created by `store.key`. */
 import { deleteRange, put as putMethod, range } from "./cluster/rpc-methods.ts";
 import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
@@ -26,20 +26,20 @@ import { Watch, type WatchOptions } from "./watch/watch.ts";
 
 export interface WriteOptions extends CallOptions, PutOptions {
   /**
-   * Write only if the key was not changed after this revision, that of its last change; 0: only if there is no such key.
-   * Otherwise the call rejects with ConflictError. Default: write in any case.
+   * Write only if this is the key's modification revision; 0: only if the key does not exist. Otherwise the call
+   * rejects with ConflictError. Default: write unconditionally.
    */
   readonly ifRevision?: number | undefined;
 }
 
 export interface DeleteOptions extends CallOptions {
-  /** Delete only if the key was not changed after this revision. Otherwise the call rejects with ConflictError. */
+  /** Delete only if this is the key's modification revision. Otherwise the call rejects with ConflictError. */
   readonly ifRevision?: number | undefined;
 }
 
-/** One key of the store, whose values have a type. Made by `store.key`. */
+/** A typed handle for one key. Created by `store.key`. */
 export class Key<Value = string> implements TypedKey<Value> {
-  /** Without the client's namespace. */
+  /** The key, without the client's namespace. */
   readonly name: string;
   readonly codec: Codec<Value>;
   /** @internal */
@@ -57,7 +57,7 @@ export class Key<Value = string> implements TypedKey<Value> {
     this.codec = codec;
   }
 
-  /** The key and its value; `value` is undefined and `revision` 0 if there is no such key. */
+  /** Reads the key. If it does not exist, `value` is undefined and `revision` is 0. */
   async get(options: ReadOptions & GetOptions = {}): Promise<Entry<Value | undefined>> {
     const { revision } = options;
     const limits = readLimitsOf(options, this.#core.bound);
@@ -74,7 +74,7 @@ export class Key<Value = string> implements TypedKey<Value> {
     }
   }
 
-  /** Writes the key, whatever it was before. */
+  /** Writes the key, replacing any previous value. */
   async put(value: Value, options: WriteOptions = {}): Promise<Written<Value>> {
     const { ifRevision } = options;
     if (ifRevision !== undefined) return this.#putIf(value, ifRevision, options);
@@ -87,15 +87,15 @@ export class Key<Value = string> implements TypedKey<Value> {
     }
   }
 
-  /** Writes the key if there is none yet. Otherwise rejects with ConflictError. */
+  /** Writes the key if it does not exist. Otherwise rejects with ConflictError. */
   create(value: Value, options: CallOptions & PutOptions = {}): Promise<Written<Value>> {
     return this.#putIf(value, 0, options);
   }
 
   /**
-   * Replaces the value by what `change` makes of it. If somebody else writes the key meanwhile, `change` is called again with the
-   * new value, so it should do nothing else. If it throws, nothing is written, and the call rejects with what it threw. The key
-   * keeps its lease unless another is given.
+   * Replaces the value with the result of `change`, by compare-and-swap. After a concurrent write, `change` is called
+   * again with the new value, so it should have no side effects. If it throws, nothing is written and the call rejects
+   * with that error. The key keeps its lease unless another is given.
    *
    * @example
    * await config.update((c) => ({ ...c, replicas: c.replicas + 1 }));
@@ -107,7 +107,7 @@ export class Key<Value = string> implements TypedKey<Value> {
     return updateKey(this.#core, this, change, options);
   }
 
-  /** Whether there was such a key. */
+  /** Deletes the key. Resolves with true if it existed. */
   async delete(options: DeleteOptions = {}): Promise<boolean> {
     const { ifRevision } = options;
     if (ifRevision === undefined) {
@@ -127,22 +127,22 @@ export class Key<Value = string> implements TypedKey<Value> {
     return result.results[0].deleted > 0;
   }
 
-  /** The key's changes, from now on or from a revision of the past. */
+  /** Watches the key, from now on or from a past revision. */
   watch(options: WatchOptions = {}): Watch<Value> {
     return new Watch(this.#core, this.space, { key: this.space.nameBytes(this.stored) }, this.codec, options);
   }
 
-  /** The key was not changed after `revision`, that of its last change; 0: there is no such key. */
+  /** A condition that holds if `revision` is the key's modification revision; 0: if the key does not exist. */
   unchangedSince(revision: number): Condition {
     return unchangedSince(this, revision);
   }
 
-  /** There is such a key. */
+  /** A condition that holds if the key exists. */
   exists(): Condition {
     return exists(this);
   }
 
-  /** There is no such key. */
+  /** A condition that holds if the key does not exist. */
   absent(): Condition {
     return absent(this);
   }

@@ -1,4 +1,4 @@
-/** The store as programs see it: keys and values, or a namespace of them. */
+/** The client's main API: the key-value store, or a namespace of it. */
 
 import type { Bound } from "@quorate/api";
 import type { Cluster } from "./cluster/cluster.ts";
@@ -33,7 +33,7 @@ import { type AllWritten, type NamedValues, type PutAllOptions, putAll } from ".
 import { Txn } from "./txn/txn.ts";
 import { Watch, type WatchOptions } from "./watch/watch.ts";
 
-/** Made by `connect`. Values are text, unless a call is given a codec; {@link key} gives one to all calls for a key. */
+/** Created by `connect`. Values are strings unless a call is given a codec; {@link key} binds a codec to a key. */
 export class Store {
   readonly #core: ClientCore;
   readonly #space: KeySpace;
@@ -54,9 +54,10 @@ export class Store {
     return this.#space;
   }
 
-  // A name that is no key rejects the call, like every other error. `async` would do that too, and cost each call a promise.
+  // These methods reject on an invalid key, as on any other error. `async` would do the same, but cost an extra promise
+  // per call.
 
-  /** Stores a text, or what the codec makes of a value. */
+  /** Writes a string, or a value encoded with `codec`. */
   put<Value>(
     key: KeyName,
     value: Value,
@@ -75,7 +76,7 @@ export class Store {
     }
   }
 
-  /** The key and its text, or what the codec makes of that; `value` is undefined if there is no such key. */
+  /** Reads a key, as a string or decoded with `codec`. `value` is undefined if the key does not exist. */
   get<Value>(
     key: KeyName,
     options: ReadOptions & GetOptions & { readonly codec: Codec<Value> },
@@ -89,7 +90,7 @@ export class Store {
     }
   }
 
-  /** Deletes one key. Whether there was such a key. */
+  /** Deletes one key. Resolves with true if it existed. */
   delete(key: KeyName, options?: DeleteOptions): Promise<boolean> {
     try {
       return this.key(key).delete(options);
@@ -99,7 +100,7 @@ export class Store {
   }
 
   /**
-   * A key with the type of its value: text, unless a codec says otherwise.
+   * Returns a typed handle for a key. Values are strings unless a codec is given.
    *
    * @example
    * const config = store.key("config", json<Config>());
@@ -111,8 +112,8 @@ export class Store {
   }
 
   /**
-   * All keys that begin with a text, or of another selection, as they are at one revision, in one array. For more than fit into
-   * memory, see {@link list}.
+   * Reads all keys with a prefix, or in a range, at one revision. For ranges that do not fit in memory, use
+   * {@link list}.
    *
    * @example
    * for (const { key, value } of await store.getAll("services/")) …
@@ -131,14 +132,13 @@ export class Store {
     return readAll(this.#core, this.#space, keys, listCodec(options), options);
   }
 
-  /** How many keys begin with a text, or are in another selection. */
+  /** Counts the keys with a prefix, or in a range. */
   count(keys: KeySelection, options?: ReadOptions & GetOptions): Promise<number> {
     return readCount(this.#core, this.#space, keys, options);
   }
 
   /**
-   * All keys that begin with a text, or of another selection, page by page, as they are at one revision. It reads on while a page is
-   * being worked on, but not far.
+   * Yields all keys with a prefix, or in a range, page by page at one revision. It reads ahead by a bounded amount.
    *
    * @example
    * for await (const page of store.list("big/")) for (const { key, value } of page) …
@@ -159,7 +159,7 @@ export class Store {
     return listPages(this.#core, this.#space, keys, listCodec(options), options);
   }
 
-  /** All keys as {@link list} gives them, without pages: one entry after the other. */
+  /** Like {@link list}, but yields single entries instead of pages. */
   entries(
     keys: KeySelection,
     options: ListOptions & { readonly keysOnly: true },
@@ -177,8 +177,8 @@ export class Store {
   }
 
   /**
-   * Writes any number of keys, a hundred or so at a time. If it fails, some are written and some are not: only a transaction writes
-   * all or none.
+   * Writes any number of keys, in batches of up to 128. It is not atomic: after a failure, some keys may have been
+   * written.
    *
    * @example
    * await store.putAll({ "limits/users": "100", "limits/jobs": "7" });
@@ -195,7 +195,7 @@ export class Store {
     return putAll(this.#core, this.#space, values, options);
   }
 
-  /** Deletes all keys of a selection: all that begin with a text, or a range. */
+  /** Deletes all keys with a prefix, or in a range. */
   deleteAll<Value>(
     keys: KeySelection,
     options: CallOptions & RemoveOptions & { readonly codec: Codec<Value> },
@@ -212,7 +212,7 @@ export class Store {
     return results[0];
   }
 
-  /** The changes of all keys that begin with a text, or of another selection, from now on or from a revision of the past. */
+  /** Watches all keys with a prefix, or in a range, from now on or from a past revision. */
   watch(keys: KeySelection, options?: WatchOptions): Watch<string>;
   watch<Value>(keys: KeySelection, options: WatchOptions & { readonly codec: Codec<Value> }): Watch<Value>;
   watch(keys: KeySelection, options: WatchOptions & { readonly codec?: Codec<unknown> } = {}): Watch<unknown> {
@@ -220,7 +220,8 @@ export class Store {
   }
 
   /**
-   * A copy of the keys in memory, which follows the store: a Map that always shows one revision, and says how old it is at most.
+   * Opens an in-memory replica of the keys: a Map that follows the store, is consistent at one revision, and reports
+   * its staleness.
    *
    * @example
    * await using flags = await store.replica("flags/");
@@ -238,24 +239,24 @@ export class Store {
     return openReplica(this.#core, this.#space, keys, options.codec ?? text, options);
   }
 
-  /** A lease that is renewed until it is closed. */
+  /** Grants a lease, which is renewed until it is closed. */
   lease(options: LeaseOptions): Promise<Lease> {
     return grantLease(this.#core, options);
   }
 
-  /** Begins a transaction. Nothing happens before its `commit()`. */
+  /** Starts building a transaction. Nothing is sent before `commit()`. */
   txn(): Txn {
     return new Txn(this.#core.cluster, this.#space);
   }
 
-  /** The part of the store whose keys begin with `prefix`, on the same connection. Its keys are named without the prefix. */
+  /** Returns a view of the keys under `prefix`, on the same connection. Its keys exclude the prefix. */
   namespace(prefix: KeyName): Store {
     return new Store(this.#core, this.#space.inner(prefix));
   }
 
   /**
-   * Drops the history before `revision`, of all keys and not only of this namespace: older revisions cannot be read or watched any
-   * more. Members do so by themselves if they are told to (--auto-compaction-retention).
+   * Compacts the history before `revision`, for the whole store and not only this namespace. Older revisions can then
+   * be neither read nor watched. Members compact automatically with --auto-compaction-retention.
    */
   async compact(revision: number, options: CallOptions = {}): Promise<void> {
     try {
@@ -265,7 +266,10 @@ export class Store {
     }
   }
 
-  /** Ends all calls, watches and leases of this client, its namespaces included. Leases are not revoked: they run out. */
+  /**
+   * Cancels all calls, watches and lease renewals of this client and its namespaces. Leases are not revoked; they
+   * expire.
+   */
   async close(): Promise<void> {
     this.#core.leases.close();
     this.#core.cluster.close();
@@ -276,7 +280,10 @@ export class Store {
   }
 }
 
-/** The store on a connection that there is already, as `quorate ctl` has one. Whoever has made the cluster closes it. */
+/**
+ * Returns a store on an existing connection, such as that of `quorate ctl`. The caller still owns `cluster` and closes
+ * it.
+ */
 export function storeOn(cluster: Cluster, namespace = "", bound?: Bound): Store {
   return new Store(coreOn(cluster, bound), new KeySpace(namespace));
 }

@@ -1,10 +1,10 @@
-/** How values become bytes and back. A key's codec gives its value a type; programs may bring their own. */
+/** Codecs convert values to and from bytes. A key's codec determines the type of its value. */
 import { CodecError } from "../errors.ts";
 
-/** Turns values into bytes and back. A program may bring its own. */
+/** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
   encode(value: Value): Uint8Array;
-  /** May throw: whoever looks at the value gets a CodecError with the cause. `bytes` may be kept. */
+  /** May throw: code that reads the value then gets a CodecError with that cause. The codec may retain `bytes`. */
   decode(bytes: Uint8Array): Value;
 }
 
@@ -19,7 +19,7 @@ export const text: Codec<string> = {
   decode: (stored) => decodeText(exactUtf8, stored),
 };
 
-/** Bytes as they are. */
+/** Raw bytes. */
 export const bytes: Codec<Uint8Array> = {
   encode(value) {
     if (!(value instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, not ${typeOf(value)}`);
@@ -29,8 +29,9 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON, as JSON.stringify writes it: a Date comes back as a text, a field that is undefined not at all. `check` gets what was stored
- * and returns it with its type, or throws: the `parse` of a schema fits. Without it, the type is taken on trust.
+ * JSON, as JSON.stringify writes it: a Date is read back as a string, and undefined fields are dropped. `check`
+ * validates the parsed value and returns it typed, or throws; a schema's `parse` fits. Without `check`, the type is not
+ * verified.
  *
  * @example
  * const config = store.key("config", json<Config>());
@@ -39,7 +40,7 @@ export const bytes: Codec<Uint8Array> = {
 export function json<Value>(check?: (stored: unknown) => Value): Codec<Value> {
   return {
     encode(value) {
-      // JSON.stringify makes null of these, which nobody would find before it is read.
+      // JSON.stringify would silently write NaN and Infinity as null.
       if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
       const written = JSON.stringify(value);
       if (written === undefined) throw new TypeError(`JSON has no ${typeOf(value)}`);
@@ -52,7 +53,7 @@ export function json<Value>(check?: (stored: unknown) => Value): Codec<Value> {
   };
 }
 
-/** JSON.parse without its messages, which quote the text: that may be a secret, and messages end up in logs. */
+/** JSON.parse without its error messages, which quote the input: the value may be a secret, and errors get logged. */
 function parseJson(written: string): unknown {
   try {
     return JSON.parse(written);
@@ -77,7 +78,7 @@ function typeOf(value: unknown): string {
   return value === null ? "null" : typeof value;
 }
 
-/** The bytes of `value`. Throws CodecError. */
+/** Encodes `value`. Throws CodecError. */
 export function encodeValue<Value>(codec: Codec<Value>, value: Value, key: string): Uint8Array {
   try {
     return codec.encode(value);
@@ -86,7 +87,7 @@ export function encodeValue<Value>(codec: Codec<Value>, value: Value, key: strin
   }
 }
 
-/** The value in `stored`. Throws CodecError. */
+/** Decodes `stored`. Throws CodecError. */
 export function decodeValue<Value>(codec: Codec<Value>, stored: Uint8Array, key: string): Value {
   try {
     return codec.decode(stored);

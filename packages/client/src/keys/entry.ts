@@ -1,29 +1,29 @@
 /**
- * A key with its value, as it was at some revision. The value is decoded when it is first looked at, so one that is no JSON
- * disturbs nobody who does not need it.
+ * A key-value pair at some revision. The value is decoded on first access, so an undecodable value affects only code
+ * that reads it.
  */
 import type { KeyValue } from "@quorate/api/messages";
 import { type Codec, decodeValue } from "./codec.ts";
 import type { KeySpace } from "./key-space.ts";
 
 /**
- * A key with its value, as it was when it was read. Without a type for the value it is text, or undefined if there is no such key, so
- * every entry fits whose value no codec has read.
+ * A key-value pair as it was read. The default value type, string or undefined (no such key), fits every entry that was
+ * read without a codec.
  */
 export class Entry<Value = string | undefined> {
-  /** Without the client's namespace. */
+  /** The key, without the client's namespace. */
   readonly key: string;
-  /** The store's revision of the key's last change; 0 if there is no such key. For comparing: `key.unchangedSince(revision)`. */
+  /** The key's modification revision; 0 if the key does not exist. Pass it to `key.unchangedSince(revision)`. */
   readonly revision: number;
-  /** The store's revision at which the key was created; 0 if there is none. */
+  /** The revision at which the key was created; 0 if it does not exist. */
   readonly createRevision: number;
-  /** How many times the key was written since it was created; 0 if there is none. */
+  /** The number of writes to the key since its creation; 0 if it does not exist. */
   readonly version: number;
-  /** The lease with which the key ends; 0n for none. */
+  /** The ID of the lease that the key is attached to; 0n for none. */
   readonly lease: bigint;
-  /** The store's revision at which this was read. A watch that follows the read goes on from the next one. */
+  /** The store revision at which the entry was read. To continue with a watch, start at the next revision. */
   readonly readRevision: number;
-  /** The value as it is stored. */
+  /** The raw value. */
   readonly bytes: Uint8Array;
   readonly #space: KeySpace;
   readonly #stored: Uint8Array;
@@ -45,12 +45,12 @@ export class Entry<Value = string | undefined> {
     this.#codec = codec;
   }
 
-  /** The key as bytes, for one that is no text: `key` then has U+FFFD in place of what UTF-8 does not know. */
+  /** The key as bytes. Use it for keys that are not valid UTF-8, for which `key` contains U+FFFD. */
   get keyBytes(): Uint8Array {
     return this.#space.nameBytes(this.#stored);
   }
 
-  /** Undefined if there is no such key. Throws CodecError if the stored bytes are not what the codec expects. */
+  /** The decoded value; undefined if the key does not exist. Throws CodecError if the codec cannot decode it. */
   get value(): Value {
     if (!this.#isDecoded && this.version > 0) {
       this.#value = decodeValue(this.#codec, this.bytes, this.key);
@@ -65,7 +65,7 @@ export class Entry<Value = string | undefined> {
   }
 }
 
-/** console.log shows what the getters give, and in place of a value that is not what was expected why it is not. */
+/** Makes console.log show the decoded value, or the error if it cannot be decoded. */
 Object.defineProperty(Entry.prototype, Symbol.for("nodejs.util.inspect.custom"), {
   value(this: Entry<unknown>): object {
     try {

@@ -1,27 +1,26 @@
 /**
- * A namespace: the part of the store whose keys begin with a prefix, which is added to what callers write and cut off again.
- * Nothing outside it can be named, whatever is selected. A namespace has no key with an empty name, as the store has none: a key
- * that is the prefix itself belongs to whoever sees it whole.
+ * A namespace: a key prefix that is added to requests and removed from results. No selection can reach outside it. Like
+ * the store, a namespace has no key with an empty name: the key that equals the prefix is visible only from outside.
  */
 import { keyAfter, prefixEnd } from "@quorate/api";
 import { StoreError } from "../errors.ts";
 
-/** A key as text, in UTF-8, or as bytes. */
+/** A key as a string (stored as UTF-8) or as bytes. */
 export type KeyName = string | Uint8Array;
 
 /**
- * One key; all keys with a prefix; or a range from `from`, included, to `to`, excluded, which has no end without `to`. With `after`,
- * only the keys behind that one: to go on where a list has ended.
+ * One key; all keys with a prefix; or the range from `from` (inclusive) to `to` (exclusive; unbounded if omitted).
+ * `after` selects only later keys, for pagination.
  */
 export type KeyRange =
   | { readonly key: KeyName }
   | { readonly prefix: KeyName; readonly after?: KeyName | undefined }
   | { readonly from: KeyName; readonly to?: KeyName | undefined };
 
-/** Several keys: all that begin with a text, such as "services/", "" for all there are, or a {@link KeyRange}. */
+/** A prefix, such as "services/" ("" for all keys), or a {@link KeyRange}. */
 export type KeySelection = string | KeyRange;
 
-/** The first key and the end, excluded, as etcd wants them: no end is a single key, a zero byte is none at all. */
+/** A range in etcd's encoding: `rangeEnd` is exclusive; empty means a single key, and a zero byte means unbounded. */
 export interface ByteRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -34,19 +33,22 @@ export class KeySpace {
     this.#prefix = Buffer.from(encodeName(prefix));
   }
 
-  /** The namespace `name` inside this one. */
+  /** Returns the namespace `name` nested in this one. */
   inner(name: KeyName): KeySpace {
     return new KeySpace(this.#join(name));
   }
 
-  /** The key in the store. Throws StoreError for an empty one. */
+  /** Returns the full key, with the prefix. Throws StoreError if `name` is empty. */
   key(name: KeyName): Uint8Array {
     const encoded = encodeName(name);
     if (encoded.length === 0) throw invalid("a key must not be empty");
     return this.#inside(encoded);
   }
 
-  /** Throws StoreError for a range that ends before it begins, which is a mistake, and which etcd may take for something else. */
+  /**
+   * Converts a selection to a byte range. Throws StoreError if the end is not after the start, which etcd might
+   * misinterpret.
+   */
   range(selection: KeySelection): ByteRange {
     if (typeof selection === "string") return this.#withPrefix(selection, undefined);
     if (typeof selection !== "object" || selection === null) throw invalid(NO_SELECTION);
@@ -65,12 +67,12 @@ export class KeySpace {
     return { key, rangeEnd };
   }
 
-  /** The key without the prefix, as text. Bytes that are no UTF-8 become U+FFFD. */
+  /** Returns the key without the prefix, as a string. Invalid UTF-8 becomes U+FFFD. */
   name(key: Uint8Array): string {
     return asBuffer(key).toString("utf8", this.#prefix.length);
   }
 
-  /** The key without the prefix. */
+  /** Returns the key without the prefix. */
   nameBytes(key: Uint8Array): Uint8Array {
     return key.subarray(this.#prefix.length);
   }
@@ -101,12 +103,12 @@ const NO_SELECTION = "keys are selected by the text they begin with, or by an ob
 const SINGLE: Uint8Array = Buffer.alloc(0);
 const ZERO: Buffer = Buffer.alloc(1);
 
-/** All keys that begin with `prefix`. */
+/** Returns the range of all keys that begin with `prefix`. */
 export function prefixRange(prefix: Uint8Array): ByteRange {
   return { key: prefix.length === 0 ? ZERO : prefix, rangeEnd: prefixEnd(prefix) };
 }
 
-/** Throws StoreError for half a surrogate pair: UTF-8 has no bytes for it, and two such names would become one key. */
+/** Throws StoreError for a lone surrogate: UTF-8 cannot encode it, so different names would map to the same key. */
 function encodeName(name: KeyName): Buffer {
   if (name instanceof Uint8Array) return asBuffer(name);
   if (typeof name !== "string") throw invalid(`a key is a string or a Uint8Array, not ${typeof name}`);
@@ -114,7 +116,7 @@ function encodeName(name: KeyName): Buffer {
   return Buffer.from(name, "utf8");
 }
 
-/** A key as messages show it. */
+/** Formats a key for an error message. */
 export function shown(name: KeyName): string {
   return JSON.stringify(typeof name === "string" ? name : asBuffer(name).toString("utf8"));
 }

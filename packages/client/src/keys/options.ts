@@ -1,6 +1,6 @@
 /**
- * What every call takes besides its own arguments. Durations and numbers are checked before the store takes a wrong one for something
- * else: to etcd, a negative revision is now.
+ * The options that all calls accept, and their validation. The client validates numbers because the store would
+ * misinterpret invalid ones: etcd treats a negative revision as the current one.
  */
 import type { Bound } from "@quorate/api";
 import { parseDurationMs } from "@quorate/platform";
@@ -10,15 +10,18 @@ import type { CallLimits } from "../cluster/unary-call.ts";
 import { StoreError } from "../errors.ts";
 
 export interface CallOptions {
-  /** Ends the call, which then rejects with the signal's reason. A write that was sent already may still be carried out. */
+  /** Cancels the call, which rejects with the signal's reason. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal | undefined;
-  /** How long the call may take, attempts on several members included. Default: the client's `timeout`. */
+  /** The timeout of the call, including retries on other members. Default: the client's `timeout`. */
   readonly timeout?: Duration | undefined;
 }
 
 type BoundOptions = Pick<ReadOptions, "maxAge" | "minReadRevision">;
 
-/** The bound that the options set, or else `defaults`; undefined if neither does. Throws RangeError. */
+/**
+ * Returns the staleness bound of the options, falling back to `defaults`; undefined if there is none. Throws
+ * RangeError.
+ */
 export function boundOf({ maxAge, minReadRevision }: BoundOptions, defaults?: Bound): Bound | undefined {
   if (maxAge === undefined && minReadRevision === undefined) return defaults;
   return {
@@ -29,23 +32,23 @@ export function boundOf({ maxAge, minReadRevision }: BoundOptions, defaults?: Bo
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Every write that was acknowledged this long before the call is seen. A member that is older catches up, or the client goes to
-   * another. Infinity: any age. Default: the client's `maxAge`, if it has one.
+   * Bounded staleness: the read sees every write that was acknowledged at least this long before the call. A staler
+   * member catches up first, or the client fails over. Infinity: unbounded. Default: the client's `maxAge`, if any.
    */
   readonly maxAge?: Duration | undefined;
   /**
-   * The store is seen at this revision or a later one, such as that of a write which another program has told of. If the store has not
-   * come to it, that is an error with the code OUT_OF_RANGE. Default: the client's `minReadRevision`, if it has one.
+   * Read at this revision or later, for example that of another program's write. Fails with the code OUT_OF_RANGE if
+   * the store has not reached it. Default: the client's `minReadRevision`, if any.
    */
   readonly minReadRevision?: number | undefined;
   /**
-   * Let whichever member is asked answer from what it has, which may be old. Faster, and possible without a leader. Default:
-   * true for a read with a bound. Otherwise false, and a read sees every write that was acknowledged before it began.
+   * Let the member respond from its local, possibly stale data. This is faster and works without a leader. Default:
+   * true with `maxAge` or `minReadRevision`; otherwise false, and the read is linearizable.
    */
   readonly serializable?: boolean | undefined;
 }
 
-/** Throws RangeError for a timeout that is no duration, and TypeError for a signal that is none. */
+/** Converts call options to limits. Throws RangeError for an invalid timeout, and TypeError for an invalid signal. */
 export function limitsOf({ signal, timeout, serializable }: ReadOptions): CallLimits {
   checkSignal(signal);
   return {
@@ -55,25 +58,31 @@ export function limitsOf({ signal, timeout, serializable }: ReadOptions): CallLi
   };
 }
 
-/** As {@link limitsOf}, for a Range whose request takes `isSerializable` from the result. `defaults` is the client's bound. */
+/**
+ * Like {@link limitsOf}, for a Range. The caller copies `isSerializable` into the request. `defaults` is the client's
+ * staleness bound.
+ */
 export function readLimitsOf(options: ReadOptions, defaults: Bound | undefined): CallLimits {
   const limits = limitsOf(options);
   const bound = boundOf(options, defaults);
   return bound === undefined ? limits : { ...limits, bound, isSerializable: options.serializable ?? true };
 }
 
-/** The options of a read on which a decision rests: unless they allow an age themselves, the client's `maxAge` does not count. */
+/**
+ * Makes a read ignore the client's default staleness bound, unless `options` set a bound. For reads that decisions
+ * depend on.
+ */
 export function upToDate<Options extends ReadOptions>(options: Options): Options {
   return boundOf(options) === undefined ? { ...options, serializable: options.serializable ?? false } : options;
 }
 
-/** Throws TypeError for what is no signal, such as the controller that has it. */
+/** Throws TypeError if `signal` is not an AbortSignal; a common mistake is to pass the AbortController. */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal === undefined || typeof signal?.addEventListener === "function") return;
   throw new TypeError("signal is no AbortSignal; an AbortController has it as its `signal`");
 }
 
-/** The time for work that takes several calls, from its beginning. */
+/** One deadline for an operation that consists of several calls. */
 export class Deadline {
   readonly #cluster: Cluster;
   readonly #signal: AbortSignal | undefined;
@@ -86,12 +95,14 @@ export class Deadline {
     this.#endMs = cluster.platform.clock.monotonicMs() + timeoutMs;
   }
 
-  /** The options of the next call, which may take the time that is left. */
+  /** The options for the next call, with the remaining time as its timeout. */
   get limits(): { readonly signal: AbortSignal | undefined; readonly timeout: number } {
     return { signal: this.#signal, timeout: Math.max(0, this.#endMs - this.#cluster.platform.clock.monotonicMs()) };
   }
 
-  /** Rejects with the signal's reason if it is aborted, and with the error of `late` if the pause would end too late. */
+  /**
+   * Sleeps for `ms`. Rejects with the signal's reason on abort, and with `late()` if the sleep would pass the deadline.
+   */
   async pause(ms: number, late: () => Error): Promise<void> {
     this.#signal?.throwIfAborted();
     const { clock, timers } = this.#cluster.platform;
@@ -102,10 +113,10 @@ export class Deadline {
   }
 }
 
-/** Milliseconds, or a text such as "1m30s" or "7d". */
+/** Milliseconds, or a string such as "1m30s" or "7d". */
 export type Duration = number | string;
 
-/** The duration in milliseconds. Throws RangeError if it is none; `what` names it. */
+/** Converts a duration to milliseconds. Throws RangeError, naming the option `what`, if it is invalid. */
 export function durationMs(duration: Duration, what: string): number {
   const ms = typeof duration === "string" ? parseMs(duration.trim().toLowerCase()) : duration;
   if (typeof ms === "number" && ms >= 0) return ms;
@@ -115,7 +126,7 @@ export function durationMs(duration: Duration, what: string): number {
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-/** Go's syntax, and before it days, which Go does not have. */
+/** Parses Go's duration syntax, with an optional leading number of days, which Go lacks. */
 function parseMs(text: string): number | null {
   const [, days, rest = ""] = /^(\d+)d(.*)$/.exec(text) ?? [];
   if (days === undefined) return parseDurationMs(text);
@@ -123,26 +134,26 @@ function parseMs(text: string): number | null {
   return restMs === null || restMs < 0 ? null : Number(days) * DAY_MS + restMs;
 }
 
-/** The number itself. Throws RangeError if it is not whole, or less than `least`; `what` names it. */
+/** Returns `value`. Throws RangeError, naming the option `what`, unless it is an integer of at least `least`. */
 export function wholeNumber(value: number, what: string, least = 0): number {
   if (Number.isSafeInteger(value) && value >= least) return value;
   throw new RangeError(`${what} is ${value}: it has to be a whole number from ${least} on`);
 }
 
-/** A whole number that may be left out. */
+/** Like {@link wholeNumber}, for an optional value. */
 export function maybeWhole(value: number | undefined, what: string, least = 0): number | undefined {
   return value === undefined ? undefined : wholeNumber(value, what, least);
 }
 
-/** What `table` has for `name`. Throws RangeError if it has nothing; `what` names it. */
+/** Returns `table[name]`. Throws RangeError, naming the option `what`, if there is no such entry. */
 export function oneOf<Value>(table: Readonly<Record<string, Value>>, name: string, what: string): Value {
   if (Object.hasOwn(table, name)) return table[name]!;
   throw new RangeError(`${what} is ${JSON.stringify(name)}: it has to be one of ${Object.keys(table).join(", ")}`);
 }
 
 /**
- * The error of a call, for its `async` function to throw. An error that comes from a socket or a timer knows only the way from there;
- * this gives it the stack of those who await the call. The reason of a signal belongs to whoever has aborted it, and stays as it is.
+ * Replaces the stack of a StoreError with that of the code that awaits the call; errors created in socket or timer
+ * callbacks have no useful stack. An abort reason belongs to the signal's owner and is left unchanged.
  */
 export function atCaller(error: unknown, signals: readonly (AbortSignal | undefined)[]): unknown {
   const isReason = signals.some((signal) => signal?.reason === error);

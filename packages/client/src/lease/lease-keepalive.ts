@@ -1,6 +1,6 @@
 /**
- * Keeps the leases of a client alive, all on one stream. When the stream ends, or a renewal on it is not answered in time, the next
- * one begins on whichever member serves then.
+ * Sends the keepalives of all of a client's leases on one stream. If the stream closes or a renewal times out, a new
+ * stream is opened on the current member.
  */
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
 import { Backoff, type Timer } from "@quorate/platform";
@@ -9,31 +9,34 @@ import type { ClusterStream } from "../cluster/cluster-stream.ts";
 import { leaseKeepAlive } from "../cluster/rpc-methods.ts";
 import { ClosedError, type StoreError } from "../errors.ts";
 
-/** A lease that wants to be renewed. */
+/** A lease, as {@link LeaseKeepAlive} sees it. */
 export interface RenewableLease {
   readonly id: bigint;
-  /** How long the lease can wait for the answer to a renewal before another member should be asked. */
+  /** How long to wait for the response to a renewal before failing over to another member. */
   readonly renewalTimeoutMs: number;
-  /** The store has renewed the lease for `ttlSeconds`, counted from `requestedMs` at the earliest; 0: it is gone. */
+  /**
+   * The store renewed the lease for `ttlSeconds`, counted from `requestedMs` at the earliest; 0: the lease no longer
+   * exists.
+   */
   renewed(ttlSeconds: number, requestedMs: number): void;
-  /** The lease will not be renewed any more. */
+  /** Renewal has failed permanently. */
   refused(error: StoreError): void;
 }
 
-/** The pause before the next stream, doubled each time while none brings an answer. */
+/** The backoff before the stream is reopened. It doubles until a response arrives. */
 const REOPEN_BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
 /**
- * How many renewals a member is asked for at once. It answers one after the other, and a lease lives from when it was asked for: in a
- * long queue at a busy member, thousands of leases would use up their time.
+ * The maximum number of renewals in flight. A member handles them sequentially, and the client counts a TTL from the
+ * time of the request, so thousands of leases queued at a busy member would use up their TTL.
  */
 const IN_FLIGHT_MAX = 64;
 
 export class LeaseKeepAlive {
   readonly #cluster: Cluster;
   readonly #leases: Map<bigint, RenewableLease> = new Map();
-  /** Those to be asked for next. */
+  /** The leases whose renewal has not been sent yet. */
   readonly #waiting: Set<bigint> = new Set();
-  /** When each renewal under way was asked for, in the order in which the member answers. */
+  /** The send time of each in-flight renewal, in the order in which the member responds. */
   readonly #requestedMs: Map<bigint, number> = new Map();
   #stream: ClusterStream<{ readonly ID: bigint }> | null = null;
   #reopening: Timer | null = null;
@@ -55,14 +58,17 @@ export class LeaseKeepAlive {
     else this.#askNext();
   }
 
-  /** Ends the renewal of all leases, which are told so. */
+  /** Stops all renewals, and notifies each lease. */
   close(): void {
     this.#waiting.clear();
     for (const lease of [...this.#leases.values()]) lease.refused(new ClosedError());
     this.#rest();
   }
 
-  /** Asks for another TTL. To be called again until it comes, since that is how a member that is silent is noticed. */
+  /**
+   * Requests a renewal. Call it repeatedly until the response arrives: the repeated calls detect an unresponsive
+   * member.
+   */
   renew(lease: RenewableLease): void {
     const requestedMs = this.#requestedMs.get(lease.id);
     if (requestedMs === undefined) {
@@ -70,7 +76,7 @@ export class LeaseKeepAlive {
       this.#askNext();
       return;
     }
-    // While there is no member at all, the stream waits for one.
+    // A stream that is still waiting for a member has not timed out.
     const isSilent = this.#stream !== null && this.#stream.endpoint !== "";
     if (isSilent && this.#cluster.platform.clock.monotonicMs() - requestedMs >= lease.renewalTimeoutMs) {
       this.#stream!.abandon();
@@ -93,7 +99,7 @@ export class LeaseKeepAlive {
     this.#stream.send({ ID: id });
   }
 
-  /** Repeats on a new stream what was not answered on the last one. */
+  /** Resends the unanswered renewals on a new stream. */
   #askAgain(): void {
     this.#stream = null;
     const nowMs = this.#cluster.platform.clock.monotonicMs();
@@ -126,12 +132,12 @@ export class LeaseKeepAlive {
     const stream = this.#stream;
     this.#stream = null;
     if (this.#leases.size === 0) return;
-    // Before a lease is refused, which makes room for the next to be asked for.
+    // Set before `refused` is called below, which frees a slot and would otherwise open a stream for the next renewal.
     this.#reopening = this.#cluster.platform.timers.after(REOPEN_BACKOFF.delayMs(++this.#failureCount), () => {
       this.#reopening = null;
       this.#askAgain();
     });
-    // The member answers one after the other, and ends the stream if the user may not renew the lease that is next.
+    // The member responds in order, and closes the stream if the user may not renew the next lease.
     const [next] = this.#requestedMs.keys();
     if (error?.code === "PERMISSION_DENIED" && next !== undefined) this.#leases.get(next)!.refused(error);
     else if (error?.code !== "UNAUTHENTICATED") stream?.abandon();

@@ -1,13 +1,13 @@
 /**
- * A lease: keys written with it end with it. The client renews it until it is closed.
+ * A lease: keys attached to it are deleted when it expires. The client renews it until it is closed.
  *
- *             no renewal for half of its time              its time is up, or the store says so
+ *             not renewed for half of its TTL              TTL elapsed, or the store reports it gone
  *     safe ─────────────────────────────────▶ jeopardy ─────────────────────────────────────────▶ lost
  *       │  ◀───────────────────────────────── renewed │                                           ▲
  *       └─────────────────────────────────────────────┴── this program closes it or its store ────┘
  *
- * The client counts the time from before it asked, the store from after that. So the client never takes a lease for alive that the
- * store has ended for lack of renewal.
+ * The client counts the TTL from before it sent the request, and the store from later. So the client never considers a
+ * lease alive that the store has expired.
  */
 import type { Timer } from "@quorate/platform";
 import { leaseGrant, leaseRevoke } from "../cluster/rpc-methods.ts";
@@ -18,33 +18,35 @@ import { atCaller, type CallOptions, type Duration, durationMs, limitsOf } from 
 import type { RenewableLease } from "./lease-keepalive.ts";
 
 /**
- * "safe": renewed as planned. "jeopardy": a renewal is overdue, and the lease may still be saved: begin nothing that cannot be
- * undone. "lost": its keys are gone, or will be, also because this program has closed the lease or its store. In that case
- * `signal.reason` is a ClosedError.
+ * "safe": renewed on schedule. "jeopardy": a renewal is overdue but may still succeed; start nothing irreversible.
+ * "lost": the lease's keys are deleted, or will be. A lease is also "lost" after this program closes it or its store;
+ * `signal.reason` is then a ClosedError.
  *
- * No state is ever "closed": a second final state would keep `while (lock.state !== "lost")` running without the lock. The word is in
- * the type so that programs which compare with it compile.
+ * The state is never "closed": a second final state would keep `while (lock.state !== "lost")` running without the
+ * lock. The value is in the type only so that programs that compare with it compile.
  */
 export type LeaseState = "safe" | "jeopardy" | "lost" | "closed";
 
 export interface LeaseOptions extends CallOptions {
-  /** How long the lease outlives its last renewal: whole seconds, 1 at least. A larger one survives longer pauses. */
+  /**
+   * How long the lease lives after its last renewal, in whole seconds, at least 1. A longer TTL survives longer pauses.
+   */
   readonly ttl: Duration;
-  /** Called when the state has changed, with the new one, unless this program has closed the lease or its store. */
+  /** Called with the new state on each change, except when this program closes the lease or its store. */
   readonly onState?: ((state: LeaseState) => void) | undefined;
-  /** Called when the store has answered a renewal, with the seconds it has granted. @internal */
+  /** Called after each renewal, with the granted TTL in seconds. @internal */
   readonly onRenewed?: ((ttlSeconds: number) => void) | undefined;
-  /** How much longer the store keeps the lease than the client believes in it. For `lockDelay`. @internal */
+  /** How much longer the store keeps the lease than the client considers it valid. For `lockDelay`. @internal */
   readonly delayMs?: number | undefined;
 }
 
-/** Members that are only busy should not be left. */
+/** A lower bound, so that the client does not fail over from a member that is merely busy. */
 const RENEWAL_TIMEOUT_MIN_MS = 500;
 
-/** Keys written with a lease end with it. It is renewed until it is closed. Made by `store.lease`. */
+/** A lease that is renewed until it is closed. Its keys are deleted when it expires. Created by `store.lease`. */
 export class Lease implements RenewableLease {
   readonly id: bigint;
-  /** The keys in the store that this lease has in lines for locks and the like, a character for each byte. @internal */
+  /** The full keys, in Latin-1, that this lease has in the wait queues of locks, elections and semaphores. @internal */
   readonly waitQueueKeys: Set<string> = new Set();
   readonly #core: ClientCore;
   readonly #controller: AbortController = new AbortController();
@@ -72,38 +74,37 @@ export class Lease implements RenewableLease {
     this.renewed(ttlSeconds, requestedMs);
   }
 
-  /** Aborts when the lease is lost, with a LeaseLostError as its reason, or closed. Hand it to whatever must not go on without. */
+  /**
+   * Aborts when the lease is lost (with a LeaseLostError) or closed. Pass it to work that must stop without the lease.
+   */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
-  /** How long the lease lives without another renewal, in milliseconds, as the store has granted it: it may be more than asked for. */
+  /** The TTL that the store granted, in milliseconds. It may exceed the requested TTL. */
   get ttlMs(): number {
     return this.#ttlMs;
   }
 
-  /** How long the lease lives for certain if it is not renewed any more. */
+  /** How long the lease is guaranteed to live without another renewal, in milliseconds. */
   get remainingMs(): number {
     this.#checkTime();
     return this.#isOver ? 0 : this.#expiresMs - this.#nowMs();
   }
 
-  /** How safe the lease is now. Right also when the process was paused a moment ago. */
+  /** The current state. It is accurate even immediately after a process pause. */
   get state(): LeaseState {
     const { remainingMs } = this;
     if (remainingMs === 0) return "lost";
     return remainingMs < this.#ttlMs / 2 ? "jeopardy" : "safe";
   }
 
-  /** Lets the lease run out: it is not renewed any more, and its keys end when the time is up. */
+  /** Stops renewing the lease. Its keys are deleted when it expires. */
   release(): void {
     this.#end(new ClosedError(`the lease ${this.#name} was released`));
   }
 
-  /**
-   * Ends the lease, and with it its keys. If no member can be asked, they end when the time is up, since nobody renews the lease any
-   * more.
-   */
+  /** Revokes the lease, which deletes its keys. If no member is reachable, they are deleted when the lease expires. */
   close(options: CallOptions = {}): Promise<void> {
     this.#closing ??= this.#close(options);
     return this.#closing;
@@ -123,12 +124,12 @@ export class Lease implements RenewableLease {
     return this.close();
   }
 
-  /** Asks for a renewal at once, because something has shown that the store may have ended the lease. @internal */
+  /** Requests an immediate renewal, to check whether the store still has the lease. @internal */
   verify(): void {
     if (!this.#isOver) this.#core.leases.renew(this);
   }
 
-  // Called by the keeper.
+  // Called by LeaseKeepAlive.
 
   /** @internal */
   get renewalTimeoutMs(): number {
@@ -163,12 +164,12 @@ export class Lease implements RenewableLease {
     return this.#core.cluster.platform.clock.monotonicMs();
   }
 
-  /** How long the client relies on a lease that the store has granted for `ttlSeconds`. */
+  /** Returns how long the client relies on a lease that was granted for `ttlSeconds`, in milliseconds. */
   #trusted(ttlSeconds: number): number {
     return Math.max(ttlSeconds * 1000 - this.#delayMs, 0);
   }
 
-  /** Sets the timer for whatever comes next: a renewal, another state, or the end. */
+  /** Sets the timer for the next renewal, state change or expiry. */
   #plan(): void {
     this.#checkTime();
     if (this.#isOver) return;
@@ -205,7 +206,7 @@ export class Lease implements RenewableLease {
     if (reason instanceof LeaseLostError) this.#notify("lost");
   }
 
-  /** In a turn of its own, so that nothing here depends on what the program does then. */
+  /** Calls `onState` in a later event-loop turn, so that the callback cannot reenter this class. */
   #notify(state: LeaseState): void {
     if (this.#notifiedState === state) return;
     this.#notifiedState = state;
@@ -214,7 +215,7 @@ export class Lease implements RenewableLease {
   }
 }
 
-// Both may be made twice: the second attempt finds that the lease exists, or that it does not.
+// Both are safe to retry: a second attempt finds that the lease already exists, or is already gone.
 const REPEATABLE_GRANT: typeof leaseGrant = repeatable(leaseGrant);
 const REPEATABLE_REVOKE: typeof leaseRevoke = repeatable(leaseRevoke);
 
@@ -228,7 +229,7 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
   for (let attempts = 1; ; attempts++) {
     const requestedMs = clock.monotonicMs();
     const lease = await grantOnce(core, requestedMs, ttlMs, options);
-    // If members had to be searched for, it is not known how much of its time has gone. A new one takes a moment.
+    // A slow failover may have used up an unknown part of the TTL. Granting a new lease is cheap.
     if (lease.state === "safe" || attempts === ATTEMPTS) return lease;
     lease.close().catch(() => {});
   }
@@ -238,24 +239,25 @@ const ATTEMPTS = 3;
 
 async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, options: LeaseOptions): Promise<Lease> {
   const { random } = core.cluster.platform;
-  // An id of our own lets the grant be repeated when its answer is lost. It has 63 bits and is not 0.
+  // A client-chosen ID makes the grant safe to retry after a lost response. It has 63 bits and is not 0.
   const id = (BigInt(random.below(2 ** 31)) << 32n) | BigInt(1 + random.below(2 ** 32 - 1));
   const ttlSeconds = Math.ceil((ttlMs + (options.delayMs ?? 0)) / 1000);
   let granted = ttlSeconds;
   try {
     granted = (await core.cluster.call(REPEATABLE_GRANT, { ID: id, TTL: ttlSeconds }, limitsOf(options))).TTL;
   } catch (error) {
-    // The lease exists if an attempt whose answer was lost has made it. Its first renewal tells whether it was granted more time.
+    // "Lease already exists" means that an attempt whose response was lost created it. The first renewal reports the
+    // granted TTL.
     if (!(error instanceof StoreError && error.code === "FAILED_PRECONDITION")) throw atCaller(error, [options.signal]);
   }
   return new Lease(core, id, granted, requestedMs, options);
 }
 
 /**
- * Makes `signal` call `check` first, which may abort it, whenever its state is read. Returns the signal.
+ * Makes `signal` call `check`, which may abort it, whenever its state is read. Returns the signal.
  *
- * A process that was paused for longer than its lease lives runs the callbacks of its sockets first when it wakes, and its timers
- * after that. So the timer that aborts the signal may come too late for a callback that asks `signal.aborted` before it goes on.
+ * After a pause longer than the lease's TTL, Node runs socket callbacks before timers. The timer that aborts the signal
+ * would therefore be too late for a callback that tests `signal.aborted`.
  */
 export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal {
   return Object.defineProperties(signal, {

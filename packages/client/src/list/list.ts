@@ -1,4 +1,4 @@
-/** Many keys, all as they were at one revision: page by page, one by one, or in one array; and how many there are. */
+/** Range reads at one revision: by page, by entry or as one array; and counting keys. */
 import type { KeyValue } from "@quorate/api/messages";
 import { range } from "../cluster/rpc-methods.ts";
 import type { ClientCore } from "../core.ts";
@@ -17,25 +17,25 @@ import {
 import { RangeReader } from "./range-reader.ts";
 
 export interface ListOptions extends ReadOptions {
-  /** The most keys of a page, which has fewer if their values are large. Default: 1000. */
+  /** The maximum number of keys per page. Pages with large values have fewer. Default: 1000. */
   readonly pageSize?: number | undefined;
-  /** List the keys as they were at this revision of the store. Default: as they are. */
+  /** List the keys at this store revision. Default: the current revision. */
   readonly revision?: number | undefined;
-  /** Leave out the values. */
+  /** Omit the values. */
   readonly keysOnly?: boolean | undefined;
 }
 
-/** Entries in the order of their keys. */
+/** Entries in key order. */
 export interface Page<Value = string> extends ReadonlyArray<Entry<Value>> {
-  /** The store's revision that all pages show. A watch that follows the list goes on from the next one. */
+  /** The store revision of all pages. To continue with a watch, start at the next revision. */
   readonly readRevision: number;
 }
 
 const PAGE_SIZE = 1000;
-/** A page ends with the entry that makes it so large. */
+/** A page is complete once it reaches this size. */
 const PAGE_BYTES = 4 * 1024 * 1024;
 
-/** At least one page, which may be empty. */
+/** Yields at least one page, which may be empty. */
 export async function* listPages<Value>(
   core: ClientCore,
   space: KeySpace,
@@ -71,7 +71,7 @@ export async function* listPages<Value>(
   }
 }
 
-/** Lists entry by entry. */
+/** Yields the entries one by one. */
 export async function* listEntries<Value>(
   core: ClientCore,
   space: KeySpace,
@@ -84,7 +84,7 @@ export async function* listEntries<Value>(
 
 export interface ReadAllOptions extends ReadOptions, SelectOptions {}
 
-/** Many keys in one array, and their number. */
+/** Reads the selected keys into one array, with their total count. */
 export async function readAll<Value>(
   core: ClientCore,
   space: KeySpace,
@@ -107,7 +107,7 @@ export async function readAll<Value>(
       throw atCaller(error, [options.signal]);
     }
   }
-  // One answer with everything would cost the member as much memory again, for every caller.
+  // Read in chunks: a single response would make the member buffer the whole range for every caller.
   const reader = new RangeReader(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
   const kvs: KeyValue[] = [];
   try {
@@ -120,7 +120,7 @@ export async function readAll<Value>(
   return selected(space, codec, kvs, reader.revision, kvs.length);
 }
 
-/** Whether the member has to choose or to sort, which it can only do in one answer. */
+/** True if the member must limit, filter or sort, which requires a single response. */
 function isPart({ limit, sortBy = "key", descending, ...filters }: SelectOptions): boolean {
   const { minRevision, maxRevision, minCreateRevision, maxCreateRevision } = filters;
   const isFiltered = minRevision ?? maxRevision ?? minCreateRevision ?? maxCreateRevision;

@@ -1,7 +1,7 @@
 /**
- * Reads all keys of a range at one revision, in the order of the keys and in portions that no member has trouble with. The first one
- * is a plain read, which suffices for most ranges and settles the revision. The rest is streamed, because etcd counts the whole
- * range again for every plain read. Members before etcd 3.7 and proxies cannot stream, and are asked for portion after portion.
+ * Reads a key range at one revision, in key order and in chunks of moderate size. The first chunk is a unary Range,
+ * which suffices for most ranges and fixes the revision. The rest is streamed, because etcd recounts the whole range
+ * for every unary Range. etcd before 3.7 and proxies cannot stream, and are paginated with unary calls.
  */
 import { type Bound, keyAfter } from "@quorate/api";
 import {
@@ -23,15 +23,15 @@ import { Deadline, type ReadOptions, readLimitsOf } from "../keys/options.ts";
 import { isBefore, isOtherCluster } from "../watch/subscription.ts";
 
 export interface RangeReaderOptions extends ReadOptions {
-  /** 0: the store's revision when the first portion is read. */
+  /** The revision to read; 0: the store's revision when the first chunk is read. */
   readonly revision: number;
   readonly keysOnly: boolean;
 }
 
 const FIRST_LIMIT = 100;
-/** Plain reads are made such that their answers are about as large. */
+/** The target response size of a unary Range. */
 const CHUNK_BYTES = 1024 * 1024;
-/** The pause before the next attempt after a member was lost. */
+/** The delay before a retry after a member has failed. */
 const RETRY_MS = 100;
 
 export class RangeReader {
@@ -39,15 +39,15 @@ export class RangeReader {
   readonly #options: RangeReaderOptions;
   readonly #limits: CallLimits;
   readonly #rangeEnd: Uint8Array;
-  /** The first key that was not read yet. */
+  /** The first key that has not been read yet. */
   #key: Uint8Array;
   #limit = FIRST_LIMIT;
   #stream: RangeStream | null = null;
   #canStream: boolean;
   #isBegun = false;
-  /** The store that has answered last. */
+  /** The header of the last response, used to detect a replaced store. */
   #store: ResponseHeader | null = null;
-  /** The revision that all portions show; 0 before the first. */
+  /** The revision of all chunks; 0 before the first chunk. */
   revision: number;
   isAtEnd = false;
 
@@ -62,7 +62,7 @@ export class RangeReader {
     this.#canStream = !this.#limits.isSerializable;
   }
 
-  /** The next keys: none only if there are no more. Each portion may take as long as one call. */
+  /** Returns the next chunk, which is empty only at the end. Each chunk has the timeout of one call. */
   async next(): Promise<readonly KeyValue[]> {
     const deadline = new Deadline(this.#cluster, this.#options);
     for (;;) {
@@ -82,9 +82,9 @@ export class RangeReader {
   }
 
   async #read(deadline: Deadline): Promise<readonly KeyValue[]> {
-    // At first only a timeout that the caller has given: a call without one gives up soon where no member was ever reached.
+    // The first call has a timeout only if the caller set one, so that it fails fast if no member was ever reached.
     const first = this.#limits;
-    // Later portions are of the first one's revision, whatever the member's age is by then.
+    // Later chunks read the first chunk's revision, so the member's staleness does not matter.
     const limits = this.#isBegun
       ? { ...first, timeoutMs: deadline.limits.timeout, bound: first.bound && UNBOUNDED }
       : first;
@@ -108,9 +108,9 @@ export class RangeReader {
     return this.#passed(kvs, header !== undefined);
   }
 
-  /** Throws if this is another store than before, whose same revision shows other keys. */
+  /** Throws if the store was replaced since the last response: the same revision would then have different keys. */
   #answeredBy(header: ResponseHeader): void {
-    // A member that is behind the one before may answer a serializable read, and its term may be lower.
+    // A serializable read may be served by a lagging member, whose term may be lower.
     const isReplaced = !this.#limits.isSerializable && isBefore(header, this.#store);
     if (isReplaced || isOtherCluster(header, this.#store)) {
       throw new CompactedError("the store was replaced", { code: "OUT_OF_RANGE" });
@@ -134,15 +134,15 @@ export class RangeReader {
     return kvs;
   }
 
-  /** Returns if it is worth another attempt. */
+  /** Returns if the read should be retried, and throws otherwise. */
   async #failed(error: unknown, deadline: Deadline): Promise<void> {
     const wasStreaming = this.#stream !== null;
     this.close();
     if (error instanceof CompactedError) throw this.#compacted(error);
     if (!(error instanceof StoreError)) throw error;
-    // Unary calls are repeated by the cluster, streams are not.
+    // `Cluster` retries unary calls, but not streams.
     const isBroken = wasStreaming && error.retryable && error.code !== "DEADLINE_EXCEEDED";
-    // The member that answers a serializable read may be behind the one that answered the first.
+    // A serializable read may be served by a member that lags behind the one that served the first chunk.
     const isBehind = this.#isBegun && error.code === "OUT_OF_RANGE";
     if (wasStreaming && error.code === "UNIMPLEMENTED") this.#canStream = false;
     else if (isBroken || isBehind) await deadline.pause(RETRY_MS, () => error);
@@ -156,18 +156,20 @@ export class RangeReader {
   }
 }
 
-/** What may wait for the reader, beside what is on its way: the window of a stream and a message. */
+/**
+ * The maximum size of buffered keys, in addition to those in flight (the stream's flow-control window and one message).
+ */
 const WAITING_BYTES_MAX = 1024 * 1024;
 
 interface StreamedKeys {
   readonly kvs: readonly KeyValue[];
-  /** Nothing follows these keys, which have a header. */
+  /** Set only in the last message of the stream. */
   readonly header: ResponseHeader | undefined;
 }
 
 /**
- * Reads a range by one call of RangeStream, as fast as its reader takes the keys: while enough of them wait, the member is asked to
- * pause. The call belongs to one member; whoever reads on after an error begins another after the last key.
+ * One RangeStream call, with backpressure: the stream is paused while the buffer is full. The call is bound to one
+ * member; after an error, the reader opens a new one after the last key.
  */
 class RangeStream {
   readonly #cluster: Cluster;
@@ -175,7 +177,7 @@ class RangeStream {
   #waiting: (StreamedKeys & { readonly sizeBytes: number })[] = [];
   #waitingBytes = 0;
   #error: StoreError | null = null;
-  /** What `next` waits for. */
+  /** The pending wait of `next`. */
   #news: Wait | null = null;
 
   constructor(cluster: Cluster, request: Init<RangeRequest>) {
@@ -189,8 +191,8 @@ class RangeStream {
   }
 
   /**
-   * What came next. Rejects with StoreError if the call has failed, with TimeoutError if nothing comes in time, and with the reason
-   * of the signal. Not to be called again before it has settled, nor after the last keys or an error.
+   * Returns the next message. Rejects with StoreError if the call failed, TimeoutError on timeout, or the signal's
+   * reason. Do not call it concurrently, nor after the last message or an error.
    */
   async next(limits: CallLimits): Promise<StreamedKeys> {
     if (this.#waiting.length === 0 && this.#error === null) {

@@ -1,15 +1,15 @@
 /**
- * A client file has all that a program needs to reach a cluster. `quorate cluster client` writes it; `connect` and all commands read it
- * here.
+ * A client file is a credentials bundle, like a kubeconfig. `quorate cluster client` writes it; `connect` and all
+ * commands read it with this module.
  *
- *   # remarks
+ *   # comments
  *   endpoints: https://10.0.0.1:2379,https://10.0.0.2:2379
  *   -----BEGIN PRIVATE KEY-----     the client's key
- *   -----BEGIN CERTIFICATE-----     its certificate: the one that fits the key
- *   -----BEGIN CERTIFICATE-----     the others: authorities that vouch for the members
+ *   -----BEGIN CERTIFICATE-----     the client's certificate: the one that matches the key
+ *   -----BEGIN CERTIFICATE-----     all other certificates: the CAs of the members
  *
- * It is PEM, which allows text between its blocks (RFC 7468), so other programs take the same file as their certificate and their key.
- * The authority comes last, so a file that is cut off anywhere is refused.
+ * PEM allows text between blocks (RFC 7468), so other programs accept the same file as certificate and key. The CA
+ * comes last, so a truncated file is rejected.
  */
 import type { KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
@@ -18,10 +18,10 @@ import { readEndpoints } from "../cluster/endpoints.ts";
 import { realWallMs } from "./real-timers.ts";
 import type { TlsOptions } from "./tls.ts";
 
-/** Names the client file if no option or flag does. */
+/** The environment variable with the path of the client file, used if no option or flag names one. */
 export const CLIENT_FILE_VARIABLE = "QUORATE_CLIENT_FILE";
 
-/** What that variable says; an empty one counts as not set. */
+/** Returns the value of QUORATE_CLIENT_FILE. An empty value counts as unset. */
 export function clientFileIn(environment: NodeJS.ProcessEnv = process.env): string | undefined {
   return environment[CLIENT_FILE_VARIABLE] || undefined;
 }
@@ -31,11 +31,11 @@ export interface ClientFile {
   readonly endpoints: readonly string[];
   readonly key: KeyObject;
   readonly certificate: X509Certificate;
-  /** At least one. */
+  /** CA certificates; at least one. */
   readonly authorities: readonly X509Certificate[];
 }
 
-/** The message is one sentence that names the file, and has nothing of its key. */
+/** The message is one sentence that names the file and never contains key material. */
 export class UnusableClientFile extends TypeError {
   readonly kind = "UnusableClientFile";
 }
@@ -50,12 +50,12 @@ const ENDPOINTS = /^endpoints\s*[:=](.*)$/gim;
 const BEGIN = /-----BEGIN /g;
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END \1-----/g;
 
-/** Whether it is meant to be a client file, and not a certificate alone. */
+/** True if the contents have an `endpoints:` line, which distinguishes a client file from a plain certificate. */
 export function hasEndpoints(contents: string | Uint8Array): boolean {
   return textOf(contents).match(ENDPOINTS) !== null;
 }
 
-/** Throws an Error that says what is wrong with "it". */
+/** Parses a client file. Throws an Error whose message refers to the file as "it". */
 export function decodeClientFile(contents: string | Uint8Array): ClientFile {
   const { createPrivateKey, X509Certificate } = process.getBuiltinModule("node:crypto");
   const text = textOf(contents);
@@ -72,7 +72,7 @@ export function decodeClientFile(contents: string | Uint8Array): ClientFile {
       .filter(([, name]) => name!.endsWith(label))
       .map(([, name, body]) => {
         try {
-          // Mail and editors break and indent lines in their own ways.
+          // Mail programs and editors may rewrap and indent the lines.
           const lines = body!.replace(/\s/g, "").replace(/.{1,64}/g, "$&\n");
           if (!name!.includes("ENCRYPTED")) return as(`-----BEGIN ${name}-----\n${lines}-----END ${name}-----\n`);
         } catch (error) {
@@ -112,16 +112,16 @@ function dayOf({ certificate }: ClientFile): string {
   return new Date(certificate.validTo).toISOString().slice(0, 10);
 }
 
-/** Longer than people's paths, and shorter than any client file. */
+/** Longer than any realistic path, and shorter than any client file. */
 const PATH_SHOWN_MAX = 500;
 
-/** A client file that somebody has named, which may be renewed while the program runs. */
+/** A client file that is reread for each connection, so that it can be renewed while the program runs. */
 export class ClientFileSource {
-  /** Null: the contents were given. */
+  /** Null if the contents were given instead of a path. */
   readonly path: string | null;
   #file: ClientFile;
 
-  /** `given`: a path, or the contents. Reads it; throws {@link UnusableClientFile}. */
+  /** Reads the file; `given` is a path or the contents. Throws {@link UnusableClientFile}. */
   constructor(given: string | Uint8Array) {
     this.path = typeof given === "string" && !/-----|\n/.test(given) ? given : null;
     if (given === "") throw new UnusableClientFile("the name of the client file is empty");
@@ -129,7 +129,7 @@ export class ClientFileSource {
       this.#file = decodeClientFile(this.path === null ? given : readFileSync(this.path));
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException;
-      // The system's message would repeat what was given, which may be the key in some encoding.
+      // The system's error message would quote `given`, which may be an encoded private key.
       if (code !== undefined && given.length > PATH_SHOWN_MAX) {
         throw new UnusableClientFile("the client file cannot be used: it is neither a path nor PEM");
       }
@@ -137,21 +137,21 @@ export class ClientFileSource {
     }
   }
 
-  /** As it was last read. */
+  /** The contents as last read. */
   get file(): ClientFile {
     return this.#file;
   }
 
   /**
-   * For a new connection: what is `given`, and the rest from the file as it is now. Throws {@link UnusableClientFile} if its certificate is
-   * needed and has ended, unless the caller `allowsExpired`.
+   * Rereads the file and returns the TLS options for a new connection; `given` takes precedence. Throws
+   * {@link UnusableClientFile} if the file's certificate is needed and has expired, unless `allowsExpired` is set.
    */
   tls(given: TlsOptions = {}, allowsExpired = false): TlsOptions {
     try {
       // A pipe can be read only once.
       if (this.path !== null && statSync(this.path).isFile()) this.#file = decodeClientFile(readFileSync(this.path));
     } catch {
-      // Somebody is just replacing it, and what it was before may still be good.
+      // The file may be in the middle of being replaced. The previous contents may still be valid.
     }
     const { ca, cert, key } = pemsOf(this.#file);
     const trusting = { ...given, ca: given.ca ?? ca };

@@ -1,6 +1,6 @@
 /**
- * The machine as clients use it: its clock and timers, random numbers, and sockets. Parts of Node that many programs never need are
- * loaded when they are first used, so that commands start fast.
+ * The client's platform on Node: clock, timers, random numbers and sockets. Node modules that many programs never need
+ * are loaded lazily, so that commands start fast.
  */
 import { connect as connectTcp, type NetConnectOpts, Socket } from "node:net";
 import { Duplex } from "node:stream";
@@ -11,17 +11,18 @@ import { TlsDialer, type TlsOptions, type TlsSource } from "./tls.ts";
 
 export { TlsDialer, type TlsOptions, type TlsSource } from "./tls.ts";
 
-/** Throws TypeError if `tls` cannot be used. `program` is the name that `quorate top` shows. */
+/** Creates the real platform. `program` is the name that `quorate top` shows. Throws TypeError if `tls` is unusable. */
 export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientPlatform {
   const secure = new TlsDialer(tls ?? {});
-  // Mistakes are told at once, not as a member that cannot be reached.
+  // Report invalid TLS options now, rather than later as an unreachable member.
   if (tls !== undefined) secure.read();
   return {
     program: program
       .slice(0, PROGRAM_LENGTH_MAX)
       .replace(/[^ -~]/g, "?")
       .trim(),
-    // The program's own time of day, even if a test has set it: deadlines that the program computes are in that.
+    // Uses the program's `Date.now`, even if a test has mocked it, because the program computes its deadlines with that
+    // clock.
     clock: { monotonicMs, wallMs: () => Date.now() },
     timers: {
       after(delayMs, fire) {
@@ -37,7 +38,7 @@ export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(pro
       try {
         return dial(endpoint, secure);
       } catch (error) {
-        // A file with a certificate has become unreadable.
+        // A certificate file has become unreadable.
         return new Duplex().destroy(error as Error);
       }
     },
@@ -46,7 +47,7 @@ export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(pro
 
 const PROGRAM_LENGTH_MAX = 80;
 
-/** The script's file, and where that says little, the folder of its project too: "billing/index.js". */
+/** Returns the script's file name, with its project directory if the name is generic: "billing/index.js". */
 export function scriptNameOf(path: string | undefined): string {
   const [file = "", ...directories] = (path ?? "").split(/[/\\]/).reverse();
   if (file === "") return "node";
@@ -56,16 +57,16 @@ export function scriptNameOf(path: string | undefined): string {
 }
 
 /**
- * Not by `performance.now`, whose first call loads node:perf_hooks: a twentieth of what Node needs to start. Nor by `process.hrtime`,
- * which stands still in tests that have replaced it.
+ * Avoids `performance.now`, whose first call loads node:perf_hooks (5 % of Node's startup time), and `process.hrtime`,
+ * which fake timers freeze.
  */
 function monotonicMs(): number {
   return process.uptime() * 1_000;
 }
 
-/** setTimeout takes no more. Nothing here waits for weeks. */
+/** The maximum delay of setTimeout (about 25 days). The client never needs a longer one. */
 const LONGEST_DELAY_MS: number = 2_147_483_647;
-/** How long each address of a name may take to answer before the next is tried. Node's 250 ms are too short for other continents. */
+/** The connect timeout for each IP address of a host name. Node's default of 250 ms is too short between continents. */
 const ADDRESS_MS = 1_000;
 
 function dial({ host, port, path, isSecure }: Endpoint, secure: TlsDialer): Duplex {
@@ -74,15 +75,15 @@ function dial({ host, port, path, isSecure }: Endpoint, secure: TlsDialer): Dupl
   return isSecure ? secure.connect(to, host, ["h2"]) : connectTcp(to);
 }
 
-/** Counts what the process has to go on for. */
+/** A reference count of the pending operations that keep the process alive. */
 export interface EventLoopRefs {
   begin(): void;
   end(): void;
 }
 
 /**
- * A machine on which a program ends by itself when it has nothing left to do, though its client was not closed: sockets and timers
- * do not keep the process, only calls, watches and leases do.
+ * Creates a platform whose sockets and timers are unreferenced, so that an idle program exits without closing its
+ * client. Only calls, watches and leases keep the process alive.
  */
 export function unrefPlatform(tls: TlsOptions): {
   readonly platform: ClientPlatform;

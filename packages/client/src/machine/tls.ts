@@ -1,6 +1,6 @@
 /**
- * TLS as a client of etcd needs it: whom to trust, and how the client shows who it is. Node's own part of it is loaded when it is
- * first needed, because that takes as long as the rest of a command's start.
+ * The client side of TLS: trusted CAs and the client certificate. node:tls is loaded lazily, because loading it takes
+ * as long as the rest of a command's startup.
  */
 import { readFileSync } from "node:fs";
 import { connect, type NetConnectOpts } from "node:net";
@@ -10,49 +10,54 @@ import { clientContext, connectAsClient, SystemTrust } from "@quorate/certificat
 import { realWallMs } from "./real-timers.ts";
 
 /**
- * How members are checked, and how the client shows who it is. Certificates are judged as etcdctl and members judge them: by Go's rules.
+ * Server verification and the client certificate (mTLS). Certificates are verified by Go's rules, as in etcdctl and
+ * members.
  *
- * Certificates and keys are PEM: the text or bytes themselves, or the path of a file, as etcdctl takes it. Files are read again for
- * each connection, so a certificate can be renewed while the program runs.
+ * Certificates and keys are PEM: a string, bytes, or a file path. Files are reread for each connection, so a
+ * certificate can be renewed while the program runs.
  *
  * @example
- * connect("https://a,b,c:2379", { tls: { ca: "/etc/etcd/ca.crt", cert: "/etc/etcd/app.crt", key: "/etc/etcd/app.key" } });
+ * connect("https://a,b,c:2379", { tls: { ca: "/etc/etcd/ca.crt", cert: "/etc/etcd/app.crt", key: "/etc/etcd/app.key" }
+ * });
  */
 export interface TlsOptions {
   /**
-   * The authorities to trust, one or several; they may also name the members' own certificates. Default: those of the machine, where
-   * SSL_CERT_FILE and SSL_CERT_DIR can say which these are. If it has none, those of Node.
+   * The CA certificates to trust; members' own certificates are also accepted. Default: the system's CAs (see
+   * SSL_CERT_FILE and SSL_CERT_DIR), or Node's if the system has none.
    */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
-  /** The client's own certificate, for members that ask for one; behind it may follow those that vouch for it. */
+  /** The client certificate, optionally followed by intermediate certificates. */
   readonly cert?: string | Uint8Array | undefined;
-  /** The key of `cert`. */
+  /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined;
-  /** What `key` is encrypted with. */
+  /** The passphrase of an encrypted `key`. */
   readonly passphrase?: string | undefined;
-  /** The name that members' certificates are for. Default: the host of each endpoint. */
+  /** The name to expect in members' certificates. Default: the host of each endpoint. */
   readonly serverName?: string | undefined;
-  /** Accept any certificate: whoever is on the way can then read and change everything. Default: false. */
+  /** Accept any certificate, which allows man-in-the-middle attacks. Default: false. */
   readonly insecureSkipVerify?: boolean | undefined;
 }
 
-/** Options, or a function that is asked for them before each connection, and may throw TypeError. */
+/** Options, or a function that returns them before each connection and may throw TypeError. */
 export type TlsSource = TlsOptions | (() => TlsOptions);
 
 /** Opens TLS connections with the same options. */
 export class TlsDialer {
   readonly #source: TlsSource;
-  /** As they were last read. */
+  /** The options as last read. */
   #options: TlsOptions = {};
   readonly #system = new SystemTrust();
-  /** The authorities of `ca`, and the text that they were read from. */
+  /** The parsed CA certificates of `ca`, cached with their PEM text. */
   #trusted: { readonly pem: string; readonly authorities: CaPool } | null = null;
 
   constructor(source: TlsSource) {
     this.#source = source;
   }
 
-  /** Reads the options' files. Throws TypeError for what is no certificate or key, or cannot be read; it names the option. */
+  /**
+   * Reads the files of the options. Throws a TypeError that names the option if a certificate or key is invalid or
+   * unreadable.
+   */
   read(): SecureContext {
     this.#options = typeof this.#source === "function" ? this.#source() : this.#source;
     const { cert, key, passphrase } = this.#options;
@@ -75,8 +80,8 @@ export class TlsDialer {
   }
 
   /**
-   * Connects to a member at `host`. One whose certificate is refused ends the connection with an error, and hears nothing. Throws as
-   * {@link read} does.
+   * Connects to a member at `host`. If its certificate is rejected, the socket fails before any data is sent. Throws
+   * like {@link read}.
    */
   connect(to: NetConnectOpts, host: string, protocols: readonly string[]): TLSSocket {
     const context = this.read();
@@ -91,7 +96,7 @@ export class TlsDialer {
     );
   }
 
-  /** The text of `ca`, or null. */
+  /** Loads the CA certificates, and returns their PEM text, or null if `ca` is not set. */
   #readAuthorities(): string | null {
     const { ca } = this.#options;
     if (ca === undefined) return null;
@@ -108,13 +113,13 @@ export class TlsDialer {
   }
 }
 
-/** `error`: what OpenSSL or Go's rules say. */
+/** Wraps an error from OpenSSL or from certificate verification. */
 function unusable(what: string, error: unknown): TypeError {
   const { message, reason = message } = error as Error & { reason?: string };
   return new TypeError(`${what}: ${reason}`, { cause: error });
 }
 
-/** The text of a PEM file, given as itself or by its path. */
+/** Returns the PEM text of an option, which is either the contents or a path. */
 function pem(given: string | Uint8Array, option: string, content: string): string {
   const isPath = typeof given === "string" && given !== "" && !given.includes("-----BEGIN") && !given.includes("\n");
   const text = pemText(isPath ? read(given, option) : given);

@@ -1,10 +1,10 @@
 /**
- * Barriers, on the keys of etcd's Go package `recipes`: one that somebody holds and opens, and one that opens when enough have come,
- * and again when all have left.
+ * Barriers, with the key layout of etcd's Go package `recipes`. A simple barrier blocks until it is released. A double
+ * barrier blocks until enough processes have entered, and again until all have left.
  *
- *     NAME                  the barrier is closed
- *     NAME/waiters/<text>   one process inside the double barrier; ends with its lease
- *     NAME/ready            enough have come
+ *     NAME                  the barrier is held
+ *     NAME/waiters/<id>     one process inside the double barrier; attached to its lease
+ *     NAME/ready            enough processes have entered
  */
 import { ConflictError } from "../errors.ts";
 import type { Entry } from "../keys/entry.ts";
@@ -24,7 +24,7 @@ import {
 } from "./timeouts-and-retries.ts";
 
 /**
- * A barrier that one process holds, and all others wait at until it is released.
+ * Returns a barrier that one process holds while all others wait for its release.
  *
  * @example
  * const migration = barrier(store, "migration");
@@ -36,7 +36,7 @@ export function barrier(store: Store, name: string): Barrier {
   return new Barrier(store, name);
 }
 
-/** Made by `barrier`. */
+/** Created by `barrier`. */
 export class Barrier {
   readonly #store: Store;
   readonly #name: string;
@@ -48,19 +48,19 @@ export class Barrier {
   }
 
   /**
-   * Closes the barrier until it is released, by whomever, or until `lease` ends if one is given. Rejects with ConflictError if it is
-   * closed already.
+   * Holds the barrier until any process releases it, or until `lease` expires. Rejects with ConflictError if it is
+   * already held.
    */
   async hold(options: CallOptions & PutOptions = {}): Promise<void> {
     await this.#store.key(this.#name).create("", options);
   }
 
-  /** Opens the barrier. Whether it was closed. */
+  /** Releases the barrier. Resolves with true if it was held. */
   release(options: CallOptions = {}): Promise<boolean> {
     return this.#store.delete(this.#name, options);
   }
 
-  /** Resolves when the barrier is open: at once if nobody holds it. */
+  /** Resolves as soon as the barrier is not held. */
   wait(options: WaitOptions = {}): Promise<void> {
     let holder: Entry<unknown> | null = null;
     const seen = (entry: Entry<unknown>): void => {
@@ -72,13 +72,13 @@ export class Barrier {
 }
 
 export interface DoubleBarrierOptions extends SharedLeaseOptions {
-  /** How many have to come before any of them goes on. */
+  /** The number of processes that must enter before any of them proceeds. */
   readonly count: number;
 }
 
 /**
- * A barrier for `count` processes, which begin together and end together: `enter` resolves when all have entered, `leave` when all
- * have left. For each round, take another name.
+ * Returns a barrier for `count` processes that start and finish together: `enter` resolves when all have entered,
+ * `leave` when all have left. Use a new name for each round.
  *
  * @example
  * await using round = doubleBarrier(store, "round-7", { count: 3 });
@@ -91,7 +91,7 @@ export function doubleBarrier(store: Store, name: string, options: DoubleBarrier
   return new DoubleBarrier(store, name, options);
 }
 
-/** This process's part in a barrier for several. Made by `doubleBarrier`. */
+/** One process's handle on a double barrier. Created by `doubleBarrier`. */
 export class DoubleBarrier {
   readonly #store: Store;
   readonly #name: string;
@@ -108,8 +108,8 @@ export class DoubleBarrier {
   }
 
   /**
-   * Resolves when `count` processes have entered. Rejects with ConflictError if that many are inside already, and with LeaseLostError
-   * if this process was taken for dead meanwhile. Whoever gives up waiting is no longer counted.
+   * Resolves when `count` processes have entered. Rejects with ConflictError if the barrier is already full, and with
+   * LeaseLostError if this process's lease expires. A process that stops waiting is not counted.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
     if (this.#lease !== null)
@@ -119,7 +119,7 @@ export class DoubleBarrier {
     try {
       await withWaitLimits(this.#store, options, [lease.signal], (signal) => this.#enter(lease, signal));
     } catch (error) {
-      // Nobody who gives up should have to wait for a store that does not answer.
+      // Not awaited: a caller that cancels should not have to wait for an unresponsive store.
       this.close().catch(() => {});
       throw error;
     }
@@ -151,7 +151,7 @@ export class DoubleBarrier {
     }
   }
 
-  /** Resolves when all processes have left. Those that have died are gone when their leases end. */
+  /** Resolves when all processes have left. A crashed process leaves when its lease expires. */
   async leave(options: WaitOptions = {}): Promise<void> {
     if (this.#lease === null)
       throw new ConflictError("this process is not in the barrier", { code: "FAILED_PRECONDITION" });
@@ -160,8 +160,8 @@ export class DoubleBarrier {
   }
 
   /**
-   * The first who came stays until the others are gone, and then opens the barrier for the next round. The others go at once and
-   * wait for the first.
+   * The first process to enter waits until all others have left, and then resets the barrier. The others delete their
+   * keys immediately and wait for the first.
    */
   async #leave(signal: AbortSignal): Promise<void> {
     const store = this.#store;
@@ -181,7 +181,7 @@ export class DoubleBarrier {
     }
   }
 
-  /** Takes this process out without waiting for the others. */
+  /** Removes this process from the barrier without waiting for the others. */
   async close(): Promise<void> {
     const lease = this.#lease;
     this.#lease = null;
@@ -194,19 +194,19 @@ export class DoubleBarrier {
     return this.close();
   }
 
-  /** Those inside, the first who came first. */
+  /** The operation that reads the processes in the barrier, oldest first. */
   get #waiters(): Operation<Selected<undefined>> {
     return getAll(`${this.#name}/waiters`, { sortBy: "createRevision", keysOnly: true });
   }
 }
 
-/** Without a lease, nobody opens a barrier whose holder has died. */
+/** Describes the holder. A barrier without a lease stays held after its holder crashes, so the text points that out. */
 function heldBy({ key, createRevision, lease }: Entry<unknown>): string {
   const text = `the barrier ${JSON.stringify(key)} is closed since revision ${createRevision}`;
   return lease === 0n ? `${text}. It has no lease, so it stays until somebody releases it` : text;
 }
 
-/** Resolves when there is no key `name`. `seen` is told of each that there is. */
+/** Resolves when the key `name` does not exist. Calls `seen` each time it finds the key. */
 async function untilDeleted(
   store: Store,
   name: string,

@@ -1,14 +1,13 @@
 /**
- * A number that many processes add to, each addition counted once.
+ * A distributed counter that counts each addition exactly once.
  *
- * A write replaces the number that its writer has seen, and nothing else: `if` the key is unchanged `then` put. The value is compared
- * too, since a store that was restored from a backup gives the same revisions again. Whoever loses that race begins again from what the
- * winner has left. Additions of one process that wait meanwhile go into its next write together, so
- * the race is between processes, not between calls.
+ * Each write is a compare-and-swap on the revision. The value is compared too, because a store restored from a backup
+ * reuses revisions. After a conflict, the writer retries from the current value. Pending additions of one process are
+ * batched into its next write, so only processes contend, not calls.
  *
- * Each write also puts its own id into a second key. When the answer to a write is lost, the same write is sent again: it can only
- * succeed if the first one has not, since that changes the key. If it does not succeed, the second key's history says who was first.
- * Writers may have different second keys, as those of earlier releases do: each only asks whether its own write came first.
+ * Each write also puts its ID into a second key. After a lost response, the same write is resent: it can succeed only
+ * if the first attempt did not. If it fails, the history of the second key shows which write won. Writers may use
+ * different second keys, as earlier releases do, since each checks only for its own write.
  */
 
 import { pauseAfter } from "../compare-and-swap.ts";
@@ -23,8 +22,8 @@ import { get, put } from "../txn/operation.ts";
 import { pause, uniqueId, type WaitOptions, withinTimeout, withWaitLimits } from "./timeouts-and-retries.ts";
 
 /**
- * A counter under the key `name`, 0 if there is none yet. The number is stored as text, "42", for everybody to read; the key
- * "__NAME/last" says who wrote it.
+ * Returns a counter in the key `name`, starting at 0. The number is stored as decimal text, such as "42"; the key
+ * "__NAME/last" identifies the last write.
  *
  * @example
  * const tickets = counter(store, "tickets");
@@ -34,17 +33,17 @@ export function counter(store: Store, name: string): Counter {
   return new Counter(store, name);
 }
 
-/** A number that many processes add to. Made by `counter`. */
+/** A distributed counter. Created by `counter`. */
 export class Counter {
   readonly #store: Store;
   readonly #number: Key<number>;
-  /** Not below the name, where it would stand in the way of a lock of the same name. */
+  /** The key with the ID of the last write. It is outside `NAME/`, where it would block a lock of the same name. */
   #last: Key<string>;
-  /** For users who may write nothing else. */
+  /** The fallback for `#last`, for users who may write only below `NAME`. */
   readonly #lastBelow: Key<string>;
   readonly #writer: string;
   #writeCount = 0;
-  /** The number as this process has last seen it. If it is old, a write fails and tells the present one. */
+  /** The cached value. If it is stale, the next write fails and returns the current one. */
   #seen: Seen | null = null;
   #waiting: Addition[] = [];
   #isWriting = false;
@@ -58,17 +57,17 @@ export class Counter {
     this.#writer = uniqueId(store);
   }
 
-  /** The number as it is now. */
+  /** Reads the current value. */
   async get(options: ReadOptions = {}): Promise<number> {
     return (await this.#number.get(upToDate(options))).value ?? 0;
   }
 
   /**
-   * Adds `amount`, which may be negative, and gives the sum. As long as all additions are positive, no two calls anywhere get the same
-   * sum, so it serves as a ticket.
+   * Adds `amount`, which may be negative, and resolves with the sum. If all additions are positive, sums are unique
+   * across all processes, so they can serve as sequence numbers.
    *
-   * A call that ends with UnknownOutcomeError, TimeoutError or its signal may have been counted: its ticket is then lost, and given to
-   * nobody else.
+   * A call that fails with UnknownOutcomeError, TimeoutError or an abort may have been counted. Its number is then
+   * skipped.
    */
   add(amount = 1, options: WaitOptions = {}): Promise<number> {
     if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is no whole number to add`));
@@ -104,7 +103,7 @@ export class Counter {
     this.#isWriting = false;
   }
 
-  /** The sum after each addition; null for one that cannot be counted. */
+  /** Writes a batch. Returns the sum after each addition, or null for an addition that would overflow. */
   async #addAll(additions: readonly Addition[]): Promise<(number | null)[]> {
     const id = `${this.#writer}-${++this.#writeCount}`;
     let isUnsure = false;
@@ -142,7 +141,10 @@ export class Counter {
     }
   }
 
-  /** Longer than any caller waits, if one has said how long, so that each hears that its own time is up. */
+  /**
+   * Returns a timeout longer than that of any caller, so that each caller sees its own timeout error; undefined if none
+   * set one.
+   */
   #timeoutFor(additions: readonly Addition[]): number | undefined {
     const given = additions.flatMap(({ timeout }) => (timeout === undefined ? [] : [durationMs(timeout, "timeout")]));
     return given.length === 0 ? undefined : Math.max(...given) + this.#store.core.cluster.timeoutMs;
@@ -158,7 +160,7 @@ export class Counter {
       .commit();
   }
 
-  /** Whether write `id` was the first one after `revision`. There was one. */
+  /** True if the write `id` was the first after `revision`. Call only if there was a write after it. */
   async #wasFirstAfter(revision: number, id: string): Promise<boolean> {
     try {
       return await withinTimeout(this.#store, {}, async (signal) => {
@@ -174,7 +176,7 @@ export class Counter {
 
 interface Addition {
   readonly amount: number;
-  /** How long its caller waits, if that was said. */
+  /** The caller's timeout, if any. */
   readonly timeout: Duration | undefined;
   resolve(sum: number): void;
   reject(reason: unknown): void;
@@ -182,9 +184,9 @@ interface Addition {
 
 interface Seen {
   readonly value: number;
-  /** The revision of the number's last change; 0 if there is none. */
+  /** The key's modification revision; 0 if it does not exist. */
   readonly revision: number;
-  /** The number as it is stored, which others may have written with zeros before it. */
+  /** The stored bytes, which other writers may have padded with leading zeros. */
   readonly bytes: Uint8Array;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Elections: one candidate at a time leads, and everybody can see who. Candidates and observers may also be programs that use
- * `concurrency.Election` of etcd's Go client, or `etcdctl elect`. `whileLeader` is for work that the leader alone does.
+ * Leader election, compatible with `concurrency.Election` of etcd's Go client and with `etcdctl elect`. `whileLeader`
+ * runs a task only on the leader.
  */
 
 import { listen, stopListening } from "../cluster/abortable-wait.ts";
@@ -14,14 +14,14 @@ import { Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
 import { isTransient, type SharedLeaseOptions, withRetries } from "./timeouts-and-retries.ts";
 import type { Ahead, QueuePosition } from "./wait-queue.ts";
 
-/** With `lease` and `ttl` as its candidates have them that do not say. */
+/** `lease` and `ttl` are the defaults for `campaign`. */
 export interface ElectionOptions<Value> extends SharedLeaseOptions {
-  /** How candidates' values are stored. All who take part have to say the same. Default: as text. */
+  /** The codec of candidates' values. All participants must use the same one. Default: text. */
   readonly codec?: Codec<Value> | undefined;
 }
 
 /**
- * The election `name`: to stand for it, and to see who leads.
+ * Returns the election `name`, to campaign in it or observe its leader.
  *
  * @example
  * const primary = election(store, "primary");
@@ -39,19 +39,19 @@ export function election(store: Store, name: string, options: ElectionOptions<un
   return new Election(store, name, options.codec ?? text, options);
 }
 
-/** Who leads, and what it has proclaimed. */
+/** The current leader and its proclaimed value. */
 export interface Leader<Value = string> {
-  /** The leader's key, which ends with its leadership. */
+  /** The leader's key, which is deleted when it loses leadership. */
   readonly key: string;
-  /** What the leader says of itself, such as its address. */
+  /** The value that the leader has published, such as its address. */
   readonly value: Value;
-  /** Greater for each later leader: the token that the leader itself sees. */
+  /** The leader's fencing token. Each later leader has a greater one. */
   readonly token: number;
-  /** The store's revision at which the value was proclaimed. */
+  /** The revision at which the value was proclaimed. */
   readonly revision: number;
 }
 
-/** Made by `election`. */
+/** Created by `election`. */
 export class Election<Value = string> {
   readonly name: string;
   readonly #store: Store;
@@ -69,8 +69,8 @@ export class Election<Value = string> {
   }
 
   /**
-   * Stands for election, and resolves when this candidate leads. `value` is what observers see, such as an address. `ttl` says how long
-   * the others wait for it when it is no longer heard of.
+   * Campaigns, and resolves when this candidate is the leader. Observers see `value`, such as an address. If the leader
+   * becomes unreachable, the next candidate takes over after `ttl`.
    */
   async campaign(value: Value, options: HoldOptions = {}): Promise<Leadership<Value>> {
     const waitQueue = { prefix: this.#prefix, value: encodeValue(this.#codec, value, this.name) };
@@ -79,21 +79,21 @@ export class Election<Value = string> {
     return takeTurn(this.#store, waitQueue, { ...options, lease, ttl }, make);
   }
 
-  /** Who leads; undefined if nobody does. */
+  /** Reads the current leader; undefined if there is none. */
   async leader(options: ReadOptions = {}): Promise<Leader<Value> | undefined> {
     const { leader } = await this.#look(options);
     return leader && leaderOf(leader);
   }
 
   /**
-   * Who leads now, and again whenever that changes or the leader proclaims another value; undefined while nobody leads. Never tells
-   * of an earlier leader after a later one. Ends when the loop is left, or with `signal`, throwing its reason.
+   * Yields the current leader, and again when the leader or its value changes; undefined while there is no leader.
+   * Never yields an earlier leader after a later one. Throws the reason of `signal` on abort.
    */
   async *observe(options: ObserveOptions = {}): AsyncGenerator<Leader<Value> | undefined, void, undefined> {
     for await (const entry of this.observeKeys(options)) yield entry && leaderOf(entry);
   }
 
-  /** Tells of leaders as {@link observe} does, with their keys as they are stored, whose values need not be text. @internal */
+  /** Like {@link observe}, but yields the leaders' raw entries, whose values need not be text. @internal */
   async *observeKeys(options: ObserveOptions = {}): AsyncGenerator<Entry<Value> | undefined, void, undefined> {
     const { signal = new AbortController().signal } = options;
     let found = await this.#look({ signal });
@@ -103,7 +103,7 @@ export class Election<Value = string> {
       const keys = leader === undefined ? this.#prefix : { key: leader.key };
       try {
         for await (const event of this.#store.watch(keys, { from: readRevision + 1, signal, codec: this.#codec })) {
-          // Of several new candidates the first one leads, and the watch may tell of it when it has gone again.
+          // Read the leader again: the oldest new candidate leads, and it may already be gone when its event arrives.
           if (leader === undefined || event.type === "delete") break;
           yield event as Entry<Value>;
         }
@@ -135,7 +135,7 @@ function leaderOf<Value>({ key, value, createRevision, revision }: Entry<Value>)
   return { key, value, token: createRevision, revision };
 }
 
-/** What a candidate has while it leads. */
+/** Held by a candidate while it is the leader. */
 export class Leadership<Value = string> extends Hold {
   readonly #codec: Codec<Value>;
 
@@ -145,39 +145,39 @@ export class Leadership<Value = string> extends Hold {
     this.#codec = codec;
   }
 
-  /** Tells observers another value. Rejects with LeaseLostError if this candidate does not lead any more. */
+  /** Publishes a new value to observers. Rejects with LeaseLostError if leadership was lost. */
   async proclaim(value: Value, options: CallOptions = {}): Promise<void> {
     await this.write(encodeValue(this.#codec, value, this.key), options);
   }
 
-  /** Lets the next candidate lead, as `close` does. */
+  /** Gives up leadership, like `close`. */
   resign(): Promise<void> {
     return this.close();
   }
 }
 
 export interface LeaderTaskOptions<Value = string> {
-  /** What others see of this program while it leads, such as its address. Default: "". */
+  /** The value that observers see while this program leads, such as its address. Default: "". */
   readonly value?: Value | undefined;
-  /** How `value` is stored. Default: as text. */
+  /** The codec of `value`. Default: text. */
   readonly codec?: Codec<Value> | undefined;
-  /** How long the others wait for a leader that is no longer heard of. Default: "10s". */
+  /** The lease TTL: how long other candidates wait for an unreachable leader. Default: "10s". */
   readonly ttl?: Duration | undefined;
-  /** How much longer than `ttl` they wait: time for the last requests of a lost leader to arrive. Default: 0. */
+  /** An extra wait after `ttl`, so that a lost leader's in-flight requests can finish. Default: 0. */
   readonly lockDelay?: Duration | undefined;
-  /** Called when the leadership's `state` has changed, with the new one. */
+  /** Called with the new `state` of the leadership on each change. */
   readonly onState?: ((state: LeaseState) => void) | undefined;
-  /** Called when the wait for the lead lasts, with the one that has to go first, as for `lock`. */
+  /** Called with the candidate ahead if the campaign has to wait, as for `lock`. */
   readonly onWait?: ((ahead: Ahead) => void) | undefined;
-  /** Ends all: the task's signal aborts, and when the task has ended, the call rejects with the reason. */
+  /** Aborts the task's signal. When the task has finished, the call rejects with the reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Runs `task` whenever this program leads the election `name`, and resolves with its result when it is done. If the lead is lost
- * meanwhile, `leadership.signal` aborts, and the task is run again when this program leads again, never before the last run has
- * ended. The same goes for a task that resigns. If the task fails while it leads, the next candidate leads, and the call rejects with
- * the task's error.
+ * Runs `task` while this program leads the election `name`, and resolves with its result. If leadership is lost or the
+ * task resigns, `leadership.signal` aborts, and the task runs again when this program is reelected, never before the
+ * previous run has finished. If the task fails while leading, the program resigns and the call rejects with the task's
+ * error.
  *
  * @example
  * await whileLeader(store, "reports", async (leadership) => {
@@ -197,7 +197,7 @@ export async function whileLeader<Result, Value = string>(
       store,
       signal,
       () => election(store, name, { codec }).campaign(value, { ...others, signal }),
-      // A candidate that was paused or cut off for too long has lost its place in the line, and stands again.
+      // A candidate whose lease expired during a pause or a partition campaigns again.
       (error) => error instanceof LeaseLostError || isTransient(error),
     );
     const stop = { aborted: (reason: unknown): void => leadership.interrupt(reason) };

@@ -1,8 +1,8 @@
 /**
- * Switches and settings that operators change while programs run. Each program has a copy of all of them in memory, so asking for one
- * never waits, and what it shows only moves forward in the store's history.
+ * Feature flags that operators change at run time. Each program keeps an in-memory replica, so reads never block and
+ * never go back in time.
  *
- * A flag is the key `NAME/FLAG`. Its value is JSON, either that of the flag, or an object that gives it to a part of the users:
+ * A flag is the key `NAME/FLAG`. Its value is JSON: either the flag's value, or a percentage rollout:
  *
  *     flags/dark-mode    true
  *     flags/checkout     {"value":"new","percent":25}
@@ -18,13 +18,13 @@ import { Reader } from "../watch/watch.ts";
 import { lifetimeOf, pause, withinTimeout } from "./timeouts-and-retries.ts";
 
 export interface FlagsOptions {
-  /** Ends the updates. */
+  /** Stops the updates. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Typed flags under `name`, with their defaults. It gives these at once, and what the store says as soon as that is known. If the
- * store goes away, flags stay as they are.
+ * Returns typed flags under the prefix `name`. They have their `defaults` until the stored values are loaded, and keep
+ * their last values while the store is unavailable.
  *
  * @example
  * const flags = featureFlags(store, "flags", { darkMode: false, checkout: "old" });
@@ -39,7 +39,7 @@ export function featureFlags<Defaults extends Readonly<Record<string, FlagValue>
   return new FeatureFlags(store, name, defaults, options);
 }
 
-/** Made by `featureFlags`. */
+/** Created by `featureFlags`. */
 export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> {
   readonly #store: Store;
   readonly #flags: Store;
@@ -48,11 +48,11 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   readonly #signal: AbortSignal | undefined;
   readonly #waiting: Abortable = { aborted: () => this.close() };
   #replica: Replica<unknown> | null = null;
-  /** Why there is no copy, or no newer one. */
+  /** The error of the last attempt to open a replica, if it failed. */
   #problem: unknown = null;
-  /** The names that each loop over changes has yet to hear of. */
+  /** For each `changes()` iterator, the flag names that it has not yielded yet. */
   readonly #readers: Map<Reader<readonly string[]>, Set<string>> = new Map();
-  /** The present copy, or the next one that gets ready. */
+  /** The current replica, or the one that is being opened. */
   #opening: Promise<Replica<unknown>>;
 
   /** @internal */
@@ -69,43 +69,44 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * The flag's value: that in the store, or the default if there is none or one of another type. A value for a part of the users is
-   * given to those whose `user`, an id that stays, is in that part; without `user`, nobody is unless it is for all.
+   * Returns the stored value, or the default if there is none or it has the wrong type. A percentage rollout applies by
+   * `user`, a stable ID; without `user`, it applies only at 100 %.
    */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#replica?.entry(flag), user);
   }
 
-  /** The store's revision that all flags show; 0 while there are only the defaults. */
+  /** The store revision of the flags; 0 until they are loaded. */
   get revision(): number {
     return this.#replica?.revision ?? 0;
   }
 
   /**
-   * The store's revisions at which the flags were certainly as they are now, the first and the last, such as `7-52`; `0-0` while there
-   * are only the defaults. Hand this on with a request, and the next process decides alike by {@link at}.
+   * The range of revisions in which the flags had their current values, such as `7-52`; `0-0` until they are loaded.
+   * Send it with a request, so that the next process can read the same values with {@link at}.
    */
   get revisions(): string {
     return `${this.#unchangedSince}-${this.revision}`;
   }
 
   /**
-   * The revision of the flags' last change, or the one at which this process has listed them, since it does not know what was deleted
-   * before.
+   * The revision of the last flag change, or of the last listing if that is later, because deletions before a listing
+   * are unknown.
    */
   get #unchangedSince(): number {
     return this.#replica === null ? 0 : Math.max(this.#replica.changedRevision, this.#replica.listedRevision);
   }
 
-  /** How old the flags are at most, in milliseconds. It grows while the store cannot be asked. */
+  /** An upper bound on the flags' staleness, in milliseconds. It grows while the store is unreachable. */
   get staleness(): number {
     return this.#replica?.staleness ?? Number.POSITIVE_INFINITY;
   }
 
   /**
-   * The flags as another process had them when its `flags.revisions` were these. If they have changed here since, or this process has
-   * started since, it reads the old ones from the store; if they have yet to change here, it waits. Otherwise it needs no store. If the
-   * history is gone, it gives the present flags. Rejects like {@link reach}, and with RangeError if these are no revisions.
+   * Returns the flags that another process had when its `flags.revisions` was `revisions`. If they have changed since,
+   * or this process started later, the old values are read from the store; if this process lags, the call waits.
+   * Otherwise no request is needed. If the revisions were compacted, returns the current flags. Rejects like
+   * {@link reach}, and with RangeError for an invalid string.
    *
    * @example
    * const { revisions } = flags;                // in one process, at the time of flags.get(…)
@@ -116,14 +117,15 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     const [first, last] = readRevisions(revisions);
     if (last === 0) return new FlagsAtRevision(this.#defaults, []);
     await this.reach(first, options);
-    // Nothing has changed from the first revision to the last, nor since #unchangedSince: if these times touch, the flags are equal.
+    // The flags are constant in [first, last] and since #unchangedSince. If these intervals overlap, the current flags
+    // are the same.
     if (last < this.#unchangedSince) {
       try {
-        // At the last one, since the first may have been compacted long ago.
+        // Read at the last revision, since the first may have been compacted long ago.
         const entries = await this.#flags.getAll("", { ...upToDate(options), revision: last, codec: JSON_VALUE });
         return new FlagsAtRevision(this.#defaults, entries);
       } catch (error) {
-        // Nobody can tell any more what the flags were then.
+        // After a compaction the old values are lost, so fall back to the current ones.
         if (!(error instanceof CompactedError)) throw error;
       }
     }
@@ -135,8 +137,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * Resolves when the flags are at `revision` or a later one: what was written then counts. Without a revision it resolves when the
-   * flags are there, as they are now.
+   * Resolves when the flags have reached `revision`. Without a revision, resolves when they are loaded and up to date.
    */
   async reach(revision?: number, options: CallOptions = {}): Promise<void> {
     if (revision !== undefined && this.revision >= revision) return;
@@ -150,7 +151,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     }
   }
 
-  /** The names of flags that have changed in the store, beginning with those that are there. A slow loop gets each name once. */
+  /** Yields the names of changed flags, starting with all stored flags. Changes are coalesced for a slow consumer. */
   changes(): AsyncIterableIterator<readonly (keyof Defaults & string)[]> {
     const names = new Set<string>();
     const reader: Reader<readonly string[]> = new Reader({
@@ -167,7 +168,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     return reader;
   }
 
-  /** Changes a flag for all programs: for all users, or for a part of them. */
+  /** Sets a flag for all programs, either to a value or to a percentage rollout. */
   async set<Flag extends keyof Defaults & string>(
     flag: Flag,
     value: FlagType<Defaults[Flag]> | Rollout<FlagType<Defaults[Flag]>>,
@@ -183,12 +184,12 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     await this.#flags.key(flag, JSON_VALUE).put(value, options);
   }
 
-  /** Lets all programs go back to their defaults. */
+  /** Deletes a flag, so that all programs use their defaults. */
   async reset(flag: keyof Defaults & string, options: CallOptions = {}): Promise<void> {
     await this.#flags.delete(flag, options);
   }
 
-  /** Flags stay as they are. Loops over `changes()` end. */
+  /** Stops the updates and finishes `changes()` iterators. The flags keep their values. */
   close(): void {
     stopListening(this.#signal, this.#waiting);
     this.#closing.abort(new ClosedError("the flags were closed"));
@@ -201,7 +202,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     this.close();
   }
 
-  /** Gets a copy of the flags, and another one if that ends. Until then the last one is shown. */
+  /** Opens a replica, retrying until it succeeds. Meanwhile the previous replica serves reads. */
   async #open(): Promise<Replica<unknown>> {
     const { signal } = this.#closing;
     for (;;) {
@@ -230,7 +231,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
         for (const [reader, names] of this.#readers) this.#notify(reader, names, changed);
       }
     } catch {
-      // The store has refused to go on. The next copy says what has changed meanwhile.
+      // The replica's watch failed. A new replica reports what has changed in the meantime.
       this.#opening = this.#open();
       this.#opening.catch(() => {});
     }
@@ -254,17 +255,17 @@ const REOPEN_MS = 1000;
 
 export type FlagValue = boolean | number | string;
 
-/** A value for a part of the users. The others get the default. */
+/** A percentage rollout. Users outside it get the default. */
 export interface Rollout<Value> {
   readonly value: Value;
-  /** From 0 to 100. Who has the value keeps it while this grows. */
+  /** From 0 to 100. Users who have the value keep it as the percentage grows. */
   readonly percent: number;
 }
 
-/** The type of a flag whose default is of type `Value`: any text, not only that one. */
+/** Widens the literal type of a default to boolean, number or string. */
 export type FlagType<Value> = Value extends boolean ? boolean : Value extends number ? number : string;
 
-/** The flags as they were at one revision, whatever changes meanwhile. Made by `flags.at`. */
+/** An immutable snapshot of the flags at one revision. Created by `flags.at`. */
 export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>>> {
   readonly #defaults: Defaults;
   readonly #entries: ReadonlyMap<string, Entry<unknown>>;
@@ -275,13 +276,13 @@ export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>
     this.#entries = new Map([...entries].map((entry) => [entry.key, entry]));
   }
 
-  /** The flag's value for this user, as `get` of the flags gave it at that revision. */
+  /** Returns the flag's value for `user` at that revision. */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#entries.get(flag), user);
   }
 }
 
-/** The value that `entry` gives to `user`, or the default. */
+/** Returns the value of `entry` for `user`, or the default. */
 function valueFor<Defaults extends Readonly<Record<string, FlagValue>>, Flag extends keyof Defaults & string>(
   defaults: Defaults,
   flag: Flag,
@@ -300,7 +301,7 @@ function readStored(entry: Entry<unknown> | undefined): unknown {
   try {
     return entry?.value;
   } catch {
-    // No JSON: somebody has mistyped it.
+    // The stored value is not valid JSON.
     return undefined;
   }
 }
@@ -311,8 +312,8 @@ function isIncluded(percent: unknown, flag: string, user: string | undefined): b
 }
 
 /**
- * Where a user stands between 0 and 100, in steps of a hundredth: FNV-1a of the text's UTF-8 in 32 bits, mixed as MurmurHash3 does at
- * its end. It must never change, since users would lose what they have.
+ * Returns a user's rollout bucket, from 0 to 100 in steps of 0.01: the 32-bit FNV-1a of the UTF-8 text, with
+ * MurmurHash3's finalizer. It must never change, or users would move between buckets.
  */
 export function shareOf(text: string): number {
   let hash = 0x811c9dc5;

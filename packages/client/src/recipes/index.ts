@@ -1,4 +1,4 @@
-/** Recipes on top of a store, for several programs that have to agree. */
+/** Coordination recipes: locks, elections, barriers, queues, counters, service discovery and feature flags. */
 
 export { type Barrier, barrier, type DoubleBarrier, type DoubleBarrierOptions, doubleBarrier } from "./barrier.ts";
 export { type Counter, counter } from "./counter.ts";

@@ -1,4 +1,4 @@
-/** What locks, semaphores and elections have in common: somebody waits for a turn, has it, and gives it back or loses it. */
+/** The common part of locks, semaphores and elections: waiting for, holding, releasing and losing ownership. */
 
 import { LeaseLostError, StoreError } from "../errors.ts";
 import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
@@ -15,31 +15,31 @@ import {
 } from "./timeouts-and-retries.ts";
 import { type Ahead, BlockerMonitor, joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
-/** The others wait for a holder that is no longer heard of until its lease has ended. */
+/** If a holder becomes unreachable, waiters are blocked until its lease expires. */
 export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   /**
-   * How much longer than `ttl` the others wait after a holder was lost: time for its last requests to arrive where they do harm.
-   * If it gives back what it has, nobody waits. Not with `lease`. Default: 0.
+   * An extra wait after `ttl` when a holder is lost, so that its in-flight requests can finish. It does not apply after
+   * a normal release. Cannot be combined with `lease`. Default: 0.
    */
   readonly lockDelay?: Duration | undefined;
-  /** Called when `state` has changed, with the new one. Not with `lease`, which has its own. */
+  /** Called with the new `state` on each change. Not used with `lease`, which has its own callback. */
   readonly onState?: ((state: LeaseState) => void) | undefined;
   /**
-   * Called when the wait lasts for a moment, with the one that has to go first, and again when that is another. If there is a key
-   * without a lease, which never goes by itself, it is that one. `tryLock` tells so of whom it does not wait for.
+   * Called after a short wait with the key that blocks the caller, and again when that key changes. A key without a
+   * lease, which never expires, is reported first. `tryLock` calls it when it fails.
    *
    * @example
    * await lock(store, "deployment", { onWait: ({ text }) => console.log("waiting:", text) });
    */
   readonly onWait?: ((ahead: Ahead) => void) | undefined;
   /**
-   * Who loses the place before its turn, as when no member answers for longer than `ttl`, takes another one. Not with `lease`.
-   * @internal
+   * Requeue with a new lease if the lease expires during the wait, as after an outage longer than `ttl`. Not with
+   * `lease`. @internal
    */
   readonly standsAgain?: boolean | undefined;
 }
 
-/** Which line to stand in, as `joinWaitQueue` takes it. */
+/** Identifies a wait queue; see `joinWaitQueue`. */
 export interface WaitQueue {
   readonly prefix: string;
   readonly behind?: string | undefined;
@@ -47,7 +47,7 @@ export interface WaitQueue {
   readonly value?: Uint8Array | undefined;
 }
 
-/** Something that is held until it is closed or lost. */
+/** A lock, permit or leadership, held until it is closed or lost. */
 export class Hold {
   readonly #position: QueuePosition;
   readonly #ownsLease: boolean;
@@ -58,31 +58,31 @@ export class Hold {
     this.#ownsLease = ownsLease;
   }
 
-  /** The key that stands for this holder in the store. */
+  /** This holder's key in the store. */
   get key(): string {
     return this.#position.key;
   }
 
   /**
-   * The fencing token: each later holder has a greater one. Send it along with whatever you do outside the store, and let the other
-   * side refuse a smaller one than it has seen.
+   * The fencing token: each later holder has a greater one. Send it with every request to an external system, which
+   * should reject a token lower than the highest it has seen.
    */
   get token(): number {
     return this.#position.revision;
   }
 
-  /** Aborts when this is lost or closed. Hand it to whatever must not go on without. */
+  /** Aborts when this is lost or closed. Pass it to work that must stop then. */
   get signal(): AbortSignal {
     return this.#position.signal;
   }
 
-  /** "safe", "jeopardy" while the store is not heard of, or "lost", also after this program has closed it or its store. */
+  /** "safe"; "jeopardy" while a lease renewal is overdue; or "lost", also after this or its store was closed. */
   get state(): LeaseState {
     return this.signal.aborted ? "lost" : this.#position.lease.state;
   }
 
   /**
-   * The condition for transactions that may only happen while this is held.
+   * A transaction condition that holds only while this is held.
    *
    * @example
    * await store.txn().if(lock.held).then(put("release", "42")).commit();
@@ -91,7 +91,7 @@ export class Hold {
     return this.#position.kept;
   }
 
-  /** Lets the next one have its turn. If no member can be asked, that happens when the time of the lease is up. */
+  /** Releases this to the next waiter. If no member is reachable, it is released when the lease expires. */
   close(): Promise<void> {
     return this.#ownsLease ? this.#position.lease.close() : this.#position.leave();
   }
@@ -100,7 +100,7 @@ export class Hold {
     return this.close();
   }
 
-  /** Aborts the signal while nobody else has a turn yet. @internal */
+  /** Aborts the signal without releasing. @internal */
   interrupt(reason: unknown): void {
     this.#position.interrupt(reason);
   }
@@ -113,7 +113,10 @@ export class Hold {
 
 type Make<Holder> = (position: QueuePosition, ownsLease: boolean) => Holder;
 
-/** Waits for a turn in `waitQueue`. `make` gives the result its class. Rejects as {@link HoldOptions} says, or with LeaseLostError. */
+/**
+ * Waits in `waitQueue` until the caller is a holder, which `make` constructs. Rejects on timeout or abort, or with
+ * LeaseLostError.
+ */
 export async function takeTurn<Holder extends Hold>(
   store: Store,
   waitQueue: WaitQueue,
@@ -124,7 +127,7 @@ export async function takeTurn<Holder extends Hold>(
   return holder!;
 }
 
-/** Takes the turn if that is possible at once; undefined if others have theirs. */
+/** Acquires without waiting; resolves with undefined if others hold it. */
 export function tryTurn<Holder extends Hold>(
   store: Store,
   waitQueue: WaitQueue,
@@ -138,7 +141,7 @@ export function tryTurn<Holder extends Hold>(
   });
 }
 
-/** Joins the line, and leaves it again if `stays` says so. */
+/** Joins the wait queue and waits, or leaves immediately if `stays` returns false. */
 async function enter<Holder extends Hold>(
   store: Store,
   { prefix, value, ...waitQueue }: WaitQueue,
@@ -151,11 +154,12 @@ async function enter<Holder extends Hold>(
   ) => Promise<boolean> | boolean,
 ): Promise<Holder | undefined> {
   const { lease: shared, lockDelay = 0, onState, onWait, ttl = TTL } = options;
-  // Where nothing listens, a call without a timeout gives up soon. This one ends with the signal.
+  // A call without a timeout fails fast if no member listens. With an infinite timeout, only the caller's deadline
+  // aborts it.
   const timeout = options.timeout === undefined ? undefined : Number.POSITIVE_INFINITY;
   const delayMs = durationMs(lockDelay, "lockDelay");
   if (shared !== undefined && delayMs > 0) throw new RangeError("lockDelay needs a lease of its own: omit `lease`");
-  // Without a timeout and a listener nobody hears who is ahead, so the member is not asked.
+  // Only `onWait` and the timeout message report the blocking key, so without them it is not looked up.
   const isCurious = onWait !== undefined || options.timeout !== undefined;
   const lookout = isCurious ? new BlockerMonitor(store, waitQueue.behind ?? prefix, onWait) : undefined;
   const why = (): string => (lookout?.ahead ? `: ${lookout.ahead.text}` : "");
@@ -171,7 +175,7 @@ async function enter<Holder extends Hold>(
         holder = make(position, shared === undefined);
       } else await leave();
     } finally {
-      // What is given up must not keep the others waiting, nor its caller.
+      // Leave in the background, so that a failed attempt blocks neither other waiters nor its caller.
       if (holder === undefined) leave()?.catch(() => {});
     }
     return holder;
@@ -188,13 +192,13 @@ async function enter<Holder extends Hold>(
   try {
     return await withWaitLimits(store, options, [], stand, why);
   } catch (error) {
-    // The turn may have come in the moment in which the caller gave up.
+    // The attempt may have succeeded just as the caller canceled.
     attempted?.then((holder) => holder?.close()).catch(() => {});
     throw error;
   }
 }
 
-/** The prefix of the keys that stand for `name`, as etcd's Go client has it. */
+/** Returns the key prefix of the lock or election `name`, as in etcd's Go client. */
 export function prefixOf(name: string): string {
   if (typeof name === "string" && name !== "") return `${name}/`;
   throw new StoreError("a lock or election needs a name, which is a text", { code: "INVALID_ARGUMENT" });

@@ -1,7 +1,6 @@
 /**
- * Locks that one program at a time holds, many readers or one writer, or a fixed number of programs. All are lines, and served in the
- * order in which they came. The keys are those of etcd's Go packages: of `concurrency.Mutex`, which `etcdctl lock` has too, and of
- * `RWMutex` in `experimental/recipes`.
+ * Mutexes, read-write locks and semaphores. All are fair (FIFO) wait queues. The keys are those of etcd's Go packages:
+ * `concurrency.Mutex`, also used by `etcdctl lock`, and `RWMutex` in `experimental/recipes`.
  */
 import { text } from "../keys/codec.ts";
 import type { Store } from "../store.ts";
@@ -9,15 +8,15 @@ import { Hold, type HoldOptions, prefixOf, takeTurn, tryTurn, type WaitQueue } f
 import type { QueuePosition } from "./wait-queue.ts";
 
 export interface LockOptions extends HoldOptions {
-  /** What those who wait see of this holder, such as its host and the time. Default: "". */
+  /** A description of the holder that waiters see, such as its host name. Default: "". */
   readonly value?: string | undefined;
 }
 
-/** Made by `lock` and `tryLock`, `readLock` and `writeLock`. */
+/** Created by `lock`, `tryLock`, `readLock` and `writeLock`. */
 export class Lock extends Hold {}
 
 /**
- * Waits for the lock `name` and takes it.
+ * Acquires the lock `name`, waiting if it is held.
  *
  * @example
  * await using held = await lock(store, "deployment");
@@ -27,7 +26,7 @@ export async function lock(store: Store, name: string, options: LockOptions = {}
   return takeTurn(store, waitQueueFor(name, options), options, newLock);
 }
 
-/** Takes the lock `name` if nobody has it. Otherwise resolves with undefined, at once. */
+/** Acquires the lock `name` if it is free. Otherwise resolves with undefined, without waiting. */
 export async function tryLock(store: Store, name: string, options: LockOptions = {}): Promise<Lock | undefined> {
   return tryTurn(store, waitQueueFor(name, options), options, newLock);
 }
@@ -40,17 +39,14 @@ function newLock(position: QueuePosition, ownsLease: boolean): Lock {
   return new Lock(position, ownsLease);
 }
 
-/**
- * Waits until no writer who came before has the lock `name`, or waits for it. Nobody overtakes: readers who come after a writer wait
- * for it.
- */
+/** Acquires a shared lock, after all earlier writers. The lock is fair: readers wait behind a waiting writer. */
 export async function readLock(store: Store, name: string, options: HoldOptions = {}): Promise<Lock> {
   const prefix = prefixOf(name);
   const waitQueue = { prefix: `${prefix}read/`, behind: `${prefix}write/` };
   return takeTurn(store, waitQueue, options, newLock);
 }
 
-/** Waits until nobody who came before has the lock `name`, or waits for it. */
+/** Acquires an exclusive lock, after all earlier readers and writers. */
 export async function writeLock(store: Store, name: string, options: HoldOptions = {}): Promise<Lock> {
   const prefix = prefixOf(name);
   const waitQueue = { prefix: `${prefix}write/`, behind: prefix };
@@ -58,15 +54,15 @@ export async function writeLock(store: Store, name: string, options: HoldOptions
 }
 
 export interface PermitOptions extends HoldOptions {
-  /** How many permits there are. All who use the same name have to say the same number. */
+  /** The total number of permits. All users of the semaphore must pass the same number. */
   readonly permits: number;
 }
 
-/** Made by `acquire`. */
+/** Created by `acquire`. */
 export class Permit extends Hold {}
 
 /**
- * Waits for one of the permits of the semaphore `name`: for work that only so many may do at once.
+ * Acquires a permit of the semaphore `name`, waiting if none is free.
  *
  * @example
  * await using permit = await acquire(store, "exports", { permits: 3 });
@@ -80,5 +76,5 @@ export async function acquire(store: Store, name: string, options: PermitOptions
   return takeTurn(store, waitQueue, options, (position, ownsLease) => new Permit(position, ownsLease));
 }
 
-/** A limit, because whoever waits for a permit reads as many keys as there are permits. */
+/** Limited because each waiter reads as many keys as there are permits. */
 const PERMITS_MAX = 10_000;

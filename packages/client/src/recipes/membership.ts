@@ -1,6 +1,6 @@
 /**
- * Processes that know of each other: the members of a group, and the instances of a service. Each has the key `NAME/ID`, which lives
- * by its lease. Instances have the format of etcd's Go package `endpoints`, so that gRPC's resolver for Go finds the services too:
+ * Group membership and service discovery. Each process has the key `NAME/ID`, attached to its lease. Service instances
+ * use the format of etcd's Go package `endpoints`, so gRPC's resolver for Go finds them too:
  *
  *     checkout/10.0.0.7:8080    {"Op":0,"Addr":"10.0.0.7:8080","Metadata":{"zone":"a"}}
  */
@@ -13,17 +13,17 @@ import { Registration } from "./registration.ts";
 import { pause, type SharedLeaseOptions, uniqueId, withWaitLimits } from "./timeouts-and-retries.ts";
 
 export interface JoinOptions<Data> extends SharedLeaseOptions, CallOptions {
-  /** What the others know this process by. A second process with the same id takes the place of the first. Default: a new one. */
+  /** The member's ID. A second process with the same ID replaces the first. Default: a random ID. */
   readonly id?: string | undefined;
-  /** What the others should know of it. Default: null. */
+  /** The data that this member publishes. Default: null. */
   readonly data?: Data | undefined;
-  /** How the data is stored. Default: as JSON. */
+  /** The codec of `data`. Default: JSON. */
   readonly codec?: Codec<Data> | undefined;
 }
 
 /**
- * Makes this process a member of a group until it is closed, or dies. A member that was taken for dead, because it was paused or cut
- * off, joins again by itself.
+ * Adds this process to a group until the registration is closed or the process dies. If the lease expires during a
+ * pause or a partition, the process rejoins automatically.
  *
  * @example
  * await using me = await joinGroup(store, "workers", { data: { capacity: 4 } });
@@ -45,7 +45,7 @@ export interface WatchGroupOptions<Data> {
 }
 
 /**
- * The members of a group, kept up to date.
+ * Returns a live list of a group's members.
  *
  * @example
  * await using workers = await watchGroup<{ capacity: number }>(store, "workers");
@@ -59,31 +59,31 @@ export async function watchGroup<Data = unknown>(
   return new Roster(await store.namespace(`${name}/`).replica("", { codec, signal }));
 }
 
-/** One process that serves. */
+/** One instance of a service. */
 export interface Instance<Metadata = unknown> {
   /** Such as "10.0.0.7:8080". */
   readonly address: string;
-  /** Whatever has a JSON. Default: null. */
+  /** Any JSON value. Default: null. */
   readonly metadata?: Metadata | undefined;
 }
 
 export interface RegisterOptions<Metadata> extends Instance<Metadata>, SharedLeaseOptions, CallOptions {
-  /** Default: the address. A process that starts again at the same one takes the place of the old entry. */
+  /** Default: the address, so a process that restarts at the same address replaces its old entry. */
   readonly id?: string | undefined;
   /**
-   * Whether this process can serve. It is taken off the list while this gives false, throws, or takes longer than `checkEvery`.
-   * Default: it can while it lives.
+   * A health check. The instance is unlisted while it returns false, throws, or takes longer than `checkEvery`.
+   * Default: none.
    */
   readonly check?: ((signal: AbortSignal) => boolean | Promise<boolean>) | undefined;
-  /** The time between two checks. Default: "5s". */
+  /** The interval between health checks. Default: "5s". */
   readonly checkEvery?: Duration | undefined;
 }
 
 const CHECK_EVERY = "5s";
 
 /**
- * Lets others find this process until it is closed, or dies. If it was taken for dead, because it was paused or cut off, it is
- * registered again by itself.
+ * Registers this process as an instance of `service` until the registration is closed or the process dies. If the lease
+ * expires during a pause or a partition, the process registers again automatically.
  *
  * @example
  * await using me = await registerService(store, "checkout", { address: "10.0.0.7:8080", check: () => queue.length < 100 });
@@ -115,7 +115,7 @@ export async function registerService<Metadata>(
 }
 
 /**
- * The instances of a service that can serve now, kept up to date.
+ * Returns a live list of a service's healthy instances.
  *
  * @example
  * await using checkout = await watchService(store, "checkout");
@@ -130,7 +130,7 @@ export async function watchService<Metadata = unknown>(
   return new Roster(await store.namespace(`${service}/`).replica("", { codec, signal }));
 }
 
-/** `Op` is always 0, "add": etcd's Go package has it from an older gRPC. */
+/** `Op` is always 0 ("add"); etcd's Go package inherited the field from an older gRPC API. */
 const endpoint: Codec<Instance> = {
   encode({ address, metadata = null }) {
     if (typeof address !== "string" || address === "") throw new TypeError("an instance needs an address");
@@ -143,21 +143,21 @@ const endpoint: Codec<Instance> = {
   },
 };
 
-/** What has changed since the loop last asked. Each id is in one of the lists at most. */
+/** The changes since the previous iteration. Each ID is in at most one list. */
 export interface RosterChange<Value> {
   readonly revision: number;
-  /** Everybody who is there at this revision. */
+  /** All members at this revision. */
   readonly members: ReadonlyMap<string, Value>;
   readonly joined: readonly string[];
-  /** Those who say something else of themselves. */
+  /** The members whose data has changed. */
   readonly updated: readonly string[];
   readonly left: readonly string[];
 }
 
-/** Who is there, always as it was at one revision: a list of processes that follows the store. Made by `watchGroup` and `watchService`. */
+/** A live list of members, always consistent at one revision. Created by `watchGroup` and `watchService`. */
 export class Roster<Value> {
   readonly #replica: Replica<Value>;
-  /** Made when it is first asked for after a change. */
+  /** A cache, rebuilt on first access after a change. */
   #members: { readonly revision: number; readonly entries: ReadonlyMap<string, Entry<Value>> } | null = null;
 
   /** @internal */
@@ -165,26 +165,24 @@ export class Roster<Value> {
     this.#replica = replica;
   }
 
-  /**
-   * Everybody who is there, by id, in the order in which they came. The map stays as it is: ask again to see changes. Who says
-   * something of himself that cannot be read is left out.
-   */
+  /** A snapshot of the members by ID, in join order. Members whose data cannot be decoded are omitted. */
   get members(): ReadonlyMap<string, Value> {
     return valuesOf(this.#entries);
   }
 
-  /** The store's revision that `members` shows. */
+  /** The store revision of `members`. */
   get revision(): number {
     return this.#replica.revision;
   }
 
-  /** How old what is shown is at most, in milliseconds. It grows while the store cannot be asked. */
+  /** An upper bound on the list's staleness, in milliseconds. It grows while the store is unreachable. */
   get staleness(): number {
     return this.#replica.staleness;
   }
 
   /**
-   * Tells who comes and goes, beginning with those who are there. A process that comes back before it was missed is no change.
+   * Yields joins, updates and departures, starting with the current members. A member that leaves and rejoins between
+   * two iterations is not reported.
    *
    * @example
    * for await (const { members, left } of workers.changes()) share(work, [...members.keys()]);
@@ -211,12 +209,12 @@ export class Roster<Value> {
     }
   }
 
-  /** Resolves when everybody is shown who was registered before this call. */
+  /** Resolves when the list reflects every registration made before this call. */
   sync(options?: CallOptions): Promise<void> {
     return this.#replica.sync(options);
   }
 
-  /** The list stays as it is. Loops over `changes()` end. */
+  /** Stops the updates and finishes `changes()` iterators. The list keeps its contents. */
   close(): void {
     this.#replica.close();
   }

@@ -1,16 +1,16 @@
 /**
- * Work that is done once in each period, by one of several programs that all begin it at about the same time, such as the cron jobs of
- * many machines. It is done under the lock NAME. What is remembered lies beside the line of the lock, where it keeps nobody waiting:
+ * Runs a job once per period, even if several programs start it at about the same time, as the cron jobs of many
+ * machines do. The job runs under the lock NAME. Its record is outside the lock's prefix, where it would block waiters:
  *
- *     NAME/3c01          who works now
+ *     NAME/3c01          the lock holder, which runs the job
  *     __NAME/last-run    {"period":"2026-12-24T02:00:00.000Z","started":…,"ended":…,"by":"db-1"}
  *
- * Periods follow one another from the first run on. Starts are never exactly a period apart, so one that comes a little early is for
- * the next period:
+ * Periods are counted from the first run. Starts are never exactly one period apart, so a slightly early start counts
+ * for the next period:
  *
  *     02:00:05                 02:00:02                 10:00                    01:59:58
  *     ├──────── 1d ────────────┼──────── 1d ────────────┼──────── 1d ────────────┼─────
- *     done                     done                     done late: the periods stay
+ *     done                     done                     done late: the periods do not shift
  */
 
 import { ClosedError, LeaseLostError, StoreError } from "../errors.ts";
@@ -22,28 +22,28 @@ import { put } from "../txn/operation.ts";
 import { type Lock, type LockOptions, lock } from "./lock.ts";
 import { withinTimeout, withRetries } from "./timeouts-and-retries.ts";
 
-/** The last time that the work was done. Times are texts such as "2026-12-24T02:00:00.000Z". */
+/** The last completed run. Times are strings such as "2026-12-24T02:00:00.000Z". */
 export interface LastRun {
-  /** When the period began for which it was done. */
+  /** The start of the run's period. */
   readonly period: string;
   readonly started: string;
   readonly ended: string;
-  /** What its program said of itself: the lock's `value`. */
+  /** The lock's `value` in the program that ran the job. */
   readonly by: string;
-  /** The key that remembers this. Without it, the work is due again. */
+  /** The key of this record. Delete it to make the job due again. */
   readonly key: string;
 }
 
 export type OncePerResult<Result> =
   | { readonly wasDue: true; readonly result: Result }
-  /** The work had been done in this period. */
+  /** The job had already run in this period. */
   | { readonly wasDue: false; readonly last: LastRun };
 
 /**
- * Does `work` unless it was done in this period, by whichever program that calls this with the same name. Others who call meanwhile wait
- * until it is done. If it fails, or its program dies, the next of them does it. A period is a text such as "1d".
+ * Runs `work` unless any program has completed it under this name in the current period, such as "1d". Concurrent
+ * callers wait. If the work fails or its program dies, the next caller runs it.
  *
- * The work counts as done when `work` resolves while it still has the lock. If it rejects, so does the call.
+ * The work counts as done if `work` resolves while the lock is still held. If it rejects, so does the call.
  *
  * @example
  * await oncePer(store, "nightly", "1d", ({ signal }) => backUp(signal));
@@ -60,10 +60,11 @@ export async function oncePer<Result>(
   if (typeof period === "string" && MONTHS.test(period)) {
     throw new RangeError(`period is ${JSON.stringify(period)}: write "1m" for a minute, and "30d" for a month`);
   }
-  // The period is that in which the call began. Its turn may come in a later one.
+  // Use the period in which the call started, even if the lock is acquired in a later one.
   const record = new RunRecord(store, name, periodMs, store.core.cluster.platform.clock.wallMs());
   const { signal, timeout } = options;
-  // Most machines come when all is done, and need no lock to see that. What goes wrong here is told by the second look.
+  // Most callers find the work done, and need no lock. Errors are ignored here, since the read under the lock reports
+  // them.
   const early = await record.look({ signal, timeout }).catch(() => null);
   if (early !== null && typeof early !== "number") return { wasDue: false, last: early };
   const held = await lock(store, name, { ...options, standsAgain: true });
@@ -75,16 +76,16 @@ export async function oncePer<Result>(
     await record.write(held, found, startedMs, options.value ?? "");
     return { wasDue: true, result };
   } finally {
-    // The lock ends by itself if the store does not answer.
+    // If the store does not respond, the lock expires with its lease.
     await withinTimeout(store, { timeout: CLOSE_MS }, () => held.close()).catch(() => {});
   }
 }
 
 const CLOSE_MS = 3000;
-/** What other programs take for months would be minutes. */
+/** Matches "1M", which other programs read as a month, but which would be parsed as a minute. */
 const MONTHS = /\dM(?!s)/;
 
-/** What is remembered of the last run, for a start at `askedMs`. */
+/** The stored record of the last run, as seen by a call that started at `askedMs`. */
 class RunRecord {
   readonly #store: Store;
   readonly #name: string;
@@ -104,7 +105,7 @@ class RunRecord {
     return this.#store.core.cluster.platform.clock.wallMs();
   }
 
-  /** When the period began for which the work is due, or else its last run. */
+  /** Returns the start of the period for which the work is due, or the last run if it is not due. */
   async look(options: CallOptions): Promise<number | LastRun> {
     const { value } = await this.#key.get(upToDate(options));
     if (value === undefined) return this.#askedMs;
@@ -112,12 +113,15 @@ class RunRecord {
     const lastMs = msOf(value.period);
     if (lastMs > this.nowMs + this.#periodMs) throw clockError(last);
     const startedMs = msOf(value.started);
-    // Work that takes longer than a period would be owed to more and more who wait.
+    // A run that started after this call covers it. Otherwise waiters would pile up behind work that takes longer than
+    // a period.
     if (startedMs >= this.#askedMs) return last;
     return periodAt(this.#askedMs, { periodMs: lastMs, startedMs }, this.#periodMs) ?? last;
   }
 
-  /** Rejects with LeaseLostError if somebody else may have the lock, who then does the work again. */
+  /**
+   * Records the run. Rejects with LeaseLostError if the lock was lost, in which case another program repeats the work.
+   */
   async write(held: Lock, periodStartMs: number, startedMs: number, by: string): Promise<void> {
     const run = { period: textOf(periodStartMs), started: textOf(startedMs), ended: textOf(this.nowMs), by };
     const write = this.#store.txn().if(held.held).then(put(this.#key, run));
@@ -134,17 +138,18 @@ class RunRecord {
 }
 
 const PERIOD_MIN_MS = 1000;
-/** The part of a period by which a start may come early. Of a day that is more than the hour of daylight saving time. */
+/** The fraction of a period by which a start may be early. For a day, this covers the hour of daylight saving time. */
 const EARLY = 0.1;
 /**
- * The part by which a start may come early that comes whole periods after the last one, as those of a schedule do: the periods may have begun later than the
- * schedule has it, as after a first run by hand. It has a limit, so that who asks all the time gains a part of one period and no more.
+ * The larger tolerance for a start that is a whole number of periods after the last one, as scheduled starts are. The
+ * periods may be offset from the schedule, for example after a manual first run. The tolerance is limited, so a caller
+ * that polls constantly gains at most part of one period.
  */
 const EARLY_ON_SCHEDULE = 0.25;
 
 /**
- * When the period began, or begins, that a start at `startMs` is for; null if the work was done for it. `last`: when the last run was
- * started, and its period.
+ * Returns the start of the period that a call at `startMs` belongs to, or null if the work is done for that period.
+ * `last` has the start time and the period start of the last run.
  */
 export function periodAt(
   startMs: number,
@@ -157,7 +162,8 @@ export function periodAt(
   const count = Math.floor((startMs - last.periodMs) / lengthMs + (isOnSchedule ? EARLY_ON_SCHEDULE : EARLY));
   if (count <= 0) return null;
   const periodStartMs = last.periodMs + count * lengthMs;
-  // A run that was late keeps the others where they are. One that is later than that has another schedule, or follows a long pause.
+  // A late run does not shift the periods. A run more than half a period late indicates a new schedule or a long gap,
+  // and restarts them.
   return startMs - periodStartMs > lengthMs / 2 ? startMs : periodStartMs;
 }
 
@@ -176,7 +182,7 @@ function textOf(ms: number): string {
   return dateOf(ms).toISOString();
 }
 
-/** NaN if the text is no time. */
+/** Parses a time; NaN if it is invalid. */
 function msOf(text: string): number {
   return dateOf(text).getTime();
 }

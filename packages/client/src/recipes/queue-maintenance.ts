@@ -1,4 +1,6 @@
-/** What goes on behind a queue as long as somebody takes its items: it knows the first ones, and gets back those of the dead. */
+/**
+ * The background tasks of a queue consumer: caching the head of the queue, and requeuing the items of dead consumers.
+ */
 
 import { CompactedError } from "../errors.ts";
 import { bytes } from "../keys/codec.ts";
@@ -12,24 +14,25 @@ import { lifetimeOf, pause, withRetries } from "./timeouts-and-retries.ts";
 export type QueueOrder = "created" | "key";
 
 const PAGE_SIZE = 100;
-/** Items have names that begin with a digit. Other keys belong to queues whose names begin with that of this one. */
+/** Item names begin with a digit. Other keys belong to queues nested under this queue's name. */
 const ITEMS = { from: "0", to: ":" } as const;
 
 /**
- * The first entries of a queue, in memory and up to date, so that taking one needs no search. In etcd and Quorate a search passes by
- * all keys that were deleted since the last compaction, which in a busy queue are many more than there are.
+ * An in-memory cache of the first entries of a queue, updated by a watch, so that taking an item needs no range scan.
+ * In etcd and Quorate, a scan visits all keys deleted since the last compaction, which in a busy queue far outnumber
+ * the live keys.
  *
- * Not more than a page is kept. If there is more in the store, the next page is read when this one is used up.
+ * At most one page is cached. The next page is read when this one is empty.
  */
 export class QueueHeadCache {
   readonly #store: Store;
   readonly #order: QueueOrder;
   readonly #closing: AbortController;
-  /** Ends the present watch, so that another page is read. */
+  /** Cancels the current watch, so that the next page is read. */
   #round: AbortController = new AbortController();
   #entries: Entry<Uint8Array>[] = [];
   #hasMore = false;
-  /** False while a page is read. */
+  /** False while a page is being read. */
   #isKnown = false;
   readonly #waiting: Set<(failure: unknown) => void> = new Set();
   #failure: unknown = null;
@@ -42,22 +45,22 @@ export class QueueHeadCache {
     void this.#follow();
   }
 
-  /** Whether the queue is known to be empty. */
+  /** True if the queue is known to be empty. */
   get isEmpty(): boolean {
     return this.#isKnown && this.#entries.length === 0;
   }
 
-  /** Nothing more will be known. */
+  /** True if the cache has stopped updating because of an error. */
   get hasFailed(): boolean {
     return this.#failure !== null;
   }
 
-  /** The first entry, or one of those behind it; undefined if none is known. */
+  /** Returns the entry at `index`, or the last cached one; undefined if the cache is empty. */
   at(index: number): Entry<Uint8Array> | undefined {
     return this.#entries[Math.min(index, this.#entries.length - 1)];
   }
 
-  /** Forgets an entry that somebody has taken. */
+  /** Removes an entry that a consumer has taken. */
   drop(key: string): void {
     const at = this.#entries.findIndex((entry) => entry.key === key);
     if (at >= 0) this.#entries.splice(at, 1);
@@ -66,7 +69,7 @@ export class QueueHeadCache {
     this.#round.abort();
   }
 
-  /** Resolves with the next news. Rejects if there will be none, or with the reason of `signal`. */
+  /** Resolves on the next update of the cache. Rejects if the cache has failed, or with the reason of `signal`. */
   changed(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const end = (failure: unknown): void => {
@@ -146,24 +149,24 @@ export class QueueHeadCache {
   }
 }
 
-/** The prefix of the values of items that were taken. */
+/** The key prefix for the values of taken items. */
 export const TAKEN = "taken/";
-/** The prefix of keys that live as long as the consumers of these items. */
+/** The key prefix for the markers of taken items, which are attached to their consumers' leases. */
 export const HELD = "held/";
 
 const PAUSE_MAX_MS = 500;
 const AGAIN_MS = 5000;
 
 /**
- * Puts the items of consumers that have died back into their queue. Every process that takes items watches for that, and the first of
- * them after a pause of random length does it.
+ * Requeues the items of dead consumers. Every consumer watches for them, and tries after a random delay; the first
+ * attempt wins.
  */
 export class QueueRequeuer {
   readonly #items: Store;
   readonly #taken: Store;
   readonly #closing: AbortController;
 
-  /** The namespace of the items, and that with the keys of those that were taken. */
+  /** `items` is the namespace of queued items, and `taken` that of taken items. */
   constructor(items: Store, taken: Store) {
     this.#items = items;
     this.#taken = taken;
@@ -178,7 +181,7 @@ export class QueueRequeuer {
   async #run(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
-      // Where the store refuses this user, taking an item says so.
+      // Errors are ignored: `take` reports a lack of permission.
       await this.#follow().catch(() => {});
       await pause(this.#items, AGAIN_MS, signal);
     }
@@ -195,14 +198,14 @@ export class QueueRequeuer {
     for await (const batch of ends.batches()) {
       const keys = new Set(batch.map(({ key }) => key));
       for (const key of keys) {
-        // A process that has finished an item deletes both of its keys at once.
+        // A consumer that finishes an item deletes both keys in one transaction.
         const name = key.slice(HELD.length);
         if (key.startsWith(HELD) && !keys.has(TAKEN + name)) void this.#requeue(name);
       }
     }
   }
 
-  /** Puts an item back unless it is finished, held, or back already. */
+  /** Requeues an item, unless it is finished, still held, or already requeued. */
   async #requeue(name: string): Promise<void> {
     const { signal } = this.#closing;
     const { random } = this.#items.core.cluster.platform;
@@ -219,7 +222,7 @@ export class QueueRequeuer {
           .commit();
       });
     } catch {
-      // The queue was closed. Whoever opens it next finds the item.
+      // The queue was closed. The next consumer to open it requeues the item.
     }
   }
 }

@@ -1,14 +1,14 @@
 /**
- * Queues on the keys of etcd's Go package `recipes`, whose programs may add and take items too. Taking one moves it, so that nobody
- * else sees it, and finishing it deletes it:
+ * Work queues with the key layout of etcd's Go package `recipes`, so Go programs can produce and consume too. Taking an
+ * item moves it, which hides it from other consumers, and finishing it deletes it:
  *
  *     NAME/1766527200123456789            the item
- *              │ take, at one revision              ▲ the consumer gives it back, or its lease ends
+ *              │ take, at one revision              ▲ the consumer releases it, or its lease expires
  *              ▼                                    │
  *     __NAME/taken/1766527200123456789    its value
- *     __NAME/held/1766527200123456789     lives by the consumer's lease
+ *     __NAME/held/1766527200123456789     attached to the consumer's lease
  *
- * The revision at which an item was taken is that of the value's key. Only who has taken it last can therefore finish it.
+ * The revision of the `taken` key is the consumer's token, so only the last consumer to take an item can finish it.
  */
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { bytes, type Codec, decodeValue, encodeValue, text } from "../keys/codec.ts";
@@ -33,13 +33,13 @@ import {
 import { joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
 export interface AddOptions extends CallOptions {
-  /** For a priority queue: from 0, which comes first, to 65535. Default: 0. */
+  /** For a priority queue: from 0 (first) to 65535. Default: 0. */
   readonly priority?: number | undefined;
 }
 
 /**
- * A queue for many producers and consumers: first in, first out. An item goes to one consumer at a time, and comes back to the end of
- * the queue if that dies before the item is done.
+ * Returns a FIFO queue for many producers and consumers. An item is delivered to one consumer at a time, and returns to
+ * the end of the queue if that consumer dies before it is done.
  *
  * @example
  * await using jobs = queue(store, "jobs");
@@ -64,8 +64,8 @@ export function queue(
 }
 
 /**
- * A queue with priorities: items of the lowest number come first, and of those the ones that were added first by their producers'
- * clocks. An item that comes back has its old place.
+ * Returns a priority queue: lower numbers first, then in order of the producers' clocks. A requeued item keeps its
+ * position.
  *
  * @example
  * await using jobs = priorityQueue(store, "jobs");
@@ -85,13 +85,13 @@ export function priorityQueue(
   return new Queue(store, name, options.codec ?? text, "key", options);
 }
 
-/** How long an item may wait for the consumer whose turn it is, before the others try to take it. */
+/** How long an item is left to the first waiting consumer before the others try to take it. */
 const OVERDUE_MS = 1000;
-/** Consumers that were too late choose by chance among this many of the first items. */
+/** After losing a race, a consumer picks at random among up to this many items at the head. */
 const SPREAD_MAX = 32;
 const PRIORITY_MAX = 65_535;
 
-/** Made by `queue` and `priorityQueue`. */
+/** Created by `queue` and `priorityQueue`. */
 export class Queue<Value> {
   readonly #store: Store;
   readonly #name: string;
@@ -104,7 +104,7 @@ export class Queue<Value> {
   #front: QueueHeadCache | null = null;
   #requeuer: QueueRequeuer | null = null;
   #lease: Lease | null = null;
-  /** Ends with the last call to `take`: they are served one after the other. */
+  /** Settles with the last call to `take`; calls are served sequentially. */
   #taking: Promise<unknown> = Promise.resolve();
   #lastMicros = 0;
 
@@ -119,15 +119,13 @@ export class Queue<Value> {
     this.#taken = store.namespace(`__${name}/`);
   }
 
-  /**
-   * Adds an item. If the call ends with UnknownOutcomeError, the item may be in the queue, and is there twice if you add it again.
-   */
+  /** Adds an item. After an UnknownOutcomeError the item may be in the queue, so adding it again may duplicate it. */
   async add(value: Value, options: AddOptions = {}): Promise<void> {
     const stored = encodeValue(this.#codec, value, this.#name);
     const level = this.#level(options.priority);
     for (;;) {
       const key = this.#items.key(this.#newName(level), bytes);
-      // Go's producers look at this key to find out whether somebody has added something meanwhile.
+      // Go producers use this key to detect concurrent additions.
       const mark = level === null ? [] : [put(this.#taken.key(level), "")];
       const { succeeded } = await this.#store
         .txn()
@@ -139,8 +137,8 @@ export class Queue<Value> {
   }
 
   /**
-   * The next item, for this consumer alone. Waits until there is one. End it with `done()`; with `close()` it goes back into the
-   * queue.
+   * Takes the next item exclusively, waiting if the queue is empty. Acknowledge it with `done()`, or requeue it with
+   * `close()`.
    */
   async take(options: WaitOptions = {}): Promise<QueueItem<Value>> {
     let taking: Promise<QueueItem<Value>> | null = null;
@@ -152,15 +150,15 @@ export class Queue<Value> {
         return taking;
       });
     } catch (error) {
-      // The caller has given up, so what still arrives is for others.
+      // The caller has canceled, so requeue an item that is still taken.
       (taking as Promise<QueueItem<Value>> | null)?.then((item) => item.close()).catch(() => {});
       throw error;
     }
   }
 
   /**
-   * One item after the other, until the queue is closed. Each has to be ended as with `take`. The last one goes back into the queue if
-   * the loop is left before it is done, as by an error of the work.
+   * Yields items until the queue is closed. Finish each as with `take`. If the loop exits early, for example on an
+   * error, the unfinished item is requeued.
    */
   async *items(options: WaitOptions = {}): AsyncGenerator<QueueItem<Value>, void, undefined> {
     const { signal } = this.#closing;
@@ -174,13 +172,13 @@ export class Queue<Value> {
         yield item;
         isLeft = false;
       } finally {
-        // If the store can't be asked, the item goes back later.
+        // If the store is unreachable, the item is requeued later.
         if (isLeft) await item.close().catch(() => {});
       }
     }
   }
 
-  /** Gives back what was taken and is not done. */
+  /** Stops consuming, and releases the items that are taken but not done. */
   async close(): Promise<void> {
     this.#closing.abort(new ClosedError("the queue was closed"));
     this.#front?.close(this.#closing.signal.reason);
@@ -205,7 +203,7 @@ export class Queue<Value> {
       try {
         return await this.#takeWith(lease, front, signal);
       } catch (error) {
-        // If the store has refused to show the queue, the next call asks again.
+        // Discard a failed cache, so that the next call creates a new one.
         if (front.hasFailed) this.#front = null;
         const isLost = lease.signal.aborted || error instanceof NotFoundError || error instanceof LeaseLostError;
         if (signal.aborted || !isLost || lease === this.#options.lease) throw error;
@@ -230,7 +228,7 @@ export class Queue<Value> {
           losses++;
         } else if (!front.isEmpty) await front.changed(signal);
         else {
-          // Of all who wait, the one whose turn it is takes the next item, so that a thousand others leave it alone.
+          // Idle consumers form a wait queue, and only the first takes the next item. This avoids a thundering herd.
           position ??= await joinWaitQueue(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal });
           turn ??= position.turn(signal);
           turn.catch(() => {});
@@ -243,7 +241,7 @@ export class Queue<Value> {
     }
   }
 
-  /** Resolves when there is an item and it is this process's turn, or nobody has taken it for long. */
+  /** Resolves when there is an item, and either this consumer is first in the wait queue or the item is overdue. */
   async #arrival(front: QueueHeadCache, turn: Promise<void>, signal: AbortSignal): Promise<void> {
     while (front.isEmpty) await front.changed(signal);
     await withWaitLimits(this.#store, {}, [signal], (given) =>
@@ -251,7 +249,7 @@ export class Queue<Value> {
     );
   }
 
-  /** Takes the item for this process; null if somebody else was faster. */
+  /** Takes the item for this process; null if another consumer took it first. */
   async #claim(entry: Entry<Uint8Array>, lease: Lease): Promise<QueueItem<Value> | null> {
     const id = uniqueId(this.#store);
     const item = this.#items.key(entry.key, bytes);
@@ -263,7 +261,7 @@ export class Queue<Value> {
       .then(remove(item), put(taken, entry.bytes), put(held, id, { lease }))
       .else(get(held));
     const result = await withRetries(this.#store, lease.signal, () => claim.commit());
-    // An earlier attempt may have succeeded although its answer was lost.
+    // An earlier attempt may have succeeded although its response was lost.
     if (!result.succeeded && result.results[0].value !== id) return null;
     const token = result.succeeded ? result.revision : result.results[0].revision;
     return new QueueItem(this.#store, this.#codec, entry.bytes, lease, { item, taken, held }, token);
@@ -277,7 +275,7 @@ export class Queue<Value> {
     return this.#lease;
   }
 
-  /** The part of the key that says the priority; null if there are none. */
+  /** Returns the priority as it appears in the key; null for a FIFO queue. */
   #level(priority: number | undefined): string | null {
     if (this.#order === "created") {
       if (priority !== undefined) throw new RangeError("this queue has no priorities: make it with priorityQueue");
@@ -288,7 +286,10 @@ export class Queue<Value> {
     throw new RangeError(`priority is ${priority}: it goes from 0 to ${PRIORITY_MAX}`);
   }
 
-  /** A name as Go's producers give: the time in nanoseconds, or a number of 16 digits behind the priority. Items of one producer stay in order. */
+  /**
+   * Returns a key name in the format of Go's producers: the time in nanoseconds, or the priority and a 16-digit number.
+   * One producer's names are increasing.
+   */
   #newName(level: string | null): string {
     const { clock, random } = this.#store.core.cluster.platform;
     this.#lastMicros = Math.max(Math.floor(clock.wallMs()) * 1000 + random.below(1000), this.#lastMicros + 1);
@@ -296,16 +297,19 @@ export class Queue<Value> {
   }
 }
 
-/** The keys of one item: while it waits, while it is worked on, and while its consumer lives. */
+/** The keys of one item: queued, taken, and the marker attached to the consumer's lease. */
 interface ItemKeys {
   readonly item: TypedKey<Uint8Array>;
   readonly taken: TypedKey<Uint8Array>;
   readonly held: TypedKey<string>;
 }
 
-/** An item that was taken from a queue. It is this consumer's until it is done or closed, or its lease is lost. */
+/** An item taken from a queue. The consumer owns it until it is done or closed, or the lease is lost. */
 export class QueueItem<Value> {
-  /** Grows each time the item is taken. Whatever the work changes can refuse a smaller token than it has seen. */
+  /**
+   * A fencing token that increases each time the item is taken. External systems can reject a lower token than they
+   * have seen.
+   */
   readonly token: number;
   readonly #store: Store;
   readonly #codec: Codec<Value>;
@@ -313,7 +317,7 @@ export class QueueItem<Value> {
   readonly #lease: Lease;
   readonly #keys: ItemKeys;
   #isDone = false;
-  /** Goes on until the item is back in the queue. */
+  /** Settles when the item has been requeued. */
   #returning: Promise<void> | null = null;
 
   /** @internal */
@@ -326,19 +330,19 @@ export class QueueItem<Value> {
     this.token = token;
   }
 
-  /** Throws CodecError if it is not what the codec expects. */
+  /** The decoded value. Throws CodecError if the codec cannot decode it. */
   get value(): Value {
     return decodeValue(this.#codec, this.#bytes, this.#keys.item.name);
   }
 
-  /** Aborts when the item may go to another consumer. Hand it to the work. */
+  /** Aborts when the item may be redelivered to another consumer. Pass it to the work. */
   get signal(): AbortSignal {
     return this.#lease.signal;
   }
 
   /**
-   * The work is done, and nobody else will get the item. Rejects with LeaseLostError if it went back to the queue before: then another
-   * consumer does the work again.
+   * Acknowledges the item, which deletes it. Rejects with LeaseLostError if it was already requeued; another consumer
+   * then repeats the work.
    */
   async done(options: CallOptions = {}): Promise<void> {
     if (this.#isDone) return;
@@ -354,8 +358,8 @@ export class QueueItem<Value> {
   }
 
   /**
-   * Puts the item back into the queue, unless it is done. If that takes too long, the call rejects, and the item goes back as soon as
-   * the store answers.
+   * Requeues the item, unless it is done. On timeout the call rejects, and the item is requeued as soon as the store
+   * responds.
    */
   async close(options: CallOptions = {}): Promise<void> {
     if (this.#isDone) return;
@@ -373,12 +377,15 @@ export class QueueItem<Value> {
     try {
       await this.#end(signal, [put(this.#keys.item, this.#bytes)]);
     } catch (error) {
-      // With the lease the item goes back by itself.
+      // If the lease is lost, the item is requeued automatically.
       if (!signal.aborted) throw error;
     }
   }
 
-  /** Deletes what says that the item was taken, and does `more` at the same revision. False if it was taken away before. */
+  /**
+   * Deletes the `taken` and `held` keys and runs `more` in the same transaction. Returns false if the item was already
+   * requeued.
+   */
   async #end(signal: AbortSignal, more: readonly Operation<unknown>[]): Promise<boolean> {
     const { taken, held } = this.#keys;
     const end = this.#store
@@ -394,7 +401,8 @@ export class QueueItem<Value> {
         throw error;
       }
     });
-    // If an answer was lost and the lease still lives, the attempt without an answer has done it: nobody else may.
+    // If a response was lost and the lease is still alive, that attempt succeeded: no other client may delete these
+    // keys.
     return succeeded || (isUnsure && !this.#lease.signal.aborted);
   }
 }

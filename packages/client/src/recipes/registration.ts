@@ -1,10 +1,9 @@
 /**
- * A key that is there while its process is. It lives by a lease, so it ends with a process that dies. If the lease is lost although
- * the process lives, because it was paused or cut off, the key is written again with a new lease, as often as it takes. So it is if
- * somebody deletes it.
+ * A key that exists while its process runs. It is attached to a lease, so it expires when the process dies. If the
+ * lease is lost during a pause or a partition, the key is rewritten with a new lease. A deleted key is rewritten too.
  *
- * The object holds what the store should say, and one loop at a time writes that until the store has confirmed it. Each write
- * replaces only what was seen last, so one that was held up on its way cannot undo a newer one.
+ * The object holds the desired state, and a single reconcile loop writes it until the store confirms it. Each write is
+ * a compare-and-swap, so a delayed write cannot overwrite a newer one.
  */
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
@@ -22,9 +21,9 @@ import {
   withRetries,
 } from "./timeouts-and-retries.ts";
 
-/** What a process tells others of itself while it lives. Made by `joinGroup` and `registerService`. */
+/** This process's entry in a group or service. Created by `joinGroup` and `registerService`. */
 export class Registration<Value> {
-  /** What others know this process by. */
+  /** The ID under which this process is listed. */
   readonly id: string;
   readonly #store: Store;
   readonly #key: TypedKey<Value> & Key<Value>;
@@ -32,13 +31,13 @@ export class Registration<Value> {
   readonly #lost: AbortController = new AbortController();
   readonly #closing: AbortController;
   #value: Value;
-  /** What the program wants. */
+  /** The value of the last call to `list`. */
   #isWanted = true;
   #isHealthy = true;
   #lease: Lease | null = null;
-  /** The revision of the key's last change that this process has seen; 0: there is no such key. */
+  /** The last known modification revision of the key; 0 if it does not exist. */
   #revision = 0;
-  /** Counts the changes to what the store should say. */
+  /** Incremented on each change of the desired state. */
   #desiredVersion = 0;
   #reconciling: Promise<void> | null = null;
   #closed: Promise<void> | null = null;
@@ -70,14 +69,16 @@ export class Registration<Value> {
   }
 
   /**
-   * Whether others see this process: "safe" if so, "jeopardy" if the lease has to be renewed soon, "lost" until the process is
-   * registered again, which it is by itself. "lost" for good after the registration or its store was closed.
+   * "safe" while registered; "jeopardy" if a lease renewal is overdue; "lost" until the process has automatically
+   * registered again, and permanently after the registration or its store is closed.
    */
   get state(): LeaseState {
     return this.#lease === null || this.#closing.signal.aborted ? "lost" : this.#lease.state;
   }
 
-  /** Aborts when the process cannot be registered any more: the shared lease is lost, the store refuses its user, or was closed. */
+  /**
+   * Aborts when registration fails permanently: the shared lease is lost, permission is denied, or the store is closed.
+   */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
@@ -87,31 +88,31 @@ export class Registration<Value> {
     return this.#closing.signal;
   }
 
-  /** Whether others are to see this process: it is wanted, and it is healthy if somebody checks that. */
+  /** True if the process should be listed: it was not unlisted, and it passes its health check, if any. */
   get isListed(): boolean {
     return this.#isWanted && this.#isHealthy;
   }
 
-  /** Tells others something else. If that takes too long, the call rejects, and the change is made as soon as the store answers. */
+  /** Publishes a new value. On timeout the call rejects, and the value is written as soon as the store responds. */
   update(value: Value, options: CallOptions = {}): Promise<void> {
     this.#value = value;
     return this.#change(options);
   }
 
-  /** Takes the process off the list, or puts it back: for one that lives and should get no work. */
+  /** Lists or unlists the process, for example to drain it. */
   list(isListed: boolean, options: CallOptions = {}): Promise<void> {
     this.#isWanted = isListed;
     return this.#change(options);
   }
 
-  /** Called after each check of the process. The store is told when it can be, however long that takes. @internal */
+  /** Called with the result of each health check. Retries the write without a time limit. @internal */
   checked(isHealthy: boolean): void {
     if (isHealthy === this.#isHealthy) return;
     this.#isHealthy = isHealthy;
     this.#change({}).catch(() => {});
   }
 
-  /** Ends the registration. If no member can be asked, it ends when the lease does. */
+  /** Deregisters the process. If no member is reachable, the entry expires with its lease. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -123,7 +124,7 @@ export class Registration<Value> {
 
   async #close(): Promise<void> {
     this.#closing.abort(new ClosedError("the registration was closed"));
-    // A write under way could otherwise come after the key's end.
+    // Otherwise an in-flight write could recreate the key after its deletion.
     await this.#reconciling?.catch(() => {});
     const lease = this.#lease;
     if (lease === null) return;
@@ -132,7 +133,7 @@ export class Registration<Value> {
     await endLease(lease, this.#options);
   }
 
-  /** Writes the key again when it was deleted, by whomever. */
+  /** Rewrites the key whenever it is deleted. */
   async #watchOver(): Promise<void> {
     const from = this.#revision === 0 ? undefined : this.#revision + 1;
     try {
@@ -153,7 +154,7 @@ export class Registration<Value> {
     await withinTimeout(this.#store, options, () => reconciling);
   }
 
-  /** Makes the store say what it should, until it does. */
+  /** Writes the desired state until the store has the latest version of it. */
   async #reconcile(): Promise<void> {
     try {
       for (let granted = 0; granted < this.#desiredVersion; ) {
@@ -185,7 +186,7 @@ export class Registration<Value> {
         this.#revision = result.succeeded ? result.revision : result.results[0].revision;
         if (result.succeeded) return;
       } catch (error) {
-        // The store has ended the lease, and this process has not heard of it.
+        // NotFoundError means that the lease has expired before this process noticed.
         if (!(error instanceof NotFoundError)) throw error;
         if (lease === this.#options.lease) throw new LeaseLostError(error.message, { code: "NOT_FOUND", cause: error });
         this.#forget(lease);
@@ -193,7 +194,7 @@ export class Registration<Value> {
     }
   }
 
-  /** Deletes the key unless somebody else has written it since. */
+  /** Deletes the key, unless another process has written it since. */
   async #remove(): Promise<void> {
     await this.#store.txn().if(this.#key.unchangedSince(this.#revision)).then(remove(this.#key)).commit();
   }

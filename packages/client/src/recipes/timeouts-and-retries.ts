@@ -1,4 +1,4 @@
-/** How long a recipe lives and waits: by its lease, and until its caller has had enough. */
+/** Timeouts, cancellation, retries and lease ownership, shared by the recipes. */
 import { listen, pause as pauseWith, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
 import type { KeySelection } from "../keys/key-space.ts";
@@ -7,15 +7,15 @@ import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 
 export interface WaitOptions {
-  /** Ends the waiting: the call rejects with the signal's reason. */
+  /** Cancels the wait: the call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-  /** How long to wait. Then the call rejects with TimeoutError. Default: as long as it takes. */
+  /** How long to wait before the call rejects with TimeoutError. Default: no limit. */
   readonly timeout?: Duration | undefined;
 }
 
 /**
- * The result of `wait`, unless the caller's signal, one of `others` or the end of the time comes first: then its reason. `wait` gets a
- * signal of that. `why` says what was waited for, if the time is up.
+ * Runs `wait` with a signal that aborts on timeout, when the store closes, or when the caller's signal or one of
+ * `others` aborts. Rejects with the abort reason. `why` supplies details for the timeout message.
  */
 export async function withWaitLimits<Result>(
   store: Store,
@@ -34,7 +34,7 @@ export async function withWaitLimits<Result>(
     timeoutMs === Number.POSITIVE_INFINITY ? null : store.core.cluster.platform.timers.after(timeoutMs, late);
   const { closing } = store.core.cluster;
   const sources = signal === undefined ? others : [signal, ...others];
-  // Not AbortSignal.any, which some versions of Node 20 never free.
+  // Avoids AbortSignal.any, which leaks memory in some versions of Node 20.
   const passOn = { aborted: (reason: unknown): void => own.abort(reason) };
   for (const source of sources) {
     if (source.aborted) own.abort(source.reason);
@@ -50,10 +50,10 @@ export async function withWaitLimits<Result>(
     });
     return await Promise.race([wait(own.signal), aborted]);
   } catch (error) {
-    // The reasons of the others' signals are told to several calls.
+    // Abort reasons are shared between calls, so `atCaller` must not rewrite their stacks.
     throw atCaller(error, sources);
   } finally {
-    // Ends what `wait` has left behind.
+    // Cancels whatever `wait` has left running.
     own.abort(OVER);
     timer?.cancel();
     for (const source of sources) stopListening(source, passOn);
@@ -63,7 +63,7 @@ export async function withWaitLimits<Result>(
 
 const OVER = "the wait is over";
 
-/** Waits like {@link withWaitLimits} for what ends when other calls do: without a `timeout` of its own, in the client's. */
+/** Like {@link withWaitLimits}, but `timeout` defaults to the client's call timeout. */
 export function withinTimeout<Result>(
   store: Store,
   { signal, timeout = store.core.cluster.timeoutMs }: WaitOptions,
@@ -72,14 +72,14 @@ export function withinTimeout<Result>(
   return withWaitLimits(store, { signal, timeout }, [], wait);
 }
 
-/** Resolves after `delayMs`, or as soon as `signal` aborts. Default: that of the store's end. */
+/** Resolves after `delayMs`, or as soon as `signal` aborts. By default, the signal aborts when the store is closed. */
 export function pause(store: Store, delayMs: number, signal: AbortSignal = store.core.cluster.closing): Promise<void> {
   return pauseWith(store.core.cluster.platform.timers, delayMs, signal);
 }
 
 /**
- * A controller for something that goes on by itself until it is closed. It aborts with the store, too: a loop that did not hear of that
- * would keep the process alive for ever.
+ * Returns an AbortController for a background task. It also aborts when the store is closed; otherwise the task would
+ * keep the process alive.
  */
 export function lifetimeOf(store: Store): AbortController {
   const life = new AbortController();
@@ -93,7 +93,7 @@ export function lifetimeOf(store: Store): AbortController {
   return life;
 }
 
-/** A text that no other process and no other call makes: 96 random bits. */
+/** Returns a unique ID of 96 random bits, in hex. */
 export function uniqueId(store: Store): string {
   const { random } = store.core.cluster.platform;
   const part = (): string =>
@@ -104,13 +104,10 @@ export function uniqueId(store: Store): string {
   return part() + part() + part();
 }
 
-/** The pause after an attempt that failed. */
+/** The delay between retries. */
 const RETRY_MS = 250;
 
-/**
- * Repeats `attempt`, which must do no harm if it is made twice, until it is known to have been carried out. Rejects once `signal`
- * aborts, or with an error that does not pass.
- */
+/** Retries the idempotent `attempt` until it succeeds. Rejects when `signal` aborts, or on a permanent error. */
 export async function withRetries<Result>(
   store: Store,
   signal: AbortSignal,
@@ -129,8 +126,8 @@ export async function withRetries<Result>(
 }
 
 /**
- * Resolves with true at the first change from revision `from` on, or the first of the kind `only`; with false when that history is
- * gone: then it is time to look again.
+ * Resolves with true at the first event from revision `from` on (of type `only`, if given). Resolves with false if that
+ * revision was compacted; the caller must then read again.
  */
 export async function untilChanged(
   store: Store,
@@ -147,22 +144,22 @@ export async function untilChanged(
   return false;
 }
 
-/** The store may answer the same call later. */
+/** True if the same call may succeed later. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof ClosedError) return false;
   return error instanceof UnknownOutcomeError || (error instanceof StoreError && error.retryable);
 }
 
 export interface SharedLeaseOptions {
-  /** A lease to live by, which several recipes may share. Default: one of its own. */
+  /** A lease to use, which several recipes may share. Default: the recipe grants its own. */
   readonly lease?: Lease | undefined;
-  /** How long the own lease outlives its last renewal, for a process that pauses or is cut off. Default: "10s". */
+  /** The TTL of the recipe's own lease: how long it survives a pause or a partition. Default: "10s". */
   readonly ttl?: Duration | undefined;
 }
 
 export const TTL = "10s";
 
-/** The lease that a recipe lives by: one that its caller shares, or one of its own that ends with it. */
+/** Returns the caller's shared lease, or grants a new one. */
 export function leaseFor(
   store: Store,
   options: SharedLeaseOptions,
@@ -172,7 +169,7 @@ export function leaseFor(
   return lease === undefined ? store.lease({ ttl, signal, timeout }) : Promise.resolve(lease);
 }
 
-/** Ends the lease unless it is the caller's. */
+/** Revokes the lease, unless it is the caller's shared lease. */
 export async function endLease(lease: Lease, options: SharedLeaseOptions): Promise<void> {
   if (lease !== options.lease) await lease.close();
 }

@@ -1,13 +1,13 @@
 /**
- * A line of keys, in which every lease that wants something has a place. Locks, elections and semaphores are lines. The keys are
- * those of etcd's Go package `concurrency`: `NAME/<lease in hex>`, and whose key has the smallest create revision is first.
+ * A FIFO wait queue of keys, on which locks, elections and semaphores are built. The keys are those of etcd's Go
+ * package `concurrency`: `NAME/<lease in hex>`, ordered by create revision.
  *
- *     NAME/3c01  created at 17   has its turn
+ *     NAME/3c01  created at 17   the holder
  *     NAME/3c07  created at 21   watches NAME/3c01
  *     NAME/3c04  created at 30   watches NAME/3c07
  *
- * Everybody watches the key before the own one alone, so one key that goes wakes one client. Whoever is woken looks again, since the
- * one before may have given up in the middle of the line.
+ * Each waiter watches only its predecessor, so a deletion wakes one client. That client reads the queue again, since
+ * its predecessor may have left without ever being the holder.
  */
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, RangeRequest, TxnRequest, TxnResponse } from "@quorate/api/messages";
@@ -24,17 +24,17 @@ import type { Condition } from "../txn/operation.ts";
 import { pause, untilChanged, withRetries, withWaitLimits } from "./timeouts-and-retries.ts";
 
 export interface WaitQueueOptions extends CallOptions {
-  /** The keys that have to go first if they were created before, by their prefix. Default: all of the line. */
+  /** The prefix of the keys to wait for, if they were created earlier. Default: the prefix of the queue. */
   readonly behind?: string | undefined;
-  /** How many may have their turn at once. Default: 1. */
+  /** The number of concurrent holders. Default: 1. */
   readonly width?: number | undefined;
-  /** Finds out for whom the place waits. Default: nobody asks. */
+  /** Reports which key blocks this waiter. Default: none. */
   readonly lookout?: BlockerMonitor | undefined;
 }
 
 /**
- * Takes a place at the end of the line whose keys begin with `prefix`, such as "jobs/". `value` is for others to read. Those who
- * share a lease get a place each.
+ * Joins the wait queue under `prefix`, such as "jobs/". `value` is the value of the waiter's key. Waiters that share a
+ * lease get separate keys.
  */
 export async function joinWaitQueue(
   store: Store,
@@ -47,45 +47,45 @@ export async function joinWaitQueue(
   try {
     await position.join(options);
   } catch (error) {
-    // The place may have been taken although no answer came.
+    // The key may have been created even though no response arrived.
     position.leave().catch(() => {});
     throw error;
   }
   return position;
 }
 
-/** What was found in the line at some revision. */
+/** The state of the wait queue at one revision. */
 interface QueueSnapshot {
   readonly revision: number;
-  /** The keys before the own one, the latest first, and not more than matter. */
+  /** The keys ahead of this waiter, newest first, limited to those that matter. */
   readonly before: readonly KeyValue[];
 }
 
-/** A transaction that does no harm if it is made twice: the second attempt finds what the first has done. */
+/** For idempotent transactions, which are safe to retry: a second attempt finds the result of the first. */
 const REPEATABLE: typeof txn = repeatable(txn);
 
-/** How long a member may sleep on a request and carry it out all the same. */
+/** How long a member may delay a request and still apply it. */
 const SWEEP_MS = 60_000;
 
 export class QueuePosition {
   readonly key: string;
   readonly lease: Lease;
-  /** The store's revision at which the place was taken. Whoever comes later has a greater one, so it serves as a fencing token. */
+  /** The create revision of the key. Later waiters have a greater one, so it serves as a fencing token. */
   revision = 0;
   readonly #store: Store;
   readonly #keyBytes: Uint8Array;
   #value: Uint8Array;
-  /** The revision of the last write of the key that is known of. */
+  /** The last known modification revision of the key. */
   #modRevision = 0;
   #written: Promise<void> = Promise.resolve();
   readonly #behind: string;
   readonly #width: number;
   readonly #blockerMonitor: BlockerMonitor | undefined;
-  /** Aborts when the place is lost or was left. */
+  /** Aborts when the position is lost or released. */
   readonly #lost: AbortController = new AbortController();
   #firstSnapshot: QueueSnapshot | null = null;
   #leaving: Promise<void> | null = null;
-  /** An attempt to take the place was not answered, so the store may still carry it out, even after the place was given up. */
+  /** A join attempt got no response, so the store may still apply it, even after `leave`. */
   #isDoubtful = false;
 
   constructor(store: Store, prefix: string, lease: Lease, value: Uint8Array, options: WaitQueueOptions) {
@@ -103,28 +103,28 @@ export class QueuePosition {
     else listen(lease.signal, this.#leaseLost);
   }
 
-  /** Aborts when the place is lost: with its lease, or because somebody has deleted its key. */
+  /** Aborts when the position is lost, because its lease expired or its key was deleted. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** The condition for transactions that may only happen while the place is kept. */
+  /** A transaction condition that holds only while the key exists. */
   get kept(): Condition {
     return { compare: () => this.#isKept() };
   }
 
-  /** Aborts the signal, and keeps the place until {@link leave}. */
+  /** Aborts the signal, but keeps the position until {@link leave}. */
   interrupt(reason: unknown): void {
     this.#lost.abort(reason);
   }
 
-  /** Whether this place has its turn already. */
+  /** True if this waiter is already a holder. */
   async isFirst(signal?: AbortSignal): Promise<boolean> {
     this.#firstSnapshot ??= await this.#look(signal);
     return this.#firstSnapshot.before.length < this.#width;
   }
 
-  /** Called once, by {@link joinWaitQueue}. */
+  /** Creates the key. Called once, by {@link joinWaitQueue}. */
   async join(options: CallOptions): Promise<void> {
     this.signal.throwIfAborted();
     const key = this.#keyBytes;
@@ -152,13 +152,13 @@ export class QueuePosition {
   }
 
   /**
-   * Resolves when this place has its turn. Rejects with the reason of `signal`, or with LeaseLostError, and leaves the line then.
-   * While no member can be asked it waits on, since the lease is the limit.
+   * Resolves when this waiter becomes a holder. On abort or LeaseLostError, leaves the queue and rejects. Keeps waiting
+   * while no member is reachable, since the lease limits the wait.
    */
   async turn(signal?: AbortSignal): Promise<void> {
     try {
       await withWaitLimits(this.#store, { signal }, [this.signal], (either) => this.#untilTurn(either));
-      // Looks at the clock, too: the process may have been paused.
+      // This also checks the lease against the clock, in case the process was paused.
       this.signal.throwIfAborted();
     } catch (error) {
       this.leave().catch(() => {});
@@ -179,8 +179,8 @@ export class QueuePosition {
       if (!isWatched) void this.#blockerMonitor?.watch(before, this.revision, signal);
       isWatched = true;
       look = null;
-      // The first who waits for one of several turns has to know of each that is given back. Those behind watch the one before,
-      // who writes its key again when it gets its turn.
+      // The first waiter of a semaphore watches all holders. Later waiters watch their predecessor, which rewrites its
+      // key when it acquires a permit.
       const isNext = this.#width > 1 && before.length === this.#width;
       const keys = isNext ? this.#behind : { key: this.#store.space.nameBytes(before[0]!.key) };
       const awaited = isNext || this.#width === 1 ? "delete" : undefined;
@@ -189,7 +189,7 @@ export class QueuePosition {
     if (this.#width > 1) await withRetries(this.#store, signal, () => this.#write(this.#value, { signal }));
   }
 
-  /** Writes another value for others to read, after those before. Rejects with LeaseLostError if the place is lost. */
+  /** Updates the key's value; writes are applied in call order. Rejects with LeaseLostError if the position is lost. */
   write(value: Uint8Array, options: CallOptions = {}): Promise<void> {
     this.#value = value;
     return this.#write(this.#value, options);
@@ -201,7 +201,7 @@ export class QueuePosition {
     return written;
   }
 
-  /** Replaces only what it has seen, so that an attempt that arrives late cannot undo a later write. */
+  /** Writes by compare-and-swap, so that a delayed attempt cannot overwrite a later write. */
   async #writeNext(value: Uint8Array, options: CallOptions): Promise<void> {
     const key = this.#keyBytes;
     for (;;) {
@@ -219,7 +219,7 @@ export class QueuePosition {
     }
   }
 
-  /** A transaction that writes with the lease. */
+  /** Runs a transaction that writes with the lease, and converts "lease not found" to LeaseLostError. */
   async #change(request: Init<TxnRequest>, options: CallOptions, method = REPEATABLE): Promise<TxnResponse> {
     try {
       return await this.#store.core.cluster.call(method, request, limitsOf(options));
@@ -231,7 +231,7 @@ export class QueuePosition {
     }
   }
 
-  /** Gives the place up. Goes on until the store has deleted the key, or the lease has ended, and the key with it. */
+  /** Leaves the queue. Retries until the key is deleted or the lease has expired. */
   leave(): Promise<void> {
     this.#leaving ??= this.#leave();
     return this.#leaving;
@@ -251,8 +251,8 @@ export class QueuePosition {
   }
 
   /**
-   * Deletes the key, and returns a revision at which there was none. It deletes only what it has seen: this lease may soon have
-   * another place with the same key, and an attempt that arrives late must not take that one away.
+   * Deletes the key, and returns a revision at which it did not exist. The delete compares the create revision, because
+   * the lease may rejoin with the same key, which a delayed attempt must not delete.
    */
   async #deleteKey(): Promise<number> {
     const key = this.#keyBytes;
@@ -272,7 +272,9 @@ export class QueuePosition {
     }
   }
 
-  /** Deletes the key again if a late attempt to take the place writes it after `revision`: nobody would give it up. */
+  /**
+   * Deletes the key again if a delayed join attempt creates it after `revision`; otherwise it would block the queue.
+   */
   async #sweep(revision: number): Promise<void> {
     const { lease, key } = this;
     try {
@@ -282,12 +284,12 @@ export class QueuePosition {
         }
       });
     } catch {
-      // The lease has ended, or no attempt is under way any more.
+      // The lease has expired, or enough time has passed that no attempt can be in flight.
     }
     freeName(this.#keyBytes, lease);
   }
 
-  /** The own key and those before it, at one revision. */
+  /** Reads this waiter's key and the keys ahead of it, at one revision. */
   async #look(signal: AbortSignal | undefined): Promise<QueueSnapshot> {
     const { header, responses } = await this.#store.core.cluster.call(
       REPEATABLE,
@@ -298,7 +300,7 @@ export class QueuePosition {
     return { revision: header!.revision, before: responses[1]!.responseRange!.kvs };
   }
 
-  /** The latest keys that were created by `revision`; 0 for all. */
+  /** Returns the request for the newest keys created up to `revision`; 0: no limit. */
   #keysBefore(revision: number): Init<RangeRequest> {
     return {
       ...this.#store.space.range(this.#behind),
@@ -306,12 +308,13 @@ export class QueuePosition {
       sortTarget: SortTarget.CREATE,
       maxCreateRevision: revision,
       keysOnly: true,
-      // One more than can have their turn tells the first who waits from the others. A new key may be among them itself.
+      // One key more than `width` distinguishes the first waiter from later ones, and the waiter's own new key may be
+      // in the result.
       limit: this.#width + 2,
     };
   }
 
-  /** Aborts the signal when somebody deletes the key, which is how a lock is taken away by hand. */
+  /** Aborts the signal when the key is deleted, which is how an operator breaks a lock. */
   async #guard(): Promise<void> {
     const { signal } = this;
     try {
@@ -329,7 +332,7 @@ export class QueuePosition {
     return compare(this.#keyBytes, CompareTarget.CREATE, { createRevision: this.revision });
   }
 
-  /** The key is gone. If the lease has taken it along, all who share that should know. */
+  /** Returns the error for a deleted key, and verifies the lease, so that its other users learn if it has expired. */
   #deleted(): LeaseLostError {
     this.lease.verify();
     return new LeaseLostError(`the key ${JSON.stringify(this.key)} was deleted`, { code: "NOT_FOUND" });
@@ -343,7 +346,7 @@ export class QueuePosition {
   }
 }
 
-/** The key has exactly this revision; 0 if there is none. */
+/** Returns a comparison that the key has exactly this revision; 0: the key does not exist. */
 function compare(
   key: Uint8Array,
   target: number,
@@ -352,7 +355,7 @@ function compare(
   return { key, target, result: CompareResult.EQUAL, ...revision };
 }
 
-/** `name`, or `name-2` and so on if the lease has that in a line already, be it through another namespace. */
+/** Reserves `name`, or `name-2` and so on if the lease already uses that key in a wait queue, in any namespace. */
 function takeName({ space }: Store, { waitQueueKeys: keysInLines }: Lease, name: string): string {
   let free = name;
   for (let i = 2; keysInLines.has(characters(space.key(free))); i++) free = `${name}-${i}`;
@@ -364,60 +367,62 @@ function freeName(key: Uint8Array, { waitQueueKeys: keysInLines }: Lease): void 
   keysInLines.delete(characters(key));
 }
 
-/** One for each byte, so that different keys are different texts. */
+/** Decodes as Latin-1, so that different keys give different strings. */
 function characters(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }
 
-/** Somebody, or something, that others in a line wait for. */
+/** The key that blocks a waiter: a holder, or ordinary data under the same prefix. */
 export interface Ahead {
-  /** Its key in the store. */
+  /** The blocking key. */
   readonly key: string;
-  /** The store's revision at which the key was created. */
+  /** The revision at which the key was created. */
   readonly createRevision: number;
-  /** Whether the key ends with its program. One without a lease stays until somebody deletes it. */
+  /** True if the key expires when its program dies. A key without a lease stays until it is deleted. */
   readonly hasLease: boolean;
-  /** What the holder says of itself; "" if nothing is known. */
+  /** The holder's value; "" if unknown. */
   readonly value: string;
-  /** All of this in words, for a log or a person. */
+  /** A human-readable description, for logs. */
   readonly text: string;
 }
 
-/** Waits that end sooner cost no further request. */
+/** The backoff between lookups. Waits shorter than the first delay cost no extra request. */
 const LOOK_BACKOFF = new Backoff({ minMs: 250, maxMs: 30_000 });
-/** Longer lines are only known by their beginning. */
+/** Only this many keys at the head of the queue are examined. */
 const KEYS_MAX = 100;
 const VALUE_SHOWN = 200;
 
 /**
- * Tells those who wait in a line for whom. The line of a name is all keys below it, as in etcd's Go package, so ordinary data that lies
- * there stands in it, too. It has no lease and never leaves: whoever comes after it waits until somebody deletes it, and has to hear
- * that first.
+ * Reports which key blocks a waiter. As in etcd's Go package, every key under the prefix is part of the queue,
+ * including ordinary data. Such a key has no lease and blocks until it is deleted, so it is reported first.
  */
 export class BlockerMonitor {
   readonly #store: Store;
   readonly #prefix: string;
   readonly #onWait: ((ahead: Ahead) => void) | undefined;
   #ahead: Ahead | null = null;
-  /** The create revision of the one that was told last. */
+  /** The create revision of the last reported key. */
   #toldRevision = 0;
 
-  /** `waitQueue`: the prefix of the keys that have to go first. */
+  /** `waitQueue` is the prefix of the keys to wait for. */
   constructor(store: Store, waitQueue: string, onWait: ((ahead: Ahead) => void) | undefined) {
     this.#store = store;
     this.#prefix = waitQueue;
     this.#onWait = onWait;
   }
 
-  /** The holder that this place waits for; null while none is known. */
+  /** The blocking key; null while unknown. */
   get ahead(): Ahead | null {
     return this.#ahead;
   }
 
-  /** Looks now and again who is there before `revision`, until `signal` aborts. `known`: the keys seen last, the latest first. */
+  /**
+   * Periodically looks up the keys created before `revision`, until `signal` aborts. `known`: the last seen keys,
+   * newest first.
+   */
   async watch(known: readonly KeyValue[], revision: number, signal: AbortSignal): Promise<void> {
     const { key, createRevision } = known.at(-1)!;
-    // Whether it has a lease is not known yet.
+    // Assume a lease until the first lookup.
     this.#ahead = aheadOf({ key: this.#store.space.name(key), createRevision }, true, "");
     for (let count = 1; ; count++) {
       await pause(this.#store, LOOK_BACKOFF.delayMs(count), signal);
@@ -426,7 +431,9 @@ export class BlockerMonitor {
     }
   }
 
-  /** Looks once who is there before `revision`, and tells it. While nobody can be asked, the last answer has to do. */
+  /**
+   * Looks up the key that blocks `revision`, and reports it if it has changed. Keeps the last result if the read fails.
+   */
   async look(revision: number, signal: AbortSignal): Promise<void> {
     const found = await this.#find(revision, signal).catch(() => null);
     if (found === null || signal.aborted) return;
@@ -445,13 +452,13 @@ export class BlockerMonitor {
       limit: KEYS_MAX,
     });
     if (first.length === 0) return null;
-    // From 3.7 on, etcd tells of leases without values only in this order.
+    // Since 3.7, etcd returns lease IDs in a keys-only read only when it sorts by value.
     const same = { maxCreateRevision: first.at(-1)!.createRevision, sortBy: "value" } as const;
     const withLeases = await this.#store.getAll(this.#prefix, { ...options, ...same });
     const lasting = new Set(withLeases.filter(({ lease }) => lease === 0n).map(({ key }) => key));
     const found = first.find(({ key }) => lasting.has(key)) ?? first[0]!;
     const hasLease = !lasting.has(found.key);
-    // The value of ordinary data is nobody's business here.
+    // Do not expose the value of ordinary data.
     const value = hasLease ? (await this.#store.key(found.key, bytes).get(upToDate({ signal }))).bytes : NO_BYTES;
     return aheadOf(found, hasLease, Buffer.from(value).toString("utf8").slice(0, VALUE_SHOWN));
   }

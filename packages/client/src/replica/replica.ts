@@ -1,10 +1,10 @@
 /**
- * A copy of some keys in memory, which follows the store by a watch. It takes in all changes of a revision at once, so it always
- * shows the keys as they were at one revision.
+ * An in-memory replica of a key range, updated by a watch. It applies all changes of a revision atomically, so it is
+ * always consistent at one revision.
  *
- * How old that is at most is found out by linearizable reads: each tells a revision that covers all that was acknowledged before the
- * read began. Once the watch has passed that revision, the replica shows all of it. What members say of themselves would not do,
- * since a member may be behind without knowing.
+ * Staleness is measured with linearizable reads: each returns a revision that covers all writes acknowledged before the
+ * read began, and the replica is that fresh once the watch passes the revision. A member's own report would not
+ * suffice, since a member may lag without knowing it.
  */
 import type { Event as EventMessage } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
@@ -29,16 +29,19 @@ import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.t
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
 export interface ReplicaOptions {
-  /** Closes the replica. If it is not there yet, `store.replica` rejects with the signal's reason. */
+  /** Closes the replica. If it is still loading, `store.replica` rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How often to ask the cluster whether the replica is up to date. While all is well, `staleness` is hardly more than this. Changes
-   * arrive at once in any case. Default: "5s", or half of `maxAge` if that is less, but "250ms" at least.
+   * How often to check that the replica is up to date. In a healthy cluster, `staleness` barely exceeds this. Changes
+   * arrive immediately regardless. Default: "5s", or half of `maxAge` if less, but at least "250ms".
    */
   readonly checkEvery?: Duration | undefined;
-  /** Leave a member that may be older than this. While there is no other, `staleness` tells. Default: the client's, if it has one. */
+  /**
+   * Fail over from a member that may be staler than this. If there is no other, `staleness` grows. Default: the
+   * client's `maxAge`, if any.
+   */
   readonly maxAge?: Duration | undefined;
-  /** Open at this revision or a later one, or fail with OUT_OF_RANGE. Default: the client's, if it has one. */
+  /** Open at this revision or later, or fail with OUT_OF_RANGE. Default: the client's `minReadRevision`, if any. */
   readonly minReadRevision?: number | undefined;
 }
 
@@ -47,15 +50,15 @@ const CHECK_EVERY_MS_MIN = 250;
 
 /** A revision that the replica has to reach. */
 interface Goal {
-  /** Infinity while the replica shows another store than there is. */
+  /** Infinity while the replica still holds the data of a store that was replaced. */
   revision: number;
-  /** Null once it is reached. */
+  /** Called with null when the revision is reached, or with an error. */
   finish(error: unknown): void;
 }
 
 /**
- * The keys and values, as a Map that only the store changes. Reading never waits. Keys are named without the client's namespace, and
- * come in no particular order. Reading a value that is not what the codec expects throws CodecError.
+ * A read-only Map of keys and values that follows the store. Reads never block. Keys exclude the client's namespace and
+ * are unordered. Reading an undecodable value throws CodecError.
  *
  * @example
  * await using flags = await store.replica("flags/");
@@ -80,14 +83,14 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   #revision = 0;
   #changedRevision = 0;
   #listedRevision = 0;
-  /** How many times the keys were listed; each time, another store may have taken the place of the one before. */
+  /** The number of full listings so far. The store may have been replaced before each. */
   #listings = 0;
-  /** Everything that was acknowledged before this time is shown. */
+  /** The replica contains every write acknowledged before this monotonic time. */
   #freshMs: number;
   #end: { readonly reason: unknown } | null = null;
 
   /**
-   * `opened` is called when everything is there, or with the error that prevented it.
+   * `opened` is called with null when the initial listing is complete, or with its error.
    *
    * @internal
    */
@@ -121,13 +124,13 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     if (signal?.aborted) this.#finish(signal.reason);
   }
 
-  /** The store's revision that is shown. It only goes back if the store was restored from a backup. */
+  /** The store revision of the replica. It decreases only if the store is restored from a backup. */
   get revision(): number {
     return this.#revision;
   }
 
   /**
-   * The revision of the last change that is shown. Before the last listing there may have been deletions of which it does not know.
+   * The revision of the last known change. Deletions before the last listing are unknown.
    *
    * @internal
    */
@@ -136,7 +139,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * The revision at which the keys were listed last. All changes since then are known.
+   * The revision of the last full listing. All later changes are known.
    *
    * @internal
    */
@@ -145,8 +148,8 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * How old what is shown is at most, in milliseconds: every change that was acknowledged earlier is in it. It grows while the
-   * cluster cannot be asked, and after the replica has ended.
+   * An upper bound on staleness, in milliseconds: the replica contains every write acknowledged longer ago. It grows
+   * while the cluster is unreachable, and after the replica is closed.
    */
   get staleness(): number {
     return Math.ceil(this.#core.cluster.platform.clock.monotonicMs() - this.#freshMs);
@@ -164,7 +167,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     return this.#entries.has(key);
   }
 
-  /** The value with its revisions and lease. */
+  /** Returns the value with its revisions and lease. */
   entry(key: string): Entry<Value> | undefined {
     return this.#entries.get(key) as Entry<Value> | undefined;
   }
@@ -190,8 +193,8 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * What has changed since the loop last asked, beginning now: the last change of each key. A slow loop therefore skips changes that
-   * were overtaken, never the last one.
+   * Yields the changes since the previous iteration, starting now. Changes are coalesced: a slow consumer gets only the
+   * latest change of each key.
    *
    * @example
    * for await (const changes of flags.changes()) {
@@ -209,7 +212,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     return reader;
   }
 
-  /** Resolves when the replica shows every change that was acknowledged before this call, this client's own among them. */
+  /** Resolves when the replica contains every write acknowledged before this call, including this client's. */
   async sync(options: CallOptions = {}): Promise<void> {
     const { clock, timers } = this.#core.cluster.platform;
     const limits = limitsOf(options);
@@ -231,7 +234,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     }
   }
 
-  /** What was shown last stays, and grows old. Loops over `changes()` end. */
+  /** Stops the updates and finishes `changes()` iterators. The replica keeps its contents. */
   close(): void {
     this.#finish(undefined);
   }
@@ -273,7 +276,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
 
   #moveTo(revision: number): void {
     this.#revision = revision;
-    // It goes back if the store was restored from a backup.
+    // The revision decreases if the store was restored from a backup.
     this.#changedRevision = Math.min(this.#changedRevision, revision);
     for (const goal of this.#goals) {
       if (goal.revision > revision) continue;
@@ -282,7 +285,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     }
   }
 
-  /** Waits until the goal is reached, and asks the member to say so if there are no changes that show it. */
+  /** Registers the goal, and requests a progress notification in case no event reaches its revision. */
   #aim(goal: Goal): void {
     if (this.#end !== null) goal.finish(this.#end.reason ?? closed());
     else if (goal.revision <= this.#revision) goal.finish(null);
@@ -292,7 +295,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     }
   }
 
-  /** The store in which the goal was set may be no more. */
+  /** Reads the goal's revision again after a listing, because the store may have been replaced. */
   async #renew(goal: Goal): Promise<void> {
     this.#goals.delete(goal);
     try {
@@ -311,7 +314,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     });
   }
 
-  /** Finds out how fresh the replica is. */
+  /** Measures the replica's staleness. */
   async #check(): Promise<void> {
     this.#isChecking = true;
     const askedMs = this.#core.cluster.platform.clock.monotonicMs();
@@ -325,12 +328,15 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
       goal.revision = await this.#readRevision({});
       this.#aim(goal);
     } catch (error) {
-      // It is only known that what is shown grows older.
+      // After a failed check, `staleness` keeps growing.
       finish(error);
     }
   }
 
-  /** The store's revision, which covers all that was acknowledged before. Infinity if the replica still shows another store. */
+  /**
+   * Returns the store's revision by a linearizable read, or Infinity if the replica still holds the data of a replaced
+   * store.
+   */
   async #readRevision(limits: CallLimits): Promise<number> {
     for (;;) {
       const shown = this.#revision;
@@ -357,7 +363,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 }
 
-/** Resolves with the replica once everything is there. */
+/** Resolves with the replica once the initial listing is complete. */
 export async function openReplica<Value>(
   core: ClientCore,
   space: KeySpace,
@@ -377,7 +383,10 @@ export async function openReplica<Value>(
   }
 }
 
-/** Copies the event, with its value in memory of its own: small values share pieces of 8 KiB, which one that is kept would keep whole. */
+/**
+ * Copies the event's value into its own buffer. Small Buffers share 8 KiB pool slabs, and one retained value would pin
+ * its whole slab.
+ */
 function withOwnValue(event: EventMessage): EventMessage {
   const kv = event.kv!;
   const value = Buffer.allocUnsafeSlow(kv.value.length);
@@ -391,22 +400,22 @@ function closed(): ClosedError {
 
 interface Pending<Value> {
   readonly event: Event<Value>;
-  /** The reader has seen the key, so it has to hear of its end. */
+  /** True if the consumer has seen the key, so that it must be notified of a deletion. */
   readonly wasKnown: boolean;
 }
 
 /**
- * What has changed in a replica since its reader last looked: the last change of each key. A reader that does not look costs no more
- * than the keys it has seen and those there are.
+ * The latest change of each key since a consumer's last iteration. For an idle consumer, memory is bounded by the keys
+ * that it has seen plus the keys that exist.
  */
 class PendingChanges<Value> {
   #changes: Map<string, Pending<Value>> = new Map();
 
-  /** `existed`: the key was there before this change. */
+  /** `existed` is true if the key existed before this change. */
   add(event: Event<Value>, existed: boolean): void {
     const before = this.#changes.get(event.key);
     const wasKnown = before?.wasKnown ?? existed;
-    // The last change goes last.
+    // Delete first, so that the Map is ordered by latest change.
     if (before !== undefined) this.#changes.delete(event.key);
     if (event.type === "put" || wasKnown) this.#changes.set(event.key, { event, wasKnown });
   }

@@ -1,4 +1,4 @@
-/** What a transaction may depend on. */
+/** The conditions (comparisons) of transactions. */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init } from "@quorate/api/messages";
 import { encodeValue } from "../keys/codec.ts";
@@ -6,29 +6,29 @@ import type { KeyName, KeyRange } from "../keys/key-space.ts";
 import { oneOf, wholeNumber } from "../keys/options.ts";
 import { type Condition, codecOf, isTyped, leaseId, rangeIn, type TypedKey } from "./operation.ts";
 
-/** A key, by its name or a handle, or all keys of a range. */
+/** A key name, a key handle, or a range. */
 export type Compared = KeyName | TypedKey<unknown> | KeyRange;
 
 export type Relation = "=" | "!=" | "<" | ">";
 
-/** The key was not changed after `revision`, that of its last change; 0: there is no such key. */
+/** Holds if `revision` is the key's modification revision; 0: if the key does not exist. */
 export function unchangedSince(key: KeyName | TypedKey<unknown>, revision: number): Condition {
   return compare(key, "revision", "=", revision);
 }
 
-/** There is such a key; of a range: one at least. */
+/** Holds if the key exists; for a range, if at least one key does. */
 export function exists(key: Compared): Condition {
   return compare(key, "createRevision", "!=", 0);
 }
 
-/** There is no such key; of a range: none at all. */
+/** Holds if the key does not exist; for a range, if no key does. */
 export function absent(key: Compared): Condition {
   return compare(key, "createRevision", "=", 0);
 }
 
 /**
- * Any comparison that the store can make. Of a range, every key has to fulfil it. A key that is absent has 0 for its numbers, and no
- * value that anything could be true of. Values are compared as the bytes that are stored.
+ * A general comparison. For a range, it must hold for every key. For a missing key, numeric fields are 0 and value
+ * comparisons are false. Values are compared as stored bytes.
  *
  * @example
  * store.txn().if(compare("owner", "value", "=", "me"), compare({ prefix: "jobs/" }, "revision", "<", readRevision + 1))

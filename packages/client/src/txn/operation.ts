@@ -1,6 +1,6 @@
 /**
- * The reads and writes of transactions, with the types of their results. Keys may be names, which belong to the transaction's store, or
- * handles made by `store.key`, which also know the type of the value.
+ * The operations of transactions, with typed results. A key is either a name in the transaction's namespace, or a typed
+ * handle from `store.key`.
  */
 import { SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseOp } from "@quorate/api/messages";
@@ -9,27 +9,30 @@ import { Entry } from "../keys/entry.ts";
 import type { KeyName, KeyRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import { maybeWhole, oneOf } from "../keys/options.ts";
 
-/** A key by its name, or a handle that also knows the type of its value. */
+/** A key handle that carries the type of its value. */
 export interface TypedKey<Value = string> {
   readonly name: string;
   readonly codec: Codec<Value>;
   /** @internal */
   readonly space: KeySpace;
-  /** The key in the store, with the namespace. @internal */
+  /** The full key, with the namespace. @internal */
   readonly stored: Uint8Array;
 }
 
 /** A condition on a key, or on all keys of a range. */
 export interface Condition {
-  /** Never set: it tells the compiler that this is no operation. */
+  /** Never set: it lets the compiler distinguish conditions from operations. */
   readonly kind?: "condition";
   /** @internal */
   compare(space: KeySpace): Init<Compare>;
 }
 
-/** A step of a transaction, whose result is of type `Result`. */
+/** An operation of a transaction, with a result of type `Result`. */
 export interface Operation<Result> {
-  /** Never set, as `result`: they tell the compiler that this is no condition, and what the step gives. */
+  /**
+   * `kind` and `result` are never set: they let the compiler distinguish operations from conditions, and infer the
+   * result type.
+   */
   readonly kind?: "operation";
   readonly result?: Result;
   /** @internal */
@@ -39,60 +42,60 @@ export interface Operation<Result> {
 }
 
 export interface Written<Value = unknown> {
-  /** The store's revision that the write made. */
+  /** The revision of the write. */
   readonly revision: number;
-  /** The key as it was before; undefined if there was none, or the write was not asked for it. */
+  /** The previous entry; undefined if the key did not exist or `previous` was not requested. */
   readonly previous?: Entry<Value> | undefined;
 }
 
 export interface Deleted<Value = string> {
-  /** The store's revision after it. */
+  /** The store revision after the deletion. */
   readonly revision: number;
-  /** How many keys were deleted. */
+  /** The number of deleted keys. */
   readonly deleted: number;
-  /** The keys as they were; empty if the call was not asked for them. */
+  /** The deleted entries; empty unless `previous` was requested. */
   readonly previous: readonly Entry<Value>[];
 }
 
 export interface PutOptions {
   /**
-   * The key ends with this lease, or with the lease of this id. "keep": with the one it has, and the write is refused with
-   * NotFoundError if there is no such key. Default: with none, also if it had one.
+   * Attach the key to this lease or lease ID. "keep" keeps the current lease, and fails with NotFoundError if the key
+   * does not exist. Default: no lease, even if the key had one.
    */
   readonly lease?: { readonly id: bigint } | bigint | "keep" | undefined;
-  /** Tell in the result what the key was before. Default: false. */
+  /** Return the previous entry. Default: false. */
   readonly previous?: boolean | undefined;
 }
 
 export interface RemoveOptions {
-  /** Tell in the result what the keys were. Default: false. */
+  /** Return the deleted entries. Default: false. */
   readonly previous?: boolean | undefined;
 }
 
-/** Which of the selected keys are read, and in which order. */
+/** Filters, order and limit of a range read. */
 export interface SelectOptions {
-  /** Read as it was at this revision of the store. Default: as it is. */
+  /** Read at this store revision. Default: the current revision. */
   readonly revision?: number | undefined;
-  /** The most entries. Default: all. */
+  /** The maximum number of entries. Default: no limit. */
   readonly limit?: number | undefined;
   /** Default: "key". */
   readonly sortBy?: "key" | "revision" | "createRevision" | "version" | "value" | undefined;
-  /** The greatest first. Default: false. */
+  /** Sort in descending order. Default: false. */
   readonly descending?: boolean | undefined;
-  /** Leave out the values. */
+  /** Omit the values. */
   readonly keysOnly?: boolean | undefined;
-  /** Only keys whose last change is of this revision or a later one. */
+  /** Only keys with at least this modification revision. */
   readonly minRevision?: number | undefined;
   readonly maxRevision?: number | undefined;
   readonly minCreateRevision?: number | undefined;
   readonly maxCreateRevision?: number | undefined;
 }
 
-/** Entries that were read together. */
+/** The result of a range read. */
 export interface Selected<Value = string> extends ReadonlyArray<Entry<Value>> {
-  /** The store's revision that they show. A watch that follows goes on from the next one. */
+  /** The store revision of the read. To continue with a watch, start at the next revision. */
   readonly readRevision: number;
-  /** How many keys are selected, those beyond `limit` included. */
+  /** The number of selected keys, including those beyond `limit`. */
   readonly total: number;
 }
 
@@ -115,8 +118,8 @@ export function put<Value>(
 }
 
 /**
- * Writes a key again with the value it has: to give it another lease, or to tell its watchers. It keeps its lease if none is given;
- * 0n takes it away. Refused with NotFoundError if there is no such key.
+ * Rewrites a key with its current value, to change its lease or notify its watchers. The key keeps its lease unless one
+ * is given; 0n detaches it. Fails with NotFoundError if the key does not exist.
  */
 export function touch(key: KeyName, options?: PutOptions): Operation<Written<string>>;
 export function touch<Value>(key: TypedKey<Value>, options?: PutOptions): Operation<Written<Value>>;
@@ -151,7 +154,10 @@ export function putRequest(
   return { key, value, lease: id, prevKv: previous, ignoreLease: keeps };
 }
 
-/** Throws TypeError for what is no lease, such as the promise of one: taken for none, the key would never end. */
+/**
+ * Returns the lease ID. Throws TypeError for anything else, such as an unawaited promise: if that were ignored, the key
+ * would never expire.
+ */
 export function leaseId(lease: { readonly id: bigint } | bigint): bigint {
   const id = typeof lease === "object" ? lease?.id : lease;
   if (typeof id === "bigint") return id;
@@ -167,7 +173,7 @@ export function written<Value>(
   revision: number,
   codec: Codec<Value> = codecOf(key),
 ): Written<Value> {
-  // What was there before the write was there at the revision before.
+  // The previous entry was current at the revision before the write.
   return {
     revision,
     previous: before === undefined ? undefined : new Entry(spaceOf(key, space), codec, before, revision - 1),
@@ -199,7 +205,7 @@ export function remove<Value>(
 }
 
 export interface GetOptions {
-  /** Read as it was at this revision of the store. Default: as it is. */
+  /** Read at this store revision. Default: the current revision. */
   readonly revision?: number | undefined;
 }
 
@@ -220,7 +226,7 @@ export function get<Value>(
   };
 }
 
-/** Reads all keys that begin with a text, or another selection, in one answer. */
+/** Reads all keys with a prefix, or in a range, in one response. */
 export function getAll(
   keys: KeySelection,
   options: SelectOptions & { readonly keysOnly: true },
@@ -243,7 +249,7 @@ export function getAll(
   };
 }
 
-/** Counts the keys that begin with a text, or another selection, without reading them. */
+/** Counts the keys with a prefix, or in a range, without reading them. */
 export function count(keys: KeySelection, { revision }: GetOptions = {}): Operation<number> {
   return {
     request: (space) => ({ requestRange: countRequest(space, keys, revision) }),
@@ -292,7 +298,7 @@ export function selected<Value>(
   return Object.assign(entries, { readRevision, total });
 }
 
-/** The codec for what a list reads. */
+/** Returns the codec for a range read, which decodes nothing with `keysOnly`. */
 export function listCodec(options: {
   readonly codec?: Codec<unknown> | undefined;
   readonly keysOnly?: boolean | undefined;
@@ -302,7 +308,9 @@ export function listCodec(options: {
 
 const NO_VALUE: Codec<unknown> = { encode: () => new Uint8Array(), decode: () => undefined };
 
-/** Whatever is neither a handle nor a range is taken for a name, which the key space checks. */
+/**
+ * True for a key handle. A value that is neither a handle nor a range is treated as a name, which KeySpace validates.
+ */
 export function isTyped(key: KeyName | TypedKey<unknown> | KeyRange): key is TypedKey<unknown> {
   return key instanceof Object && "stored" in key;
 }
@@ -311,12 +319,12 @@ function isRange(key: KeyName | TypedKey<unknown> | KeyRange): key is KeyRange {
   return !(isTyped(key) || typeof key === "string" || key instanceof Uint8Array);
 }
 
-/** The key in the store, of a name in `space` or of a handle, which has its own. */
+/** Returns the full key. A name is resolved in `space`; a handle has its own namespace. */
 function keyIn(space: KeySpace, key: KeyName | TypedKey<unknown>): Uint8Array {
   return isTyped(key) ? key.stored : space.key(key);
 }
 
-/** One key in the store, or several. */
+/** Returns the full key or byte range. */
 export function rangeIn(
   space: KeySpace,
   key: KeyName | TypedKey<unknown> | KeyRange,
@@ -324,7 +332,7 @@ export function rangeIn(
   return isRange(key) ? space.range(key) : { key: keyIn(space, key) };
 }
 
-/** What was read of `key`; `kv` is undefined if there is no such key. */
+/** Builds the entry for a read of `key`. `kv` is undefined if the key does not exist. */
 export function entryOf<Value>(
   key: KeyName | TypedKey<Value>,
   kv: KeyValue | undefined,
@@ -346,7 +354,7 @@ function spaceOf(key: KeyName | TypedKey<unknown>, space: KeySpace): KeySpace {
   return isTyped(key) ? key.space : space;
 }
 
-/** The codec of a handle; for a name the one that comes with it, or text. */
+/** Returns the codec of a handle; for a name, `named`, which defaults to text. */
 export function codecOf<Value>(
   key: KeyName | TypedKey<Value>,
   named: Codec<Value> = text as Codec<unknown> as Codec<Value>,

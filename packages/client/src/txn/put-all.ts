@@ -1,4 +1,4 @@
-/** Writes any number of keys, in transactions as large as a member takes them. */
+/** Bulk writes, split into transactions that fit a member's limits. */
 import type { ClientCore } from "../core.ts";
 import { Key } from "../key.ts";
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
@@ -12,17 +12,17 @@ export interface PutAllOptions extends CallOptions {
 }
 
 export interface AllWritten {
-  /** The store's revision after the last key. */
+  /** The store revision after the last write. */
   readonly revision: number;
-  /** How many keys were written. */
+  /** The number of keys written. */
   readonly count: number;
 }
 
-/** Members take 128 operations in a transaction, and requests of 1.5 MiB, if their flags do not say otherwise. */
+/** By default, members accept 128 operations per transaction and requests of 1.5 MiB. */
 const OPERATIONS_MAX = 128;
 const BYTES_MAX = 512 * 1024;
 
-/** Values by their names: an object, a Map, or pairs from any source. */
+/** Values by key: an object, a Map, or any iterable of pairs. */
 export type NamedValues<Value = string> =
   | Readonly<Record<string, Value>>
   | Iterable<readonly [KeyName, Value]>
@@ -37,7 +37,7 @@ export async function putAll<Value>(
   const { codec = text as Codec<unknown> as Codec<Value>, lease } = options;
   let revision = 0;
   let count = 0;
-  /** The writes of the next transaction, by the key in the store: it may write each key once. */
+  /** The writes of the next transaction, by full key. A transaction may write each key only once. */
   const operations = new Map<string, Operation<Written>>();
   let sizeBytes = 0;
   const write = async (): Promise<void> => {

@@ -1,4 +1,4 @@
-/** Transactions: conditions, and what is done if all of them hold, or if one does not. All of it happens at one revision. */
+/** Transactions: conditions, and a `then` and an `else` branch, applied atomically at one revision. */
 import type { Init, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -18,14 +18,14 @@ export type ResultsOf<Steps extends Operations> = {
 /** `results` has one result for each operation of the branch that was taken. Without an `if`, that is always `then`. */
 export type TxnResult<Then extends Operations, Else extends Operations> =
   | { readonly succeeded: true; readonly revision: number; readonly results: ResultsOf<Then> }
-  // A transaction without `if` has `never` here, and so no such result.
+  // Without `if`, `Else` is `never`, which removes this case from the union.
   | (Else extends Operations
       ? { readonly succeeded: false; readonly revision: number; readonly results: ResultsOf<Else> }
       : never);
 
 /**
- * A transaction that is being put together; each step gives a new one. It is also an operation, for use inside another
- * transaction.
+ * An immutable transaction builder: each method returns a new one. A transaction is also an operation, so it can be
+ * nested.
  *
  * @example
  * const { succeeded } = await store.txn().if(absent("leader")).then(put("leader", "me")).commit();
@@ -56,15 +56,15 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
     this.#else = failure;
   }
 
-  /** All conditions must hold for `then`. */
+  /** Adds conditions. The `then` branch runs if all of them hold. */
   if(...conditions: readonly Condition[]): Txn<Then, [Else] extends [never] ? [] : Else> {
     return new Txn(this.#cluster, this.#space, [...this.#conditions, ...conditions], this.#then, this.#else);
   }
 
-  /** What is done if all conditions hold. */
+  /** Sets the operations that run if all conditions hold. */
   // biome-ignore lint/suspicious/noThenProperty: etcd's own words are if, then and else; awaiting a transaction is told from it.
   then<Steps extends Operations>(...operations: Steps): Txn<Steps, Else> {
-    // `await` calls this as it does a promise's.
+    // `await` treats any object with `then` as a promise, and passes it callbacks.
     if (typeof operations[0] === "function") {
       const reject = operations[1] as unknown as (error: Error) => void;
       const problem = "a transaction does nothing until commit() is called: write `await store.txn()….commit()`";
@@ -73,12 +73,12 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
     return new Txn(this.#cluster, this.#space, this.#conditions, operations, this.#else);
   }
 
-  /** What is done if a condition does not hold. */
+  /** Sets the operations that run if any condition fails. */
   else<Steps extends Operations>(...operations: Steps): Txn<Then, Steps> {
     return new Txn(this.#cluster, this.#space, this.#conditions, this.#then, operations);
   }
 
-  /** Carries it out. Which branch was taken is told by `succeeded`. */
+  /** Runs the transaction. `succeeded` is true if the `then` branch ran. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     const request = this.#request();
     try {
@@ -128,7 +128,7 @@ function misplaced(text: string): StoreError {
   return new StoreError(text, { code: "INVALID_ARGUMENT" });
 }
 
-/** A transaction that changes nothing may be sent again after its answer was lost. */
+/** A read-only transaction is safe to retry after a lost response. */
 const READING_TXN: typeof txn = repeatable(txn);
 
 function isReadOnly({ success = [], failure = [] }: Init<TxnRequest>): boolean {
@@ -138,7 +138,7 @@ function isReadOnly({ success = [], failure = [] }: Init<TxnRequest>): boolean {
   );
 }
 
-/** The error with what to do about it, where the store's own text leaves that open. */
+/** Adds advice to those errors whose text from the store is not actionable. */
 function explained(error: unknown, { compare, success, failure }: Init<TxnRequest>): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, endpoint, cause } = error;

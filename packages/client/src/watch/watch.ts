@@ -1,7 +1,7 @@
 /**
- * The changes of some keys, in order, each once. Whatever happens to members and connections, the watch goes on after the last
- * change that it has passed on. Changes that nobody reads wait here up to a limit. Beyond it nothing is asked of the member until
- * half of them were read, and the rest is then read from the store's history.
+ * A watch delivers each change exactly once and in order. After a member or connection fails, it resumes after the last
+ * delivered change. Unread changes are buffered up to a limit. At the limit the watch pauses until half of them are
+ * consumed, and then catches up from the store's history.
  */
 
 import type { Event as EventMessage } from "@quorate/api/messages";
@@ -17,45 +17,49 @@ import { type Changes, Feed } from "./resyncing-feed.ts";
 
 export interface WatchOptions {
   /**
-   * The first revision whose changes are told: after a read, `readRevision + 1`. Default: the next one. If the store has not even
-   * reached the revision before, it was restored from a backup since that was read, and the loop throws `CompactedError`.
+   * The first revision to deliver; after a read, use `readRevision + 1`. Default: the next revision. If the store has
+   * not reached `from - 1`, it was restored from a backup since the read, and the loop throws `CompactedError`.
    */
   readonly from?: number | undefined;
-  /** Leave a member that may be older than this; less than a second counts as one. Default: the client's `maxAge`, if it has one. */
+  /**
+   * Fail over from a member that may be staler than this (at least one second). Default: the client's `maxAge`, if any.
+   */
   readonly maxAge?: Duration | undefined;
-  /** Without `from`: begin behind this revision or a later one, or fail with OUT_OF_RANGE. Default: the client's, if it has one. */
+  /**
+   * Without `from`: start after this revision or a later one, or fail with OUT_OF_RANGE. Default: the client's
+   * `minReadRevision`, if any.
+   */
   readonly minReadRevision?: number | undefined;
-  /** Ends the watch, whose loop then throws the signal's reason. */
+  /** Cancels the watch; the loop throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-  /** Tell with each change what the key was before. Default: false. */
+  /** Include the previous entry in each event. Default: false. */
   readonly previous?: boolean | undefined;
-  /** Tell only writes, or only deletions. Default: both. */
+  /** Deliver only puts, or only deletions. Default: both. */
   readonly only?: "put" | "delete" | undefined;
   /**
-   * What to do when the store no longer has the changes that come next, because its history was compacted or it was restored from a
-   * backup. With false, the loop throws `CompactedError`. With true, the keys are listed anew, and the difference is told: a write
-   * for each key that is new or has changed, with its last value, then a deletion for each that is gone. Changes in between are not
-   * told. If the history is gone from `from` on, the watch cannot know what was there: see {@link Batch.isWhole}. The watch remembers
-   * all keys that there are, about 100 bytes for each, and lists their names when it begins.
-   * Default: false.
+   * What to do when the next changes are unavailable, after a compaction or a restore from a backup. With false, the
+   * loop throws `CompactedError`. With true, the watch lists the keys again and delivers the difference: a put with the
+   * latest value of each new or changed key, then a deletion for each missing key. Intermediate changes are skipped. If
+   * `from` itself is compacted, see {@link Batch.isWhole}. The watch lists all key names at its start and keeps them in
+   * memory, at about 100 bytes each. Default: false.
    */
   readonly resync?: boolean | undefined;
   /**
-   * How many bytes of changes may wait for a loop that is slow. What comes later is read from the store's history when there is
-   * room. Default: 16 MiB.
+   * The maximum size of the changes buffered for a slow consumer. Later changes are read from the store's history once
+   * the buffer drains. Default: 16 MiB.
    */
   readonly bufferBytes?: number | undefined;
 }
 
-/** All changes that one transaction or other write made to the watched keys, in its order. */
+/** All changes to the watched keys at one revision, in transaction order. */
 export interface Batch<Value = string> extends ReadonlyArray<WatchEvent<Value>> {
-  /** The store's revision that they led to. A later watch goes on from the next one. */
+  /** The revision of these changes. To resume, watch from the next revision. */
   readonly revision: number;
-  /** The history was gone, and these are the differences that a new listing has shown. See {@link WatchOptions.resync}. */
+  /** True if these are the differences found by a resync. See {@link WatchOptions.resync}. */
   readonly isResync: boolean;
   /**
-   * All keys that there are, perhaps none: the watch began at a revision whose history was gone already, so it cannot know which keys
-   * were deleted since. What the reader has from before and is not in this batch is gone.
+   * True if the batch contains all existing keys, possibly none. The watch's start revision was already compacted, so
+   * deletions since then are unknown: discard every key that is not in this batch.
    */
   readonly isWhole: boolean;
 }
@@ -63,7 +67,7 @@ export interface Batch<Value = string> extends ReadonlyArray<WatchEvent<Value>> 
 const BUFFER_BYTES = 16 * 1024 * 1024;
 
 /**
- * The changes of some keys, in order and each once, for a loop. Made by `store.watch`.
+ * An async iterator that delivers each change exactly once and in order. Created by `store.watch`.
  *
  * @example
  * for await (const event of store.watch("services/")) {
@@ -124,8 +128,8 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
   }
 
   /**
-   * The same changes, but all of one revision together: whoever applies them one after the other never sees half a transaction.
-   * Read either these or the single events.
+   * Yields the changes grouped by revision, so that a consumer never sees half a transaction. Iterate either batches or
+   * single events, not both.
    *
    * @example
    * for await (const batch of store.watch("accounts/").batches()) {
@@ -142,8 +146,8 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
   }
 
   /**
-   * Resolves when the watch has begun, so that no change made from now on is missed. Rejects if it ends before, or does not begin in
-   * time; in that case it still may later.
+   * Resolves when the watch is established, so that no later change is missed. Rejects if the watch closes first, or on
+   * timeout; after a timeout the watch may still start.
    */
   started(options: CallOptions = {}): Promise<void> {
     if (this.#hasStarted) return Promise.resolve();
@@ -155,7 +159,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     return wait.promise;
   }
 
-  /** Ends the watch; its loop ends without an error. */
+  /** Closes the watch; its loop finishes without an error. */
   close(): void {
     this.#backlog.clear();
     this.#finish(undefined);
@@ -178,7 +182,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     this.#backlog.push(changes);
     if (this.#batches === null) this.#events.wake();
     else this.#batches.wake();
-    // The loop may have been left by what it has just got.
+    // The consumer may have closed the watch while it handled these changes.
     if (this.#isFull || this.#isOver || this.#backlog.sizeBytes <= this.#bufferBytes) return;
     this.#isFull = true;
     this.#feed?.pause();
@@ -218,7 +222,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     },
   };
 
-  /** What was received before an error is still read. */
+  /** Finishes the watch. Events received before an error are still delivered. */
   #finish(reason: unknown): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -236,21 +240,21 @@ function closed(): ClosedError {
   return new ClosedError("the watch was closed");
 }
 
-/** A key was written. `revision` is that of the change. */
+/** A key was written. `revision` is the revision of the write. */
 export interface PutEvent<Value = string> extends Entry<Value> {
   readonly type: "put";
-  /** The key as it was before; undefined if there was none, or the watch was not asked for it. */
+  /** The previous entry; undefined if the key did not exist or `previous` was not requested. */
   readonly previous: Entry<Value> | undefined;
 }
 
-/** A key has ended. `revision` is that of the change. */
+/** A key was deleted. `revision` is the revision of the deletion. */
 export interface DeleteEvent<Value = string> extends Entry<undefined> {
   readonly type: "delete";
-  /** The key as it was before; undefined if the watch was not asked for it. */
+  /** The deleted entry; undefined unless `previous` was requested. */
   readonly previous: Entry<Value> | undefined;
 }
 
-/** `type` tells which of the two it is, and with it whether there is a `value`. */
+/** A put or a deletion, discriminated by `type`. */
 export type WatchEvent<Value = string> = PutEvent<Value> | DeleteEvent<Value>;
 
 /** @deprecated Browsers have a type of this name. Use {@link WatchEvent}. */
@@ -272,34 +276,34 @@ class Change<Value> extends Entry<Value> {
   }
 }
 
-/** One change of a key, as a watch tells it. */
+/** Converts an event message to a WatchEvent. */
 export function eventOf<Value>(space: KeySpace, codec: Codec<Value>, message: EventMessage): WatchEvent<Value> {
   return new Change(space, codec, message) as WatchEvent<Value>;
 }
 
-/** What an event costs besides the bytes of its message: objects for it, its key and its value. */
+/** The estimated memory of an event beyond its message bytes: the objects for the event, its key and its value. */
 const EVENT_OVERHEAD_BYTES = 500;
 
 interface Revision {
   readonly revision: number;
-  /** The events are what a listing has found; `isWhole`: they are all keys. */
+  /** True if the events come from a listing. `isWhole`: they include all keys. */
   readonly isListed: boolean;
   readonly isWhole: boolean;
   readonly events: readonly EventMessage[];
 }
 
-/** Events that have come and were not read yet, with the borders between revisions. */
+/** The buffer of received but unconsumed events, which keeps track of revision boundaries. */
 export class Backlog {
-  /** What all changes together cost, those being read included. */
+  /** The estimated memory of all buffered changes, including those being read. */
   sizeBytes = 0;
   #changes: Changes[] = [];
   /** The index of the changes that are being read. */
   #first = 0;
-  /** The index of the next event in them. */
+  /** The index of the next event within those changes. */
   #event = 0;
-  /** Events that were taken and whose revision may go on. */
+  /** The events collected for a revision that may be incomplete. */
   #open: EventMessage[] = [];
-  /** The revision of these events. */
+  /** The revision of `#open`. */
   #openAt = 0;
 
   push(changes: Changes): void {
@@ -324,14 +328,14 @@ export class Backlog {
     return undefined;
   }
 
-  /** All events of the next revision, once they are all there. There may be none if that is all there is to say. */
+  /** Returns all events of the next revision, or undefined until it is complete. A full listing may have no events. */
   takeRevision(): Revision | undefined {
     for (let changes = this.#reading; changes !== undefined; changes = this.#reading) {
       const { events, listedAt, isWhole, endsRevision } = changes;
       for (; this.#event < events.length; this.#event++) {
         const event = events[this.#event]!;
         const revision = listedAt === 0 ? event.kv!.modRevision : listedAt;
-        // A listing goes on from a revision whose end was lost: only together do they show the store as it was.
+        // A listing is merged into an incomplete revision before it: only together are they a consistent state.
         if (this.#open.length > 0 && revision !== this.#openAt && listedAt === 0)
           return this.#closeRevision(false, false);
         this.#openAt = revision;
@@ -358,7 +362,7 @@ export class Backlog {
     this.sizeBytes -= costOf(changes);
     this.#event = 0;
     this.#first++;
-    // Shifting each time would move all the others.
+    // Compact the array only when half of it is consumed, since each shift would move all elements.
     if (this.#first * 2 < this.#changes.length) return;
     this.#changes.splice(0, this.#first);
     this.#first = 0;
@@ -370,9 +374,9 @@ function costOf({ events, sizeBytes }: Changes): number {
 }
 
 interface Source<Item> {
-  /** The next item; undefined if there is none yet. */
+  /** Returns the next item; undefined if there is none yet. */
   take(): Item | undefined;
-  /** The loop was left. */
+  /** Called when the consumer exits its loop. */
   close(): void;
 }
 
@@ -381,7 +385,10 @@ interface Waiting<Item> {
   reject(reason: unknown): void;
 }
 
-/** An async iterator over what a source has or will have. It holds nothing itself, so a slow loop costs only what its source keeps. */
+/**
+ * An async iterator that pulls from a source. It buffers nothing itself, so the source decides what a slow consumer
+ * costs.
+ */
 export class Reader<Item> implements AsyncIterableIterator<Item> {
   readonly #source: Source<Item>;
   #waiting: Waiting<Item>[] = [];
@@ -409,7 +416,7 @@ export class Reader<Item> implements AsyncIterableIterator<Item> {
     return this;
   }
 
-  /** The source has something. */
+  /** Call when the source has new items. */
   wake(): void {
     while (this.#waiting.length > 0) {
       const item = this.#source.take();
@@ -418,7 +425,10 @@ export class Reader<Item> implements AsyncIterableIterator<Item> {
     }
   }
 
-  /** The source will have nothing more. Whoever reads on after its last item gets `reason`, or the end if that is undefined. */
+  /**
+   * Call when the source is finished. After the last item, `next` rejects with `reason`, or reports done if it is
+   * undefined.
+   */
   end(reason: unknown): void {
     if (this.#end !== null) return;
     this.#end = { reason };
