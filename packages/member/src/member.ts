@@ -52,6 +52,7 @@ import { Proposals } from "./proposals/proposals.ts";
 import { SpaceQuota } from "./proposals/space-quota.ts";
 import { LongReads } from "./responses/long-reads.ts";
 import { RequestScheduler } from "./responses/request-scheduler.ts";
+import type { PeerRequestsMember } from "./services/cluster/peer-request-handlers.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
@@ -91,7 +92,7 @@ export interface MemberCallbacks {
 /** The dependencies through which a member reaches its peers. */
 export interface PeerDeps {
   /** Creates the network. `member` is still under construction during this call, so it may be stored but not used. */
-  readonly network: (callbacks: PeerNetworkCallbacks, member: MemberView) => PeerNetwork;
+  readonly network: (callbacks: PeerNetworkCallbacks, member: PeerRequestsMember) => PeerNetwork;
   readonly fetchVersions: FetchVersions;
   /** An observer uses this instead of the network. */
   readonly upstream?: UpstreamLink | undefined;

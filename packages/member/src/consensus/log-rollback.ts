@@ -5,7 +5,7 @@ import { LogRollbackDetected, type MemoryLogStorage, type Message, type RawNode 
 /**
  * Detects a rolled-back log. A heartbeat's commit index never exceeds what this member has acknowledged to that
  * leader, so Raft accepts it unchecked. But a disk restored from an old copy may hold different entries up to that
- * index. Throws EntriesForgotten if this member does not even know the leader's term.
+ * index. Throws LogRollbackDetected if this member does not even know the leader's term.
  */
 export function checkLogRollback(raft: RawNode, storage: MemoryLogStorage, heartbeat: Message): void {
   const { term, commit } = heartbeat;

@@ -174,7 +174,7 @@ function peerUrlsOf(given: readonly string[]): string[] | null {
   }
 }
 
-/** The parts of a member that this file uses. */
+/** The parts of a member that the code below uses. */
 type ServedMember = Pick<
   MemberView,
   "appliedIndexWaiters" | "consensus" | "counters" | "id" | "network" | "options" | "proposals" | "state"

@@ -27,7 +27,8 @@ import { type ProcessReport, selfReportOf } from "../maintenance/health-report.t
 import { versionBody, versionsOf } from "../maintenance/member-status.ts";
 import { Reconfiguration } from "./cluster.ts";
 
-type PeerRequestsMember = Pick<
+/** The parts of a member that serve requests from peers. */
+export type PeerRequestsMember = Pick<
   MemberView,
   | "appliedIndexWaiters"
   | "consensus"

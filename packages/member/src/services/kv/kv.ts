@@ -88,7 +88,7 @@ export function kvMethods(member: KvServiceMember): [string, Method][] {
   ];
 }
 
-/** The parts of a member that this file uses. */
+/** The parts of a member that the code below uses. */
 type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" | "proposals" | "spaceQuota" | "state">;
 
 /** etcd's estimate of what a put adds to the database besides its key and value. */

@@ -268,7 +268,7 @@ export class WaitingRenewals {
   }
 }
 
-/** The parts of a member that this file uses. */
+/** The parts of a member that the code below uses. */
 type ServedMember = Pick<
   MemberView,
   "appliedIndexWaiters" | "leaderLease" | "consensus" | "counters" | "isStopping" | "proposals" | "state"

@@ -174,7 +174,7 @@ function defragment(
   });
 }
 
-/** The parts of a member that this file uses. */
+/** The parts of a member that the code below uses. */
 type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals" | "requestScheduler" | "state">;
 
 /**
