@@ -1,5 +1,5 @@
 /**
- * What do the hot codecs cost per message?
+ * Measures the cost of the fast codecs per message.
  *
  *     node packages/api/bench/codec.ts
  *

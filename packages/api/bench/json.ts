@@ -1,5 +1,5 @@
 /**
- * What does the JSON of etcd's gateway cost per message?
+ * Measures the cost of the gateway's JSON conversion per message.
  *
  *     node packages/api/bench/json.ts
  *

@@ -1,6 +1,7 @@
 /**
- * The enums of the public API, by their protobuf names. proto3 enums are open: a number without a name is decoded as it is,
- * and the code that uses it decides (an unknown sort order is refused, an unknown compare result holds, and so on).
+ * The enums of the public API, with their protobuf names. proto3 enums are open: an unknown number is decoded
+ * unchanged, and the consumer handles it (an unknown sort order is rejected, an unknown compare result evaluates to
+ * true, and so on).
  */
 
 export const SortOrder = { NONE: 0, ASCEND: 1, DESCEND: 2 } as const;

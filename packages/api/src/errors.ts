@@ -1,9 +1,9 @@
 /**
- * The one table of errors a client can see: gRPC code and text for every kind.
+ * The table of all client-visible errors: the gRPC code and message for each kind.
  *
- * The server's services answer with a kind or throw {@link ApiError}; the rooms below throw a {@link RequestRejection} of their
- * own. Clients of etcd match errors by their exact text, so texts are API: errors.test.ts holds them against etcd's. Some
- * codes look wrong and are kept on purpose, because that is what etcd sends; their lines say so.
+ * Services respond with a kind or throw {@link ApiError}; lower-level packages throw their own subclasses of
+ * {@link RequestRejection}. etcd clients match errors by their exact text, so the texts are part of the API, and
+ * errors.test.ts compares them with etcd's. Some codes look wrong but match what etcd sends; those rows have a comment.
  */
 
 import { Rejection } from "@quorate/platform";
@@ -11,7 +11,7 @@ import { StatusCode } from "@quorate/protobuf";
 
 export { StatusCode };
 
-/** Every error that a client can be told of: the name of its code, and its text. */
+/** Every client-visible error: the name of its gRPC code, and its message. */
 const ROWS = {
   // Keys, values and transactions.
   EmptyKey: ["InvalidArgument", "etcdserver: key is not provided"],
@@ -104,13 +104,13 @@ const ROWS = {
   NoInflightDowngrade: ["FailedPrecondition", "etcdserver: no inflight downgrade job"],
   UnknownMethod: ["Unknown", "etcdserver: unknown method"],
 
-  // Locks and elections. Every other error that leaves these two services keeps its text and loses its code to Unknown.
+  // Locks and elections. Any other error from these two services keeps its message, but its code becomes Unknown.
   LeaderFieldMissing: ["Unknown", '"leader" field must be provided'],
   ElectionNoLeader: ["Unknown", "election: no leader"],
   ElectionNotLeader: ["Unknown", "election: not leader"],
   SessionExpired: ["Unknown", "mutex: session is expired"],
 
-  // The transport's own.
+  // gRPC transport errors.
   UnknownService: ["NotFound", "unknown service"],
   MalformedRequest: ["Internal", "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data"],
 } as const;
@@ -131,15 +131,14 @@ function rows(): Record<ErrorKind, ErrorRow> {
 }
 
 /**
- * The base of every error that refuses a request for a reason the client is told. A class whose `kind` has no row in
- * {@link ERRORS} does not compile, so code that catches one can always answer the client with it. Any other
- * error is a bug.
+ * The base class of errors that reject a request with a client-visible reason. A subclass whose `kind` has no row in
+ * {@link ERRORS} does not compile, so a caught rejection can always be sent to the client. Any other error is a bug.
  */
 export abstract class RequestRejection extends Rejection {
   abstract readonly kind: ErrorKind;
 }
 
-/** A refusal with the table's text as its message. Details belong in `cause`, which the client never sees. */
+/** A rejection whose message is the table's text. Details belong in `cause`, which is never sent to the client. */
 export class ApiError extends RequestRejection {
   readonly kind: ErrorKind;
   readonly code: StatusCode;
@@ -154,8 +153,8 @@ export class ApiError extends RequestRejection {
 type RejectedWatch = "PermissionDenied" | "InvalidAuthToken" | "AuthOldRevision" | "UserEmpty";
 
 /**
- * WatchResponse.cancel_reason of a watcher that was refused: plain text inside an OK stream, not a status. A watcher
- * cancelled by compaction, or by its client, has none.
+ * The values of WatchResponse.cancel_reason for a rejected watcher. They are plain text in an OK stream, not a gRPC
+ * status. A watcher canceled by compaction or by its client has no reason.
  */
 export const watchCancelReasons: Readonly<
   Record<RejectedWatch | "Compacted" | "EmptyWatcherRange" | "DuplicateWatchId", string>

@@ -1,7 +1,7 @@
 /**
- * etcd's public API as data: the methods, the table of errors, the limits of a message, the checks that need nothing but the
- * request, and hand-made codecs for the messages that are sent most. "./messages" has every other message. How a request is
- * carried out is not known here.
+ * The definition of etcd's public API: methods, errors, message limits, stateless request validation, and hand-written
+ * codecs for the most frequent messages. "./messages" exports all other messages. This package does not execute
+ * requests.
  */
 
 export * from "./enums.ts";

@@ -1,9 +1,12 @@
-/** Ranges of keys as requests have them: the first key, and an end that is excluded. */
+/** Helpers for key ranges as requests express them: a first key and an exclusive end. */
 
-/** As an end: there is none. As a first key: the smallest there is. */
+/** The single zero byte. As a range end it means unbounded; as a first key it is the smallest key. */
 const ZERO: Buffer = Buffer.from([0]);
 
-/** The first key behind all that begin with `prefix`; a zero byte, for no end, if there is none. A buffer that must not be changed. */
+/**
+ * Returns the range end for `prefix`: the first key after all keys with that prefix, or a zero byte (unbounded) if
+ * there is none. The result must not be modified.
+ */
 export function prefixEnd(prefix: Uint8Array): Buffer {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;

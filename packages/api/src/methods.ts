@@ -1,22 +1,23 @@
 /**
- * Every method a member serves, as data: path, kind, messages, the JSON gateway's paths, who may call it and whether a learner
- * answers it. A method without a row is not served. methods.test.ts holds the rows of etcd's methods against proto/.
+ * The table of all RPC methods that a member serves: path, kind, message types, JSON gateway paths, required
+ * permission, and whether a learner serves it. A method without a row is not served. methods.test.ts checks the rows of
+ * etcd's methods against proto/.
  */
 
 export type MethodKind = "unary" | "serverStream" | "bidi";
 
 /**
- * What a caller needs once auth is on:
- *  - none: nothing; a token is not even looked at;
- *  - validIfAny: nothing, but a token that is sent must be valid;
- *  - byParts: what the other methods need that this one calls in the caller's name (locks and elections);
- *  - identity: any valid token or certificate user;
- *  - root: a user with the role root;
- *  - rootOrSelf: root, or a question about the caller's own user, or a role the caller has;
- *  - rootUnlessGet: identity to look, root to change (Alarm);
- *  - keys: permission on the key ranges that the request names or implies;
- *  - leaseKeysWrite: identity, and write permission on every key attached to the lease;
- *  - leaseKeysRead: identity, and read permission on the attached keys that the answer shows or counts.
+ * The permission that a caller needs when auth is enabled:
+ * - none: nothing; any token is ignored;
+ * - validIfAny: nothing, but a token that is sent must be valid;
+ * - byParts: the permissions of the methods that this one calls on the caller's behalf (locks and elections);
+ * - identity: any valid token or certificate user;
+ * - root: a user with the role root;
+ * - rootOrSelf: root, or a query for the caller's own user or one of the caller's roles;
+ * - rootUnlessGet: identity to read, root to modify (Alarm);
+ * - keys: permission on the key ranges that the request names or implies;
+ * - leaseKeysWrite: identity, and write permission on every key attached to the lease;
+ * - leaseKeysRead: identity, and read permission on the attached keys that the response lists or counts.
  */
 export type PermissionClass =
   | "none"
@@ -30,7 +31,7 @@ export type PermissionClass =
   | "leaseKeysWrite"
   | "leaseKeysRead";
 
-/** Whether a learner answers the method; "serializable": it answers only requests with that flag set. */
+/** Whether a learner serves the method. "serializable" means only requests with that flag set. */
 export type LearnerRule = "refused" | "served" | "serializable";
 
 export interface MethodRow {
@@ -40,11 +41,11 @@ export interface MethodRow {
   /** Full message names, without the leading dot. */
   readonly request: string;
   readonly response: string;
-  /** Paths of the JSON gateway, POST; none for methods it does not offer. */
+  /** The method's POST paths on the JSON gateway; empty if the gateway does not offer it. */
   readonly http: readonly string[];
   readonly permission: PermissionClass;
   readonly learner: LearnerRule;
-  /** Whether the request is refused first of all, before any other check, while the database is full. */
+  /** True if the request is rejected before any other check while the database is over its quota. */
   readonly isQuotaChecked: boolean;
 }
 
@@ -52,7 +53,7 @@ interface RowOptions {
   readonly kind?: MethodKind;
   readonly learner?: LearnerRule;
   readonly isQuotaChecked?: boolean;
-  /** Where the messages are not called `<method>Request` and `<method>Response`. */
+  /** Overrides for message names other than `<method>Request` and `<method>Response`. */
   readonly request?: string;
   readonly response?: string;
 }
@@ -77,7 +78,10 @@ function row(
   };
 }
 
-/** The Auth service calls its messages Auth<Method>Request, unless the method already begins so. */
+/**
+ * Creates a row for the Auth service, whose messages are named Auth<Method>Request unless the method already starts
+ * with Auth.
+ */
 function authRow(method: string, http: string, permission: PermissionClass): MethodRow {
   const name = method.startsWith("Auth") ? method : `Auth${method}`;
   return row("etcdserverpb.Auth", method, [`/v3/auth/${http}`], permission, {
@@ -170,7 +174,10 @@ export const METHODS: readonly MethodRow[] = [
   row(HEALTH, "List", [], "none", { request: "HealthListRequest", response: "HealthListResponse" }),
 ];
 
-/** The methods that etcd does not have, with their messages in own/. Its members and earlier releases answer them with UNIMPLEMENTED. */
+/**
+ * Quorate's extension methods, whose messages are in extensions/. etcd members and earlier releases respond with
+ * UNIMPLEMENTED.
+ */
 export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
@@ -190,5 +197,8 @@ export const METHODS_BY_PATH: ReadonlyMap<string, MethodRow> = new Map(
   [...METHODS, ...EXTENSION_METHODS].map((method) => [method.path, method]),
 );
 
-/** Not a method of etcd, and not served: by this path the gateway asks its own member for the versions of a key that are kept. */
+/**
+ * An internal path, not served to clients. The gateway uses it to request a key's retained versions from its local
+ * member.
+ */
 export const KEY_VERSIONS = "/quorate.KV/Versions";

@@ -1,26 +1,33 @@
 /**
- * Bounds on how old the answer to a read may be: the metadata by which a call sets them and is told its age, and how their values
- * are written. They are Quorate's own, and etcd ignores them. Members, the gateway and commands all read the values here.
+ * Bounded staleness for reads: the gRPC metadata keys that set a bound and report a response's age, and the parsers for
+ * their values. This is a Quorate extension that etcd ignores. Members, the gateway and the CLI all parse the values
+ * here.
  */
 import { formatDuration, parseDurationMs } from "@quorate/platform";
 
-/** The answer has every write that was confirmed to anybody this long before the request arrived. A Go duration, such as `2s`. */
+/**
+ * Maximum staleness: the response includes every write acknowledged at least this long before the request arrived. A Go
+ * duration, such as `2s`.
+ */
 export const MAX_AGE = "quorate-max-age";
-/** The answer is from this revision or a later one. */
+/** Minimum revision: the response reflects this revision or a later one. */
 export const MIN_REVISION = "quorate-min-revision";
-/** In the headers of the answer to a call with a bound: its age at most, as {@link MAX_AGE} counts it, or "unknown". */
+/**
+ * The response header of a bounded read: an upper bound on its staleness, measured as for {@link MAX_AGE}, or
+ * "unknown".
+ */
 export const AGE = "quorate-age";
-/** The text of a refusal begins with this if the member cannot keep a bound. Its status is Unavailable. */
+/** The prefix of the error message when the member lags too far to meet a bound. The status is Unavailable. */
 export const BEHIND = "etcdserver: member is behind";
 
 export interface Bound {
-  /** Infinity: any age. */
+  /** The maximum staleness; Infinity for no limit. */
   readonly maxAgeMs: number;
-  /** 0: any revision. */
+  /** The minimum revision; 0 for no limit. */
   readonly minRevision: number;
 }
 
-/** Milliseconds, or what is wrong with the text, as the rest of a sentence that begins with the name under which it was given. */
+/** Parses a maximum age. Returns milliseconds, or an error text to append to the name of the option or header. */
 export function parseMaxAge(text: string): number | string {
   const typed = text.replaceAll(" ", "").toLowerCase();
   const ms = parseDurationMs(typed);
@@ -29,7 +36,7 @@ export function parseMaxAge(text: string): number | string {
   return "must be a duration, such as 500ms, 2s or 1m30s";
 }
 
-/** A revision, or what is wrong with the text, as {@link parseMaxAge} says it. */
+/** Parses a minimum revision. Returns the revision, or an error text as {@link parseMaxAge} does. */
 export function parseMinRevision(text: string): number | string {
   const revision = /^\d+$/.test(text.trim()) ? Number(text) : Number.NaN;
   return Number.isSafeInteger(revision) ? revision : "must be a whole number from 0 to 2^53 - 1";

@@ -1,25 +1,31 @@
 /**
- * What can be said of a request without the store: how much it may hold, and whether a put, range or deletion is refused before it
- * costs a log entry.
+ * Stateless request validation: size limits, and the checks that reject a put, range or delete before it costs a Raft
+ * entry.
  *
- * The KV service calls the checks, and mvcc's transaction check does for each operation. Each returns the kind of the first check
- * that failed, in etcd's order, or null. They run for every request, so they neither throw nor allocate.
+ * The KV service calls these checks, and mvcc's transaction check calls them for each operation. Each returns the error
+ * kind of the first failed check, in etcd's order, or null. They run for every request, so they neither throw nor
+ * allocate.
  */
 import { SortOrder, SortTarget } from "./enums.ts";
 import type { ErrorKind } from "./errors.ts";
 import type { DeleteRangeView, PutView, RangeView } from "./fast-codecs/kv-requests.ts";
 
 /**
- * The most compares and operations in a txn, those of nested txns included: max-txn-ops does not bound their sum. Decoding and
- * checking so many takes some fifty milliseconds. A member whose max-txn-ops is so high that one txn's three lists may hold
- * more allows three times max-txn-ops.
+ * The maximum number of compares and operations in a txn, including nested txns, whose sum max-txn-ops does not bound.
+ * Decoding and checking this many takes about 50 ms. If three times max-txn-ops is larger, that is the limit.
  */
 export const TXN_PARTS_MAX = 32_768;
 
-/** The most values in any other request, each element of a list counted: a member's addresses, a watch's filters. */
+/**
+ * The maximum number of values in any other request. Each list element counts, such as a member's URLs or a watch's
+ * filters.
+ */
 export const REQUEST_VALUES_MAX = 10_000;
 
-/** Keys in RangeStream's first chunk: few, so that it is sent soon. Its size in bytes then decides how many the next has. */
+/**
+ * The number of keys in RangeStream's first chunk. It is small for low latency; the chunk's byte size then determines
+ * the next limit.
+ */
 export const RANGE_STREAM_FIRST_LIMIT = 10;
 
 type SortFields = Pick<RangeView, "sortOrder" | "sortTarget">;
@@ -65,7 +71,10 @@ export function checkRange(keyLength: number, options: SortFields): ErrorKind | 
   return null;
 }
 
-/** RangeStream sends keys in their own order as it finds them, so it can neither sort nor filter. */
+/**
+ * Validates a RangeStream request. RangeStream streams keys in key order, so it supports neither sorting nor revision
+ * filters.
+ */
 export function checkRangeStreamView(range: RangeView): ErrorKind | null {
   const refused = checkRangeView(range);
   if (refused !== null) return refused;
@@ -91,14 +100,17 @@ function hasRevisionFilter(options: FilterFields): boolean {
   );
 }
 
-/** The most parts of a transaction that are decoded at a member with this --max-txn-ops. */
+/** Returns the limit on a transaction's compares and operations for a member with this --max-txn-ops. */
 export function txnPartsMax(maxTxnOps: number): number {
   return Math.max(TXN_PARTS_MAX, 3 * maxTxnOps);
 }
 
 const FIRST_KEY = Uint8Array.of(0);
 
-/** A key that is left out stands for the first one, as in etcd: with the range end "\0" such a request watches all keys. */
+/**
+ * Returns the first key of a watch. An empty key means the smallest key, as in etcd, so with the range end "\0" it
+ * watches all keys.
+ */
 export function watchedKeyOf(key: Uint8Array): Uint8Array {
   return key.length === 0 ? FIRST_KEY : key;
 }

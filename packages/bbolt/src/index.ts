@@ -1,7 +1,7 @@
 /**
- * Reads and writes bbolt files. etcd keeps its database in one, and snapshots travel as one. The reader is for files
- * that nobody changes meanwhile; the writer writes a file from beginning to end. docs/internals/bbolt-format.md describes the
- * format, and what etcd's buckets hold, of which this package knows nothing.
+ * Reads and writes bbolt files, the format of etcd's database and snapshots. The reader requires that the file is not
+ * modified concurrently; the writer writes a file sequentially. docs/internals/bbolt-format.md describes the format and
+ * the contents of etcd's buckets, which this package does not interpret.
  */
 export { BboltDamagedError, KEY_BYTES_MAX } from "./page.ts";
 export type { BboltSource } from "./page-source.ts";

@@ -1,6 +1,6 @@
 /**
- * Reads the pages of a bbolt file by their numbers, after choosing the meta page that counts. Every number from the file is
- * checked before it is used as a position or a length, so that not even a forged file makes the reader leave it.
+ * Reads the pages of a bbolt file by ID, after choosing the current meta page. Every number from the file is validated
+ * before it is used as an offset or length, so that even a malicious file cannot cause an out-of-bounds read.
  */
 import { BboltDamagedError, META_END, type Meta, readMeta, readUint64, viewOf } from "./page.ts";
 
@@ -11,7 +11,7 @@ export interface BboltSource {
   read(into: Uint8Array, length: number, position: number): number;
 }
 
-/** 8 TiB of the usual pages. */
+/** The maximum page count: 8 TiB with 4 KiB pages. */
 const PAGES_MAX = 2 ** 31;
 /** The size of the smallest possible file. */
 const FILE_BYTES_MIN = 4096;
@@ -19,13 +19,13 @@ const PAGE_BYTES_MIN = 1024;
 const PAGE_BYTES_MAX = 1024 << 14;
 
 /**
- * The most bytes of a page and the pages that continue it. bbolt never splits a leaf of four pairs, however long they
- * are, and each may be as long as an entry of the log, 512 MiB. So a forged length cannot make the reader take more
- * memory than this, nor more than the file has.
+ * The maximum size of a page with its overflow pages. bbolt never splits a leaf of four pairs, and each pair may be as
+ * large as a Raft entry, 512 MiB. A corrupt length cannot make the reader allocate more than this, or more than the
+ * file's size.
  */
 export const PAGE_RUN_BYTES_MAX: number = (4 * 512 + 16) * 1024 * 1024;
 
-/** Larger pages are read in pieces of this size, since one call of the system reads less than 2 GiB. */
+/** Larger pages are read in chunks of this size, since one system call reads less than 2 GiB. */
 const READ_BYTES_MAX = 1024 * 1024 * 1024;
 
 /** A page in memory, with the fields of its header. Reused from page to page. */
@@ -33,7 +33,7 @@ export class Page {
   id = 0;
   flags = 0;
   count = 0;
-  /** The number of pages behind it that continue it. */
+  /** The number of overflow pages that follow this page. */
   overflow = 0;
   /** The page's bytes are `bytes[start, end)`. */
   bytes: Uint8Array = Buffer.alloc(0);
@@ -61,7 +61,7 @@ export class Page {
 export class PageSource {
   readonly meta: Meta;
   readonly pageBytes: number;
-  /** Pages in use; ids are below. */
+  /** The number of pages in use. All page IDs are lower. */
   readonly pageCount: number;
   readonly #source: BboltSource;
 
@@ -76,7 +76,7 @@ export class PageSource {
     this.#checkMeta(sizeBytes);
   }
 
-  /** Bytes of the file that belong to the database; others may follow. */
+  /** The size of the database, in bytes. The file may be longer. */
   get sizeBytes(): number {
     return this.pageCount * this.pageBytes;
   }
@@ -103,7 +103,7 @@ export class PageSource {
     this.#read(page.bytes, runBytes, id);
   }
 
-  /** @param at byte of the page. */
+  /** Throws a BboltDamagedError for byte offset `at` of page `id`. */
   fail(id: number, at: number, detail: string): never {
     throw new BboltDamagedError(id, id * this.pageBytes + at, detail);
   }

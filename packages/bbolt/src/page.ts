@@ -16,7 +16,7 @@
 export const PAGE_HEADER_BYTES = 16;
 export const ELEMENT_BYTES = 16;
 export const BUCKET_HEADER_BYTES = 16;
-/** Where the fields of a meta page end, header included. */
+/** The end offset of a meta page's fields, including the page header. */
 export const META_END = 80;
 
 /** The kind of a page, in its header's flags; exactly one of them is set. */
@@ -29,7 +29,10 @@ export const BUCKET_FLAG = 1;
 export const KEY_BYTES_MAX = 32_768;
 export const VALUE_BYTES_MAX: number = 2 ** 31 - 2;
 
-/** A freelist page with this `count` has more ids than fit into it: the first number in its list is the real count. */
+/**
+ * A freelist page with this `count` has more IDs than the field can express. The first number in its list is the real
+ * count.
+ */
 export const FREELIST_COUNT_ESCAPE = 0xffff;
 
 const MAGIC = 0xed0cdaed;
@@ -38,11 +41,11 @@ const NO_FREELIST = 0xffff_ffff_ffff_ffffn;
 
 export interface Meta {
   readonly pageBytes: number;
-  /** Page where the tree of buckets starts. */
+  /** The root page of the tree of buckets. */
   readonly root: number;
-  /** The page that lists the free pages. null: there is no list, and every page that nothing refers to is free. */
+  /** The freelist page. Null if there is no freelist, in which case every unreferenced page is free. */
   readonly freelist: number | null;
-  /** The pages of the file that have ever been used; ids are below. */
+  /** The high-water mark: the number of pages ever used. All page IDs are lower. */
   readonly pageCount: number;
   readonly txid: bigint;
 }
@@ -58,7 +61,7 @@ export function writePageHeader(
   to.setUint32(at + 12, page.overflow, true);
 }
 
-/** Writes a whole meta page's head, page header included, at `at`. */
+/** Writes a meta page's header and fields at `at`. */
 export function writeMeta(to: DataView, at: number, id: 0 | 1, meta: Meta): void {
   writePageHeader(to, at, { id, flag: PageFlag.meta, count: 0, overflow: 0 });
   to.setUint32(at + 16, MAGIC, true);
@@ -74,7 +77,10 @@ export function writeMeta(to: DataView, at: number, id: 0 | 1, meta: Meta): void
   to.setBigUint64(at + 72, checksum(to, at), true);
 }
 
-/** Reads the meta page at `at`, of which there must be {@link META_END} bytes. Null if it is damaged or no meta page. */
+/**
+ * Reads the meta page at `at`, which must have {@link META_END} bytes. Returns null if it is corrupt or not a meta
+ * page.
+ */
 export function readMeta(from: DataView, at: number): Meta | null {
   if (from.getUint32(at + 16, true) !== MAGIC || from.getUint32(at + 20, true) !== VERSION) return null;
   if (from.getBigUint64(at + 72, true) !== checksum(from, at)) return null;
@@ -94,7 +100,7 @@ function checksum(of: DataView, at: number): bigint {
   return hash;
 }
 
-/** Exact below 2^53. A larger number is rounded, but stays larger than any possible page or size. */
+/** Reads a u64, exactly if it is below 2^53. A larger value is rounded, but still exceeds any valid page ID or size. */
 export function readUint64(from: DataView, at: number): number {
   return from.getUint32(at + 4, true) * 0x1_0000_0000 + from.getUint32(at, true);
 }
@@ -109,12 +115,12 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Thrown for a file that is no bbolt file, is cut short, or breaks a rule of the format. Nothing was changed. */
+/** Thrown for a file that is not a bbolt file, is truncated, or violates the format. The file is not modified. */
 export class BboltDamagedError extends Error {
   readonly kind = "BboltDamaged";
-  /** The page that breaks the rule; 0 if no meta page can be used. */
+  /** The corrupt page; 0 if neither meta page is usable. */
   readonly page: number;
-  /** The place in the file, in bytes. */
+  /** The byte offset in the file. */
   readonly offset: number;
   readonly detail: string;
   constructor(page: number, offset: number, detail: string) {

@@ -1,9 +1,9 @@
 /**
- * Reads a bbolt file that nobody changes meanwhile: a snapshot, or the database of a stopped member.
+ * Reads a bbolt file that is not modified concurrently: a snapshot, or the database of a stopped member.
  *
- * Not even a forged file makes it loop, read outside the file, or take more memory than a page per level and a bit per
- * page of the file. A file that breaks a rule of the format is refused with a BboltDamagedError that names the place.
- * Only the meta pages have checksums, so callers must detect altered bytes inside a key or value by other means.
+ * Even a malicious file cannot make the reader loop, read outside the file, or use more memory than one page per tree
+ * level plus one bit per page. A format violation throws a BboltDamagedError with its location. Only the meta pages
+ * have checksums, so callers must detect corruption inside keys and values by other means.
  */
 
 import { compareBytes, NO_BYTES } from "@quorate/platform";
@@ -19,7 +19,7 @@ import {
 } from "./page.ts";
 import { type BboltSource, Page, PageSource } from "./page-source.ts";
 
-/** Receives the pairs of a bucket. */
+/** Receives the key-value pairs of a bucket. */
 export interface BboltVisitor {
   /**
    * Key and value are `bytes[keyStart, keyEnd)` and `bytes[keyEnd, valueEnd)`, borrowed until return. Returns false to
@@ -28,10 +28,10 @@ export interface BboltVisitor {
   visit(bytes: Uint8Array, keyStart: number, keyEnd: number, valueEnd: number): boolean;
 }
 
-/** How deep buckets may lie inside buckets; etcd's do not. */
+/** The maximum nesting depth of buckets. etcd does not nest buckets. */
 const NESTING_MAX = 16;
 
-/** More buckets than any file of etcd's, few enough to hold in memory. */
+/** The maximum number of buckets: more than any etcd file has, but few enough to hold in memory. */
 const BUCKETS_MAX = 10_000;
 
 export class BboltReader {
@@ -40,8 +40,8 @@ export class BboltReader {
   readonly #buckets = new Map<string, BucketLocation>();
 
   /**
-   * Reads the metas and the tree of buckets.
-   * @throws BboltDamagedError if this is no bbolt file or those are damaged; any error of the source.
+   * Reads the meta pages and the tree of buckets.
+   * @throws BboltDamagedError if the file is not a bbolt file or those pages are corrupt; any error of the source.
    */
   constructor(source: BboltSource) {
     this.#pages = new PageSource(source);
@@ -56,12 +56,12 @@ export class BboltReader {
     return this.#pages.pageBytes;
   }
 
-  /** Bytes of the file that belong to the database; a digest, or space kept ready, may follow. */
+  /** The size of the database, in bytes. The file may be longer because of a trailing digest or preallocated space. */
   get sizeBytes(): number {
     return this.#pages.sizeBytes;
   }
 
-  /** Names in ascending order. */
+  /** Returns the bucket names in ascending order. */
   bucketNames(): Uint8Array[] {
     return [...this.#buckets.keys()].map((name) => Uint8Array.from(Buffer.from(name, "hex")));
   }
@@ -87,8 +87,8 @@ export class BboltReader {
   }
 
   /**
-   * A copy of the value of a bucket's key, or null if there is no such bucket or key. Reads one path of the tree only.
-   * @throws BboltDamagedError for damage on that path.
+   * Returns a copy of the key's value, or null if the bucket or key does not exist. Reads only one root-to-leaf path.
+   * @throws BboltDamagedError for corruption on that path.
    */
   get(bucket: Uint8Array, key: Uint8Array): Uint8Array | null {
     const location = this.#buckets.get(hex(bucket, 0, bucket.length));
@@ -190,27 +190,17 @@ interface ElementVisitor {
   element(page: Page, isBucket: boolean, keyStart: number, keyEnd: number, valueEnd: number): boolean;
 }
 
-/** Where a bucket's pairs are: in the tree at `root`, or, for a small bucket, in `image`. */
+/** The location of a bucket's pairs: the tree at `root`, or `image` for an inline bucket. */
 interface BucketLocation {
-  /** The page of the tree's root; 0 for a small bucket. */
+  /** The tree's root page; 0 for an inline bucket. */
   readonly root: number;
   /** The page that refers to the bucket, for errors. */
   readonly page: number;
-  /** A copy of the only leaf of a small bucket, which lies in the value that stands for the bucket. */
+  /** A copy of an inline bucket's single leaf, which is stored in the bucket's value. */
   readonly image: Uint8Array | null;
 }
 
-/**
- * Reads one tree of a bbolt file in order of keys, and checks on the way:
- *
- *  - that every page is a leaf or a branch, lies inside the file, and is used once;
- *  - that elements, keys and values lie inside their page, one behind the other;
- *  - that keys ascend strictly, and those below a branch's element lie from its key on and before the next element's.
- *
- * Since no page is read twice and the depth is limited, it comes to an end with any file. One page per level is in memory.
- *
- * A set of page numbers.
- */
+/** A bit set of page IDs. TreeReader uses it to check that each page is referenced once. */
 class PageSet {
   readonly #bits: Uint8Array;
 
@@ -239,7 +229,7 @@ class TreeReader {
   /** If set, only the path to this key is read. */
   #target: Uint8Array | null = null;
 
-  /** @param met the pages in use so far. Those of the tree are added, and must not be in it yet. */
+  /** @param visited the pages seen so far. The tree's pages are added, and must not be in the set already. */
   constructor(source: PageSource, visited: PageSet, visitor: ElementVisitor) {
     this.#source = source;
     this.#visited = visited;
@@ -247,8 +237,16 @@ class TreeReader {
   }
 
   /**
-   * Visits all elements of a bucket or, with a target, those of the only leaf that can hold this key. False if the
-   * visitor ended it.
+   * Visits all elements of a bucket in key order or, with a target, those of the one leaf that can hold that key.
+   * Returns false if the visitor stopped the walk. Validates that:
+   *
+   * - every page is a leaf or a branch, is inside the file, and is referenced once;
+   * - elements, keys and values are inside their page and do not overlap;
+   * - keys ascend strictly, and the keys below a branch element are between its key and the next element's.
+   *
+   * No page is read twice and the depth is limited, so the walk terminates on any file. It holds one page per level in
+   * memory.
+   *
    * @throws BboltDamagedError
    */
   walk(location: BucketLocation, target: Uint8Array | null = null): boolean {
@@ -310,7 +308,7 @@ class TreeReader {
     return true;
   }
 
-  /** Whether the target may be below a child with these bounds. */
+  /** True if the target key may be in the subtree with these bounds. */
   #isOnPath(own: Bound, isFirst: boolean, isLast: boolean): boolean {
     const target = this.#target;
     if (target === null) return true;
@@ -340,14 +338,14 @@ class TreeReader {
     return true;
   }
 
-  /** Where keys and values may start. */
+  /** Returns the offset after the page's element headers, where keys and values may start. */
   #dataStart(page: Page): number {
     const dataAt = page.start + PAGE_HEADER_BYTES + page.count * ELEMENT_BYTES;
     if (dataAt > page.end) this.#fail(page, 10, `${page.count} elements are more than the page holds`);
     return dataAt;
   }
 
-  /** Checks where an element's key and value lie. `dataAt` is where those of the element before it end. */
+  /** Validates the offsets of an element's key and value. `dataAt` is the end of the previous element's data. */
   #checkElementBounds(page: Page, at: number, start: number, keyEnd: number, valueEnd: number, dataAt: number): void {
     const keyBytes = keyEnd - start;
     if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) this.#fail(page, at, `a key of ${keyBytes} bytes`);
@@ -356,8 +354,8 @@ class TreeReader {
   }
 
   /**
-   * Checks a key's order. `previous` has the key before it as its low one, and is null for the first key of a page,
-   * which is compared with `bound`, the limits that the branch above sets.
+   * Validates a key's order. The low key of `previous` is the preceding key. For a page's first key `previous` is null,
+   * and the key is compared with `bound`, the range set by the parent branch.
    */
   #checkOrder(page: Page, at: number, start: number, end: number, previous: Bound | null, bound: Bound): void {
     const { bytes } = page;
@@ -390,7 +388,7 @@ class TreeReader {
   }
 }
 
-/** The keys a subtree may have: from the low one on, before the high one. */
+/** The key range of a subtree: from the low key (inclusive) to the high key (exclusive). */
 interface Bound {
   /** The buffer that holds the low key. */
   readonly bytes: Uint8Array;

@@ -1,11 +1,11 @@
 /**
- * Writes the tree of a bucket from its pairs in ascending order. A leaf is written when it is full, and its first key
- * and page number become an element of the branch above, which is written in the same way.
+ * Bulk-loads the B+ tree of a bucket from pairs in ascending key order. A leaf is written when it is full, and its
+ * first key and page ID become an element of the parent branch, which is written in the same way.
  *
  *     pairs ──▶ leaf ──full──▶ page ──(first key, id)──▶ branch level 1 ──full──▶ page ──▶ level 2 ...
  *
- * Invariants: memory holds one page per level, or the keys of three children if those are longer; a branch has at least two
- * children; every page lies behind the pages it refers to.
+ * Invariants: memory holds one page per level, or the keys of three children if those are longer; a branch has at least
+ * two children; every page is written after the pages that it refers to.
  */
 import { assert, compareBytes } from "@quorate/platform";
 import {
@@ -34,8 +34,8 @@ const OUTPUT_BYTES = 256 * 1024;
 const FIRST_PAGE = 2;
 
 /**
- * Gathers the pages of a new file, from page 2 on, and writes them in large writes, one page after the other.
- * BboltWriter writes pages 0 and 1, the metas, when all others are there.
+ * Buffers the pages of a new file, from page 2 on, and writes them sequentially in large writes. BboltWriter writes the
+ * meta pages 0 and 1 last.
  */
 export class PageOutput {
   readonly pageBytes: number;
@@ -120,7 +120,7 @@ export class TreeWriter {
   /** The flags of every element: 0, or {@link BUCKET_FLAG} in the tree of buckets. */
   readonly #elementFlags: number;
 
-  /** Keys and values of the current leaf, one behind the other. */
+  /** The concatenated keys and values of the current leaf. */
   readonly #data: Uint8Array;
   readonly #keySizes: Uint32Array;
   readonly #valueSizes: Uint32Array;
@@ -190,8 +190,8 @@ export class TreeWriter {
   }
 
   /**
-   * Ends the tree of a bucket and returns the value that stands for it in the tree of buckets. For a small one it holds
-   * all pairs.
+   * Finishes a bucket's tree and returns the bucket's value in the tree of buckets. For an inline bucket, the value
+   * contains all pairs.
    */
   endBucket(): Uint8Array {
     const isInline = this.#levels.length === 0 && this.#leafBytes <= this.#output.pageBytes / 4;
@@ -264,7 +264,7 @@ export class TreeWriter {
     this.#addChild(0, key, keyStart, keyEnd, id);
   }
 
-  /** Adds a branch page that was written to the level above, and removes its children from this level. */
+  /** Adds a written branch page to its parent level, and removes the page's children from their level. */
   #promoteBranch(level: number, branch: BranchLevel, written: { readonly id: number; readonly count: number }): void {
     this.#addChild(level, branch.keys, 0, branch.keyBytes(0), written.id);
     branch.removeFirst(written.count);
@@ -277,7 +277,7 @@ export class TreeWriter {
       this.#levels.push(branch);
     }
     const isFull = branch.pageBytes + ELEMENT_BYTES + (keyEnd - keyStart) > this.#fillBytes;
-    // One child stays for the next page, which then has at least two.
+    // Keep one child for the next page, so that it has at least two.
     if (isFull && branch.count > 2)
       this.#promoteBranch(level + 1, branch, branch.write(this.#output, branch.count - 1));
     branch.add(key, keyStart, keyEnd, child);
@@ -286,7 +286,7 @@ export class TreeWriter {
 
 /** The current branch page of one level. */
 class BranchLevel {
-  /** The children's keys, one behind the other. */
+  /** The concatenated keys of the children. */
   readonly keys: Uint8Array;
   readonly #keySizes: number[] = [];
   readonly #children: number[] = [];

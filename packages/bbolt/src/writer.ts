@@ -1,11 +1,10 @@
 /**
- * Writes a bbolt file from beginning to end, given buckets in ascending order of names and their pairs in ascending
- * order of keys. etcd can open the file.
+ * Writes a bbolt file that etcd can open, sequentially, from buckets and pairs in ascending order.
  *
  *     page 0, 1   metas, written last       2 ...   trees of the buckets in order, then the tree of buckets
  *
- * Nothing is allocated per pair, memory does not depend on the size of the file, and the same pairs give the same bytes.
- * Every reader refuses an unfinished file, since it has no valid meta page.
+ * Nothing is allocated per pair, memory use is independent of the file's size, and the output is deterministic. Every
+ * reader rejects an unfinished file, since it has no valid meta page.
  */
 import { assert } from "@quorate/platform";
 import { type Meta, viewOf, writeMeta } from "./page.ts";
@@ -16,8 +15,8 @@ export interface BboltWriterOptions {
   /** A power of two from 2048 to 65536. Default 4096. */
   readonly pageBytes?: number;
   /**
-   * The part of a page that is filled, above 0 and up to 1; the rest is for later writes. Default 0.9, as etcd fills
-   * its records.
+   * The page fill factor, above 0 and up to 1. The rest is left for later writes. Default 0.9, which etcd uses for its
+   * records.
    */
   readonly fill?: number;
 }

@@ -1,4 +1,4 @@
-/** The messages of quorate.Backups, by which a member tells what the place of its --backup-to holds. */
+/** The messages of quorate.Backups, which lists the backups in a member's --backup-to destination. */
 import { ResponseHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
@@ -6,12 +6,16 @@ export type BackupListRequest = Record<never, never>;
 export const BackupListRequest: MessageType<BackupListRequest> = message("quorate.BackupListRequest", {});
 
 export interface BackupFile {
-  /** It tells time, revision and cluster: quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db. */
+  /**
+   * The file name, which includes time, revision and cluster ID: quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db.
+   */
   readonly name: string;
   readonly sizeBytes: number;
-  /** The member has a record that its own cluster wrote it. Members of earlier releases say false. */
+  /** True if the member has a record that its own cluster wrote this backup. Earlier releases always send false. */
   readonly isOwn: boolean;
-  /** From its owner marker: 8 hexadecimal digits that tell clusters with the same id apart. "" if the member knows none. */
+  /**
+   * 8 hexadecimal digits from the backup's owner marker, which distinguish clusters with the same ID. "" if unknown.
+   */
   readonly series: string;
 }
 export const BackupFile: MessageType<BackupFile> = message("quorate.BackupFile", {
@@ -23,11 +27,13 @@ export const BackupFile: MessageType<BackupFile> = message("quorate.BackupFile",
 
 export interface BackupListResponse {
   readonly header: ResponseHeader | undefined;
-  /** An absolute path on the member's machine, or s3://BUCKET/PREFIX; "" if the member makes no backups. */
+  /**
+   * The backup destination: an absolute path on the member's host, or s3://BUCKET/PREFIX. "" if backups are disabled.
+   */
   readonly place: string;
-  /** Why the place could not be listed; "" if it was. */
+  /** The error from listing the destination; "" on success. */
   readonly problem: string;
-  /** Those of all clusters, the oldest first. */
+  /** The backups of all clusters in the destination, oldest first. */
   readonly backups: readonly BackupFile[];
 }
 export const BackupListResponse: MessageType<BackupListResponse> = message("quorate.BackupListResponse", {

@@ -1,9 +1,12 @@
-/** The messages of quorate.Diagnosis, by which a member tells more of itself than etcd's Status has room for. */
+/** The messages of quorate.Diagnosis, which reports more detail about a member than etcd's Status does. */
 import { ResponseHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, string } from "../messages/message-type.ts";
 
 export interface ReportRequest {
-  /** Asks for a ClusterReport instead, for which the others are asked at their peer ports. Earlier releases ignore it. */
+  /**
+   * Requests a ClusterReport instead, which the member collects from the peer ports of the other members. Earlier
+   * releases ignore it.
+   */
   readonly ofCluster: boolean;
 }
 export const ReportRequest: MessageType<ReportRequest> = message("quorate.ReportRequest", {
@@ -12,9 +15,12 @@ export const ReportRequest: MessageType<ReportRequest> = message("quorate.Report
 
 export interface ReportResponse {
   readonly header: ResponseHeader | undefined;
-  /** A SelfReport of packages/health, as members also send it to each other. */
+  /** A SelfReport (packages/health) as JSON, in the format that members exchange. */
   readonly json: string;
-  /** The caller is root, or authentication is off. Otherwise keys, users and addresses are left out. */
+  /**
+   * True if the report is unredacted, because the caller is root or auth is disabled. Otherwise keys, users and
+   * addresses are omitted.
+   */
   readonly isWhole: boolean;
 }
 export const ReportResponse: MessageType<ReportResponse> = message("quorate.ReportResponse", {
@@ -24,13 +30,13 @@ export const ReportResponse: MessageType<ReportResponse> = message("quorate.Repo
 });
 
 export interface DismissUnmergedRequest {
-  /** The cluster that a rescue has replaced, hexadecimal. */
+  /** The hexadecimal ID of the cluster that `cluster rescue` replaced. */
   readonly clusterId: string;
-  /** Its members that have come further than this are still reported. */
+  /** Members of the old cluster with a higher revision than this are still reported. */
   readonly revision: number;
   /** The call dismisses only the record of the member with this peer URL, or the records of all members if it is empty. */
   readonly peerUrl: string;
-  /** Unless it is 0, the call dismisses only the record of the split that has ended at this time. */
+  /** If nonzero, the call dismisses only the record of the split that ended at this time. */
   readonly leftAtMs: number;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {

@@ -1,4 +1,4 @@
-/** The messages of quorate.History, which tells when revisions were made and by whom. */
+/** The messages of quorate.History, which reports when and by whom revisions were written. */
 import { ResponseHeader } from "../messages/cluster.ts";
 import { KeyValue } from "../messages/kv.ts";
 import {
@@ -13,7 +13,7 @@ import {
   string,
 } from "../messages/message-type.ts";
 
-/** The most revisions of one request. */
+/** The maximum number of revisions in one request. */
 export const STAMPS_MAX = 1000;
 
 export interface StampsRequest {
@@ -25,9 +25,12 @@ export const StampsRequest: MessageType<StampsRequest> = message("quorate.Stamps
 
 export interface Stamp {
   readonly revision: number;
-  /** Unix time in ms, by the clock of the member that took the request; 0 if that was one of etcd's or of an earlier release. */
+  /**
+   * Unix time in ms, by the clock of the member that received the request; 0 if that member ran etcd or an earlier
+   * release.
+   */
   readonly timeMs: number;
-  /** "" if nobody was logged in. Only root and that user are told this and the address. */
+  /** The user, or "" if unauthenticated. User and address are only shown to root and to that user. */
   readonly user: string;
   /** The client's IP address, or "local" for a Unix socket; "" if it is unknown or there was no client. */
   readonly address: string;
@@ -44,7 +47,7 @@ export const Stamp: MessageType<Stamp> = message("quorate.Stamp", {
 
 export interface StampsResponse {
   readonly header: ResponseHeader | undefined;
-  /** Ascending. Revisions of which the member knows nothing are left out. */
+  /** The revision metadata, in ascending order. Revisions that the member has no metadata for are omitted. */
   readonly stamps: readonly Stamp[];
 }
 export const StampsResponse: MessageType<StampsResponse> = message("quorate.StampsResponse", {
@@ -60,16 +63,19 @@ export const MomentRequest: MessageType<MomentRequest> = message("quorate.Moment
   timeMs: bound(1, "time_ms"),
 });
 
-/** Members' clocks differ and some times are unknown, so a time does not cut the revisions in two. */
+/**
+ * Maps a time to revisions. There is no single boundary, because members' clocks differ and some timestamps are
+ * unknown.
+ */
 export interface MomentResponse {
   readonly header: ResponseHeader | undefined;
-  /** The last revision that is known to be older than the time: a read there shows the keys as they were. 0 if there is none. */
+  /** The last revision known to be older than the time, for reading the keys as they were then. 0 if there is none. */
   readonly revisionBefore: number;
-  /** Whatever has happened since the time has this revision or a higher one. */
+  /** Every change since the time has this revision or a higher one. */
   readonly firstRevisionSince: number;
   /** Revisions below this one cannot be read or watched any more; 0 if nothing was compacted. */
   readonly compactRevision: number;
-  /** The first revision that is known to be as new as the time or newer. 0 if there is none. */
+  /** The first revision known to be at or after the time. 0 if there is none. */
   readonly revisionAfter: number;
 }
 export const MomentResponse: MessageType<MomentResponse> = message("quorate.MomentResponse", {
@@ -80,14 +86,14 @@ export const MomentResponse: MessageType<MomentResponse> = message("quorate.Mome
   revisionAfter: int64(5, "revision_after"),
 });
 
-/** The most versions of one answer. Finding so many takes a fraction of a millisecond. */
+/** The maximum number of versions in one response. Looking up this many takes a fraction of a millisecond. */
 export const VERSIONS_MAX = 1000;
 
 export interface VersionsRequest {
   readonly key: Uint8Array;
-  /** The newest revision to look at; 0 means now. */
+  /** The newest revision to include; 0 means the current revision. */
   readonly revision: number;
-  /** 0, or more than {@link VERSIONS_MAX}, means that many. */
+  /** The maximum number of versions. 0 or a larger value than {@link VERSIONS_MAX} means VERSIONS_MAX. */
   readonly limit: number;
 }
 export const VersionsRequest: MessageType<VersionsRequest> = message("quorate.VersionsRequest", {
@@ -98,9 +104,12 @@ export const VersionsRequest: MessageType<VersionsRequest> = message("quorate.Ve
 
 export interface VersionsResponse {
   readonly header: ResponseHeader | undefined;
-  /** Newest first, with revisions and version alone; version 0 is a deletion. The last may be older than the compacted revision. */
+  /**
+   * The key's versions, newest first, with only revisions and version set. Version 0 is a deletion. The last one may be
+   * older than the compacted revision.
+   */
   readonly versions: readonly KeyValue[];
-  /** Older ones are kept, too. */
+  /** True if older versions are also retained. */
   readonly more: boolean;
 }
 export const VersionsResponse: MessageType<VersionsResponse> = message("quorate.VersionsResponse", {

@@ -1,4 +1,4 @@
-/** The messages of the methods that Quorate has beyond etcd's (OWN_METHODS in ../methods.ts). */
+/** The messages of Quorate's extensions to etcd's API (EXTENSION_METHODS in ../methods.ts). */
 export * from "./backups.ts";
 export * from "./diagnosis.ts";
 export * from "./history.ts";

@@ -1,27 +1,29 @@
-/** The messages of quorate.Space, which tells how full a member's database is and what fills it. */
+/** The messages of quorate.Space, which reports how full a member's database is and which keys use the space. */
 import { ResponseHeader } from "../messages/cluster.ts";
 import { bool, bound, bytes, embedded, int64, type MessageType, message, repeated } from "../messages/message-type.ts";
 
 export type SpaceUsageRequest = Record<never, never>;
 export const SpaceUsageRequest: MessageType<SpaceUsageRequest> = message("quorate.SpaceUsageRequest", {});
 
-/** A record counts its key, its value and some 45 bytes, before compression. A limit that is negative is none. */
+/**
+ * Each record counts as its key, its value and about 45 bytes, before compression. A negative limit means unlimited.
+ */
 export interface SpaceUsageResponse {
   readonly header: ResponseHeader | undefined;
-  /** The newest record of each key, leases and users, and 20 kB for an empty database. */
+  /** The size of the newest record of each key, plus leases, users and a base of 20 kB. */
   readonly liveBytes: number;
   readonly quotaBytes: number;
   readonly historyBytes: number;
   readonly historyLimitBytes: number;
-  /** When this member leads, it compacts a history that nears its limit. */
+  /** True if this member, as leader, compacts automatically when the history nears its limit. */
   readonly compactsForSpace: boolean;
   /** Revisions below this one cannot be read any more; 0 if nothing was compacted. */
   readonly compactRevision: number;
-  /** A compaction is not finished here, so `historyBytes` is about to fall. */
+  /** True if a compaction is in progress on this member, so `historyBytes` is about to decrease. */
   readonly isCompacting: boolean;
-  /** So much is free that the alarm NOSPACE may end. */
+  /** True if enough space is free to clear the NOSPACE alarm. */
   readonly hasRoom: boolean;
-  /** How much has to be freed on the member's volumes before that alarm may end; 0 if nothing. */
+  /** The bytes that must be freed on the member's volumes before the NOSPACE alarm can be cleared; 0 if none. */
   readonly volumeMissingBytes: number;
 }
 export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quorate.SpaceUsageResponse", {
@@ -38,7 +40,7 @@ export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quor
 });
 
 export interface SpaceByPrefixRequest {
-  /** Empty: all keys. */
+  /** The key prefix to analyze; empty for all keys. */
   readonly prefix: Uint8Array;
   /** Unix time in ms from which growth is measured. */
   readonly sinceMs: number;
@@ -50,15 +52,15 @@ export const SpaceByPrefixRequest: MessageType<SpaceByPrefixRequest> = message("
 
 export interface PrefixSpace {
   readonly prefix: Uint8Array;
-  /** The figures are those of this one key, although others may begin with it. */
+  /** True if the row covers only this exact key, and not other keys with it as a prefix. */
   readonly isKey: boolean;
-  /** Keys that are live. */
+  /** The number of live keys. */
   readonly keyCount: number;
   readonly liveBytes: number;
   readonly historyBytes: number;
-  /** What was live at `sinceRevision`. */
+  /** The live bytes at `sinceRevision`. */
   readonly earlierLiveBytes: number;
-  /** What was written after `sinceRevision`, live or not. */
+  /** The bytes written after `sinceRevision`, whether or not they are still live. */
   readonly writtenBytes: number;
 }
 export const PrefixSpace: MessageType<PrefixSpace> = message("quorate.PrefixSpace", {
@@ -72,16 +74,22 @@ export const PrefixSpace: MessageType<PrefixSpace> = message("quorate.PrefixSpac
 });
 
 export interface SpaceByPrefixResponse {
-  /** Its revision is the one that was weighed. */
+  /** The header's revision is the one at which sizes were measured. */
   readonly header: ResponseHeader | undefined;
   readonly usage: SpaceUsageResponse | undefined;
   /** Everything under the prefix of the request. */
   readonly total: PrefixSpace | undefined;
-  /** The heaviest prefixes and keys in it, at any depth: at most 120, ascending, each before what it contains. */
+  /**
+   * The largest prefixes and keys under the requested prefix, at any depth. At most 120, in key order, with parents
+   * before their children.
+   */
   readonly parts: readonly PrefixSpace[];
   /** Growth is measured from the state at this revision. */
   readonly sinceRevision: number;
-  /** The time of the request, or a later one if that is compacted; 0 if the time of `sinceRevision` is not known. */
+  /**
+   * The requested time, or a later one if that part of the history is compacted; 0 if the time of `sinceRevision` is
+   * unknown.
+   */
   readonly sinceMs: number;
 }
 export const SpaceByPrefixResponse: MessageType<SpaceByPrefixResponse> = message("quorate.SpaceByPrefixResponse", {

@@ -1,30 +1,36 @@
-/** The messages of quorate.Traffic, which tells what clients have asked of one member, and how members and `quorate top` sum them. */
+/**
+ * The messages of quorate.Traffic, which reports one member's traffic per client, and the aggregation that members and
+ * `quorate top` share.
+ */
 import { ResponseHeader } from "../messages/cluster.ts";
 import { bound, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
-/** The client, method and prefix of a row, as printable text with Go's escapes. A table leaves "" in the names that it sums over. */
+/**
+ * A row's labels (client, method and prefix), as printable text with Go's escapes. Labels that a table aggregates over
+ * are "".
+ */
 export interface UsageNames {
-  /** "" if nobody was logged in. */
+  /** The user, or "" if unauthenticated. */
   readonly user: string;
   /** The client's IP address, or "local" for a Unix socket. */
   readonly address: string;
-  /** The user agent of the connection's first call; "" if it told none. */
+  /** The user agent of the connection's first call; "" if it sent none. */
   readonly program: string;
-  /** As in "Range" and "LeaseGrant". */
+  /** The RPC method, such as "Range" or "LeaseGrant". */
   readonly method: string;
-  /** As in "app/*"; "*" for all keys, and "" for calls that name none. */
+  /** The key prefix, such as "app/*". "*" means all keys, and "" a call without keys. */
   readonly prefix: string;
 }
 
 export interface UsageFigures {
-  /** On a stream, each request counts. */
+  /** The number of calls. Each request on a stream counts as one. */
   calls: number;
-  /** How long the calls took, added up. Those that wait for other clients, such as watches and locks, take no time. */
+  /** The total duration of the calls. Calls that block on other clients, such as watches and locks, count as zero. */
   timeMicros: number;
-  /** Bytes of protobuf, whichever face was used. */
+  /** Request and response sizes in protobuf bytes, regardless of the front end that was used. */
   bytesIn: number;
   bytesOut: number;
-  /** Keys that reads of ranges have gone through, also if they were only counted. */
+  /** The number of keys that range reads scanned, including keys that were only counted. */
   scannedKeys: number;
   /** Keys that were put or deleted. */
   changes: number;
@@ -46,12 +52,12 @@ export const Usage: MessageType<Usage> = message("quorate.Usage", {
 });
 
 export interface TopRequest {
-  /** How far to look back. It is a duration so that the clocks of member and client need not agree. */
+  /** The length of the reporting window. A duration is used so that the clocks of member and client need not agree. */
   readonly lastMs: number;
 }
 export const TopRequest: MessageType<TopRequest> = message("quorate.TopRequest", { lastMs: bound(1, "last_ms") });
 
-/** The names that tell the rows of each table apart. */
+/** The labels by which each table groups its rows. */
 export const USAGE_TABLES = {
   details: ["user", "address", "program", "method", "prefix"],
   clients: ["user", "address", "program"],
@@ -60,14 +66,17 @@ export const USAGE_TABLES = {
 } as const;
 export type UsageTable = keyof typeof USAGE_TABLES;
 
-/** Every table has the same sums. */
+/** The same traffic, grouped in different ways. All tables have the same totals. */
 export type UsageTables = Readonly<Record<UsageTable, readonly Usage[]>>;
 
 export interface TopResponse extends UsageTables {
   readonly header: ResponseHeader | undefined;
-  /** How far the tables look back: a little further than was asked, because buckets are not split, or as far as the member knows. */
+  /**
+   * The window that the tables cover: slightly longer than requested, because time buckets are not split, but at most
+   * `knownMs`.
+   */
   readonly coveredMs: number;
-  /** How far back the member knows. */
+  /** The length of the traffic history that the member has. */
   readonly knownMs: number;
 }
 export const TopResponse: MessageType<TopResponse> = message("quorate.TopResponse", {
@@ -80,10 +89,10 @@ export const TopResponse: MessageType<TopResponse> = message("quorate.TopRespons
   prefixes: repeated(embedded(7, () => Usage)),
 });
 
-/** All names of the row that sums what a table has no room for. */
+/** The value of every label in the overflow row, which sums the rows beyond a table's limit. */
 export const OTHERS = "(others)";
 
-/** Equal for the rows that `table` sums into one. */
+/** Returns the grouping key of `row` in `table`. */
 export function usageIdOf(row: UsageNames, table: UsageTable): string {
   if (table === "methods") return row.method;
   if (table === "prefixes") return row.prefix;
@@ -92,8 +101,9 @@ export function usageIdOf(row: UsageNames, table: UsageTable): string {
 }
 
 /**
- * Sums `rows` by the names of `table`, into new rows: the `limit` heaviest in order, and then {@link OTHERS} if there is a rest. A row
- * weighs as much as its shares of all figures together, so that what stands out in any of them stays; `by` names a single figure.
+ * Groups `rows` by the labels of `table`. Returns new rows: the `limit` heaviest in descending order, then
+ * {@link OTHERS} for any remainder. A row's weight is the sum of its shares of all figures, so that an outlier in any
+ * figure is kept. `by` ranks by a single figure instead.
  */
 export function summedUsage(rows: Iterable<Usage>, table: UsageTable, limit: number, by?: keyof UsageFigures): Usage[] {
   const others = emptyRow(ALL_OTHERS, table);
@@ -146,7 +156,10 @@ function add(sum: UsageFigures, row: UsageFigures): void {
   sum.changes += row.changes;
 }
 
-/** Each share is taken of a considerable amount at least: the only put of a quiet minute must not outweigh a gigabyte of reads. */
+/**
+ * Returns the sum of a row's shares. Each denominator has a floor, so that the only put in a quiet minute does not
+ * outweigh a gigabyte of reads.
+ */
 function weightOf(row: UsageFigures, total: UsageFigures): number {
   return (
     row.calls / Math.max(total.calls, 1e4) +

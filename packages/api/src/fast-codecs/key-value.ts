@@ -1,8 +1,9 @@
 /**
  * mvccpb.KeyValue: key=1, create_revision=2, mod_revision=3, version=4, value=5, lease=6.
  *
- * Records are stored in this form, and members compare their databases by a hash of it, so the encoding must be canonical:
- * fields ascending, zero values left out. The store encodes a record once, and every later answer copies those bytes.
+ * Records are stored in this form, and members compare their databases by hashing it, so the encoding must be
+ * canonical: fields ascending, zero values omitted. The store encodes a record once, and every later response copies
+ * those bytes.
  */
 
 import { copyBytes, NO_BYTES } from "@quorate/platform";
@@ -28,9 +29,9 @@ export function keyValueSize(
 }
 
 /**
- * Writes the canonical KeyValue at `into[at]`, where the caller has left {@link keyValueSize} bytes of room, and returns the
- * position after it. A tombstone's record has the key alone: pass zeroes, an empty value and 0n for the rest.
- * Throws InexactInteger for a revision or version beyond 2^53 - 1.
+ * Writes the canonical KeyValue at `into[at]`, which must have space for {@link keyValueSize} bytes, and returns the
+ * end offset. A tombstone has only the key: pass zeroes, an empty value and 0n for the rest. Throws InexactInteger for
+ * a revision or version beyond 2^53 - 1.
  */
 export function writeKeyValue(
   into: Uint8Array,

@@ -11,7 +11,7 @@
 import { copyBytes, NO_BYTES } from "@quorate/platform";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
 
-/** Hot: bench/codec.ts, decode PutRequest. */
+/** A reusable view of a PutRequest. Hot path: see "decode PutRequest" in bench/codec.ts. */
 export class PutView {
   buffer: Uint8Array = NO_BYTES;
   keyStart = 0;
@@ -24,14 +24,14 @@ export class PutView {
   ignoreValue = false;
   ignoreLease = false;
   /**
-   * Whether the bytes are exactly what encoding this view would give. Only such bytes may be copied into the log as they are;
-   * others are written anew by {@link encodePutRequest}, because members of other versions read an explicit zero or an unknown
-   * field differently.
+   * True if the bytes are exactly the canonical encoding of this view. Only canonical bytes may be copied into the Raft
+   * log; others are re-encoded by {@link encodePutRequest}, because members of other versions interpret an explicit
+   * zero or an unknown field differently.
    */
   isCanonical = true;
   readonly #reader = new Reader();
 
-  /** Reads `buffer[start, end)`, borrowed. Throws MalformedMessage; the view then holds nothing of use. */
+  /** Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, after which the view is invalid. */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);
@@ -127,7 +127,10 @@ function writeTrue(out: Uint8Array, at: number, tag: number): number {
   return at + 2;
 }
 
-/** Hot: bench/codec.ts, decode RangeRequest. Integers beyond ±(2^53 - 1) are read as ±(2^53 - 1): {@link Reader.bound}. */
+/**
+ * A reusable view of a RangeRequest. Integers saturate at ±(2^53 - 1): see {@link Reader.bound}. Hot path: see "decode
+ * RangeRequest" in bench/codec.ts.
+ */
 export class RangeView {
   buffer: Uint8Array = NO_BYTES;
   keyStart = 0;
@@ -147,7 +150,7 @@ export class RangeView {
   maxCreateRevision = 0;
   readonly #reader = new Reader();
 
-  /** Reads `buffer[start, end)`, borrowed. Throws MalformedMessage; the view then holds nothing of use. */
+  /** Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, after which the view is invalid. */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);
@@ -222,7 +225,7 @@ export class DeleteRangeView {
   isCanonical = true;
   readonly #reader = new Reader();
 
-  /** Reads `buffer[start, end)`, borrowed. Throws MalformedMessage; the view then holds nothing of use. */
+  /** Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, after which the view is invalid. */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);

@@ -1,16 +1,17 @@
 /**
- * InternalRaftRequest, the data of every normal log entry: one operation, and the id and user of the request.
+ * InternalRaftRequest, the data of every normal Raft entry: one operation, plus the request's ID and user.
  *
  *     ID=1 (legacy) · one operation = its number in RaftOp · header=100 { ID=1, username=2, auth_revision=3, stamp=2000 }
  *
- * The stamp is Quorate's own, and etcd skips it: the Unix time of the proposal in ms (6 bytes, big-endian), then the client's address
- * as text, if there is a client.
+ * The stamp is revision metadata, a Quorate extension that etcd skips: the proposal's Unix time in ms (6 bytes,
+ * big-endian), then the client's address as text, if there is a client.
  *
- * Fields ascend, so operations numbered below 100 stand before the header and the others after it. The operation's bytes
- * are copied as they are: the caller makes sure that they are canonical (a view's isCanonical, or one of our encoders).
+ * Fields are written in ascending order, so operations numbered below 100 precede the header and the others follow it.
+ * The operation's bytes are copied unchanged, so the caller must ensure that they are canonical (a view's isCanonical,
+ * or one of this package's encoders).
  *
- * A request id has 64 bits: the low 16 of the proposing member's id, then a 48-bit counter. Every write makes an id and looks
- * one up, so it is passed as two numbers, `idHigh` (16 bits) and `idLow` (48 bits), and never becomes a bigint here.
+ * A request ID has 64 bits: the low 16 bits of the proposing member's ID, then a 48-bit counter. Every write creates
+ * and looks up an ID, so it is passed as two numbers, `idHigh` (16 bits) and `idLow` (48 bits), to avoid a bigint.
  */
 
 import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
@@ -69,9 +70,12 @@ const HEADER_AUTH_REVISION = 0x18;
 const HEADER_STAMP = (2000 << 3) | 2;
 
 const TIME_BYTES = 6;
-/** An IPv6 address with a zone is shorter. */
+/** The maximum length of a client address. Enough for an IPv6 address with a zone. */
 export const ADDRESS_BYTES_MAX = 64;
-/** A stamp makes an entry longer by at most this: its tag and length, and a byte more for the header's length. */
+/**
+ * The most bytes that revision metadata adds to an entry, including its tag, its length and one more byte for the
+ * header's length.
+ */
 export const STAMP_BYTES_MAX: number = 4 + TIME_BYTES + ADDRESS_BYTES_MAX;
 
 const TWO_16 = 0x1_0000;
@@ -81,8 +85,8 @@ const TWO_32 = 0x1_0000_0000;
 const OPERATIONS: ReadonlySet<number> = new Set(Object.values(RaftOp).filter((op) => op !== RaftOp.None));
 
 /**
- * How many bytes the entry's data takes without a stamp, as at etcd, to be compared with max-request-bytes before it is proposed.
- * `usernameLength` is in UTF-8 bytes.
+ * Returns the size of the entry's data without revision metadata, as etcd would compute it, for the max-request-bytes
+ * check. `usernameLength` is in UTF-8 bytes.
  */
 export function raftRequestSize(
   idHigh: number,
@@ -104,11 +108,11 @@ export function raftRequestSize(
 }
 
 /**
- * The entry's data, in a new buffer of exactly its size. `operation[start, end)` is copied. `username` is in UTF-8, and empty
- * if the caller is anonymous. With a `timeMs` above 0, a whole number, the entry has a stamp; `address` is that of the client, at most
- * {@link ADDRESS_BYTES_MAX} long.
+ * Encodes an entry's data into a new buffer of exactly the required size, copying `operation[start, end)`. `username`
+ * is UTF-8, and empty for an anonymous caller. If `timeMs` (an integer) is above 0, the entry includes revision
+ * metadata with the client's `address`, of at most {@link ADDRESS_BYTES_MAX} bytes.
  *
- * Hot: bench/codec.ts, encode InternalRaftRequest.
+ * Hot path: see "encode InternalRaftRequest" in bench/codec.ts.
  */
 export function encodeRaftRequest(
   idHigh: number,
@@ -164,9 +168,9 @@ export class RaftRequestView {
   usernameStart = 0;
   usernameEnd = 0;
   authRevision = 0;
-  /** The stamp's time; 0 if there is no stamp. */
+  /** The proposal's time from the revision metadata; 0 if the entry has none. */
   timeMs = 0;
-  /** The stamp's address. */
+  /** The client's address from the revision metadata. */
   addressStart = 0;
   addressEnd = 0;
   readonly #reader = new Reader();
@@ -233,7 +237,10 @@ export class RaftRequestView {
     reader.leave(outerEnd);
   }
 
-  /** Members that do not know the field accept any bytes in it, so one that is too short is no error here either. */
+  /**
+   * Reads the revision metadata. Members that do not know the field accept any bytes in it, so a value that is too
+   * short is ignored here too.
+   */
   #stamp(reader: Reader): void {
     const length = reader.length();
     const start = reader.position;

@@ -1,8 +1,8 @@
 /**
- * Writes the responses of the KV service around KeyValues that are already encoded (see key-value.ts).
+ * Encodes the responses of the KV service from already encoded KeyValues (see key-value.ts).
  *
- * The services call these functions in the order of the fields, with a Writer that they reuse. A large RangeResponse can thus
- * be written in pieces: the header, then each kv, then the tail.
+ * The services call these functions in field order, with a reused Writer. So a large RangeResponse can be written in
+ * chunks: the header, then each kv, then the trailing fields.
  *
  *     PutResponse         header=1, prev_kv=2
  *     DeleteRangeResponse header=1, deleted=2, prev_kvs=3 (repeated)
@@ -10,10 +10,11 @@
  *     TxnResponse         header=1, succeeded=2, responses=3 (repeated ResponseOp)
  *     ResponseOp          response_range=1 | response_put=2 | response_delete_range=3 | response_txn=4
  *
- * {@link HeaderEncoder.write} writes the header of a response, {@link writeInnerHeader} that of an answer inside a
- * TxnResponse. What follows the header is the same in both; the functions here write that.
+ * {@link HeaderEncoder.write} writes the header of a top-level response, and {@link writeInnerHeader} that of a
+ * response inside a TxnResponse. The other functions write the fields after the header, which are the same in both
+ * cases.
  *
- * LeaseKeepAlive is here as well: every client with a lease sends it again and again.
+ * LeaseKeepAlive is also here, because every client with a lease sends it periodically.
  */
 
 import { assert } from "@quorate/platform";
@@ -23,33 +24,33 @@ const PUT_PREV_KV = 0x12;
 const RANGE_KVS = 0x12;
 const TXN_RESPONSES = 0x1a;
 
-/** Tags of ResponseOp's union. */
+/** The tags of ResponseOp's oneof. */
 export const ResponseOpTag = { Range: 0x0a, Put: 0x12, DeleteRange: 0x1a, Txn: 0x22 } as const;
 export type ResponseOpTag = (typeof ResponseOpTag)[keyof typeof ResponseOpTag];
 
-/** A whole PutResponse without prev_kv. Hot: bench/codec.ts, encode PutResponse. */
+/** Writes a complete PutResponse without prev_kv. Hot path: see "encode PutResponse" in bench/codec.ts. */
 export function writePutResponse(writer: Writer, header: HeaderEncoder, revision: number, raftTerm: number): void {
   header.write(writer, revision, raftTerm);
 }
 
-/** `prev_kv`, after the header, if the put asked for it and the key existed. The bytes are copied. */
+/** Writes `prev_kv` after the header, for a put that requested it on an existing key. The bytes are copied. */
 export function writePutPrevKv(writer: Writer, buffer: Uint8Array, start: number, end: number): void {
   writer.bytesField(PUT_PREV_KV, buffer, start, end);
 }
 
-/** `deleted`, after the header; the deleted KeyValues, if asked for, follow as prev_kvs. */
+/** Writes `deleted` after the header. The deleted KeyValues, if requested, follow as prev_kvs. */
 export function writeDeletedCount(writer: Writer, deleted: number): void {
   if (deleted === 0) return;
   writer.byte(0x10);
   writer.varint(deleted);
 }
 
-/** One of `kvs`. The bytes are copied. */
+/** Writes one element of `kvs`. The bytes are copied. */
 export function writeRangeKv(writer: Writer, buffer: Uint8Array, start: number, end: number): void {
   writer.bytesField(RANGE_KVS, buffer, start, end);
 }
 
-/** `more` and `count`, after the last kv. */
+/** Writes `more` and `count`, after the last kv. */
 export function writeRangeTail(writer: Writer, more: boolean, count: number): void {
   writer.ensure(13);
   const buffer = writer.buffer;
@@ -67,8 +68,8 @@ export function writeRangeTail(writer: Writer, more: boolean, count: number): vo
 }
 
 /**
- * Opens one answer inside a TxnResponse. Write its header with {@link writeInnerHeader}, then its fields, then close it with
- * {@link finishResponseOp}, which takes what this returns.
+ * Begins one response inside a TxnResponse. Write its header with {@link writeInnerHeader}, then its fields, then pass
+ * the returned offset to {@link finishResponseOp}.
  */
 export function beginResponseOp(writer: Writer, tag: ResponseOpTag): number {
   writer.begin(TXN_RESPONSES);
@@ -81,7 +82,7 @@ export function finishResponseOp(writer: Writer, start: number): void {
   writer.finish(start - 2);
 }
 
-/** `succeeded`, between a TxnResponse's header and its responses; false is not written. */
+/** Writes `succeeded`, between a TxnResponse's header and its responses. False is omitted. */
 export function writeSucceeded(writer: Writer, succeeded: boolean): void {
   if (!succeeded) return;
   writer.byte(0x10);
@@ -126,7 +127,7 @@ export class HeaderEncoder {
     return 2 + this.#prefix.length + numberFieldSize(revision) + numberFieldSize(raftTerm);
   }
 
-  /** Writes the whole field `header = 1`. Hot: bench/codec.ts, encode PutResponse. */
+  /** Writes the complete field `header = 1`. Hot path: see "encode PutResponse" in bench/codec.ts. */
   write(writer: Writer, revision: number, raftTerm: number): void {
     const prefix = this.#prefix;
     writer.ensure(2 + HEADER_SIZE_MAX);
@@ -149,7 +150,10 @@ export class HeaderEncoder {
   }
 }
 
-/** The header of an answer inside a TxnResponse, which names the revision alone. 0 writes the empty header of a nested txn. */
+/**
+ * Writes the header of a response inside a TxnResponse, which has only the revision. Revision 0 writes the empty header
+ * of a nested txn.
+ */
 export function writeInnerHeader(writer: Writer, revision: number): void {
   writer.ensure(2 + HEADER_SIZE_MAX);
   const buffer = writer.buffer;
@@ -186,7 +190,10 @@ export class LeaseKeepAliveView {
   }
 }
 
-/** A whole LeaseKeepAliveResponse: header=1, ID=2, TTL=3. `ttlSeconds` 0 tells the client that the lease does not exist any more. */
+/**
+ * Writes a complete LeaseKeepAliveResponse: header=1, ID=2, TTL=3. A `ttlSeconds` of 0 means that the lease does not
+ * exist.
+ */
 export function writeLeaseKeepAliveResponse(
   writer: Writer,
   header: HeaderEncoder,

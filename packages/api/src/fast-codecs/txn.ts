@@ -1,18 +1,19 @@
 /**
- * TxnRequest as plain objects, because offsets do not suit a tree of any shape. Keys and values are views of the caller's
- * buffer, valid as long as it is unchanged. Integers that are only compared are read by {@link Reader.bound}.
+ * Decodes and encodes TxnRequest as plain objects, because offset-based views do not suit an arbitrary tree. Keys and
+ * values are views of the caller's buffer, valid while it is unchanged. Integers that are only compared are read with
+ * {@link Reader.bound}.
  *
  *     TxnRequest  compare=1, success=2, failure=3 (all repeated)
  *     Compare     result=1, target=2, key=3, (version=4 | create_revision=5 | mod_revision=6 | value=7 | lease=8), range_end=64
  *     RequestOp   request_range=1 | request_put=2 | request_delete_range=3 | request_txn=4
  *
- * As in every protobuf decoder, the last member of a union wins, and a message that is given twice is merged.
+ * As in every protobuf decoder, the last field of a oneof wins, and a message that occurs twice is merged.
  */
 
 import { NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 
-/** A decoded txn, and whether its bytes may go into the log as they are (see PutView.isCanonical). */
+/** A decoded txn, and whether its bytes may be copied into the Raft log unchanged (see PutView.isCanonical). */
 export interface DecodedTxn {
   readonly txn: TxnRequest;
   readonly isCanonical: boolean;
@@ -24,7 +25,7 @@ export class TxnRequest {
   readonly failure: RequestOp[] = [];
 }
 
-/** The member of Compare's union that was given, by its field number. */
+/** Which field of Compare's oneof is set, by field number. */
 export const CompareUnion = {
   None: 0,
   Version: 4,
@@ -36,8 +37,8 @@ export const CompareUnion = {
 export type CompareUnion = (typeof CompareUnion)[keyof typeof CompareUnion];
 
 /**
- * One condition on a key or range. Members of the union that were not given are zero, so evaluating it needs `target` alone:
- * a target whose member is missing is compared with 0, or with no bytes, as in etcd.
+ * One condition on a key or range. Unset fields of the oneof are zero, so evaluation needs only `target`: if the
+ * target's field is unset, the comparison is against 0 or empty bytes, as in etcd.
  */
 export class Compare {
   /** CompareResult; unknown numbers pass through. */
@@ -54,7 +55,7 @@ export class Compare {
   lease = 0n;
 }
 
-/** One operation of a branch. Kind "none" is an operation without a request, which the transaction check refuses. */
+/** One operation of a txn branch. Kind "none" is an operation without a request, which validation rejects. */
 export type RequestOp =
   | { readonly kind: "range"; readonly request: RangeRequest }
   | { readonly kind: "put"; readonly request: PutRequest }
@@ -62,7 +63,7 @@ export type RequestOp =
   | { readonly kind: "txn"; readonly request: TxnRequest }
   | { readonly kind: "none"; readonly request: null };
 
-/** All empty operations share this object, so that a message of a million of them takes no more than the list. */
+/** Shared by all empty operations, so that a message with a million of them allocates only the list. */
 const NO_REQUEST: RequestOp = { kind: "none", request: null };
 
 /** As RangeView, with byte arrays instead of offsets. */
@@ -99,7 +100,7 @@ export class DeleteRangeRequest {
   prevKv = false;
 }
 
-/** A txn inside another, left to be read after it: nesting may go deeper than the stack. */
+/** A nested txn whose decoding is deferred, because the nesting may be too deep for recursion. */
 interface NestedTxn {
   readonly request: TxnRequest;
   readonly start: number;
@@ -108,15 +109,15 @@ interface NestedTxn {
 }
 
 /**
- * The `depth` for {@link decodeTxnRequest} if the txn is to be proposed. Go's decoder counts the entry around it too, and an
- * etcd member with an entry in its log that is nested too deeply ends at every start.
+ * The `depth` to pass to {@link decodeTxnRequest} for a txn that will be proposed. Go's decoder also counts the
+ * enclosing entry, and an etcd member crashes on every start if its log has an entry that is nested too deeply.
  */
 export const DEPTH_IN_ENTRY = 2;
 
 /**
- * Reads `buffer[start, end)`, borrowed. Throws MalformedMessage, also for more than DEPTH_MAX messages inside each other, where
- * the txn itself counts as number `depth`; and TooManyValues for more than `partsMax` compares and operations, with those of
- * nested txns.
+ * Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, also for nesting beyond DEPTH_MAX with the
+ * txn itself at level `depth`. Throws TooManyValues for more than `partsMax` compares and operations, including those
+ * of nested txns.
  */
 export function decodeTxnRequest(
   buffer: Uint8Array,
@@ -132,7 +133,8 @@ export function decodeTxnRequest(
   const txn = new TxnRequest();
   const nested: NestedTxn[] = [];
   readTxn(reader, txn, nested);
-  // The list grows while it is read. A txn that was given twice is in it twice, in order, so that the second is merged.
+  // The list grows during iteration. A txn that occurs twice is listed twice, in order, so that the second occurrence
+  // is merged.
   for (const each of nested) {
     reader.moveTo(each.start, each.end, each.depth);
     readTxn(reader, each.request, nested);
@@ -140,7 +142,7 @@ export function decodeTxnRequest(
   return { txn, isCanonical: reader.isCanonical };
 }
 
-/** The canonical encoding, in a new buffer: what is proposed for a request that was not canonical. */
+/** Returns the canonical encoding in a new buffer. It is proposed in place of a non-canonical request. */
 export function encodeTxnRequest(txn: TxnRequest): Uint8Array {
   const writer = new Writer();
   writeTxn(writer, txn);
@@ -216,7 +218,7 @@ function readCompare(reader: Reader, compare: Compare): void {
   }
 }
 
-/** Makes `union` the member that was given. One that was given earlier becomes zero again. */
+/** Selects `union` as the set field of the oneof, and zeroes any field that was set earlier. */
 function chooseUnion(reader: Reader, compare: Compare, union: CompareUnion): void {
   if (compare.union !== CompareUnion.None) reader.isCanonical = false;
   compare.union = union;
@@ -400,7 +402,7 @@ function isTrue(reader: Reader, value: boolean): boolean {
   return value;
 }
 
-/** Where writing goes on after a nested txn. */
+/** The position in an enclosing txn at which encoding resumes after a nested txn. */
 interface OuterTxn {
   readonly txn: TxnRequest;
   readonly at: number;
@@ -451,7 +453,7 @@ function writeCompare(writer: Writer, compare: Compare): void {
   writeNumber(writer, 0x08, compare.result);
   writeNumber(writer, 0x10, compare.target);
   writeBytes(writer, 0x1a, compare.key);
-  // A union's member is written even if it is zero, because readers can tell whether it was given.
+  // A oneof field is written even if it is zero, because decoders distinguish zero from unset.
   switch (compare.union) {
     case CompareUnion.None:
       break;

@@ -1,12 +1,12 @@
 /**
- * Turns one large message into JSON while its bytes arrive, in pieces cut anywhere. What can be written is written at once; only
- * the beginning of a field, or a string that is not complete, waits for the next piece. So an answer of any size needs memory for
- * a few pieces alone, and the work for each depends on its size.
+ * Converts one large protobuf message to JSON incrementally, from chunks that may be split anywhere. Output is written
+ * as early as possible; only a partial field header or an incomplete string waits for the next chunk. So a response of
+ * any size needs memory for only a few chunks, and the work per chunk is proportional to its size.
  *
- *     const pieces = new JsonPieces(RangeResponse, totalBytes, { escapesHtml: false });
- *     send(pieces.add(piece));                                         until all bytes were added
+ *     const encoder = new JsonChunkEncoder(RangeResponse, totalBytes, { escapesHtml: false });
+ *     send(encoder.add(chunk));                                        until all bytes were added
  *
- * Fields must be ascending, as the services write them.
+ * Fields must be in ascending order, as the services write them.
  */
 
 import { NO_BYTES } from "@quorate/platform";
@@ -15,13 +15,13 @@ import type { MessageType } from "../messages/message-type.ts";
 import { type JsonField, type JsonType, jsonTypeOf } from "./json-type.ts";
 import { JsonWriter } from "./json-writer.ts";
 
-/** A tag, and then a number or a length. */
+/** The maximum size of a field header: a tag, then a number or a length. */
 const FIELD_HEAD_BYTES_MAX = 2 * VARINT_SIZE_MAX;
 
-/** A message that has begun but was not complete in its piece. */
+/** A message that continues in a later chunk. */
 interface OpenMessage {
   readonly type: JsonType;
-  /** Its end in the bytes of the outermost message. */
+  /** The message's end offset within the outermost message. */
   readonly end: number;
   /** The repeated field whose array is open. */
   open: JsonField | null;
@@ -33,13 +33,13 @@ export class JsonChunkEncoder {
   readonly #totalBytes: number;
   #hasBegun = false;
   readonly #reader = new Reader();
-  /** The innermost last. */
+  /** The stack of open messages, innermost last. */
   readonly #messages: OpenMessage[] = [];
-  /** The beginning of a field of which more must arrive. */
+  /** The buffered start of an incomplete field. */
   #rest: Uint8Array = NO_BYTES;
   /** How many bytes before `#rest` have been written. */
   #written = 0;
-  /** How many bytes have yet to arrive of a value that was not complete in its piece. */
+  /** The remaining bytes of a value that continues in a later chunk. */
   #valueLeft = 0;
 
   /** `options`: as for JsonWriter. */
@@ -50,8 +50,8 @@ export class JsonChunkEncoder {
   }
 
   /**
-   * Returns the JSON of what has become complete with this piece, perhaps nothing, borrowed until the next call. The piece is
-   * borrowed until return.
+   * Returns the JSON for the data that this chunk completes, which may be empty. The result is valid until the next
+   * call. The chunk is borrowed until return.
    */
   add(chunk: Uint8Array): Uint8Array {
     const writer = this.#writer;
@@ -77,7 +77,10 @@ export class JsonChunkEncoder {
     return writer.bytes();
   }
 
-  /** Writes more of a value; returns where the next bytes begin, which is `at` if there are too few. */
+  /**
+   * Writes more of a bytes value. Returns the offset of the first unconsumed byte, which is `at` if too few bytes are
+   * available.
+   */
   #continueValue(bytes: Uint8Array, at: number): number {
     const available = Math.min(this.#valueLeft, bytes.length - at);
     // Only the last characters of base64 may stand for fewer than three bytes.
@@ -88,7 +91,10 @@ export class JsonChunkEncoder {
     return at + length;
   }
 
-  /** Writes the next field, or its beginning; returns the same. `left` is how many bytes its message has left. */
+  /**
+   * Writes the next field, or its start, and returns the offset of the first unconsumed byte. `left` is the number of
+   * bytes remaining in the message.
+   */
   #field(message: OpenMessage, bytes: Uint8Array, at: number, left: number): number {
     const available = Math.min(left, bytes.length - at);
     if (available < Math.min(left, FIELD_HEAD_BYTES_MAX)) return at;

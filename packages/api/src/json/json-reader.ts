@@ -1,15 +1,15 @@
 /**
- * Reads messages from JSON, straight into protobuf bytes, as etcd's gateway reads them:
+ * Converts JSON directly to protobuf bytes, with the rules of etcd's gateway:
  *
- *  - names as in the .proto file or in lowerCamelCase; what a message does not have is passed over, and so are unknown enum names;
- *  - integers as numbers or strings, enums by name or number, bytes in base64 of either alphabet, padded or not;
- *  - a field that is null is not given;
- *  - a field given twice, under either name, and two members of a union are refused.
+ * - names are as in the .proto file or in lowerCamelCase; unknown fields and unknown enum names are ignored;
+ * - integers are numbers or strings, enums are names or numbers, bytes are base64 in either alphabet, padded or not;
+ * - a null field is unset;
+ * - a duplicate field, under either name, and two fields of one oneof are rejected.
  *
- * The bytes have the fields in the order of the text. Zero values are left out.
+ * The output has the fields in the order of the input. Zero values are omitted.
  *
- * The errors have etcd's texts: first any error of the syntax, then the first value that does not fit its field, with its line and
- * column counted from the beginning of the value.
+ * Errors have etcd's texts. A syntax error takes precedence; otherwise the first invalid value is reported, with its
+ * line and column relative to the start of the outermost value.
  */
 import { isUtf8 } from "node:buffer";
 import { NO_BYTES } from "@quorate/platform";
@@ -27,7 +27,7 @@ import {
 import { type JsonField, type JsonType, jsonTypeOf } from "./json-type.ts";
 import { integerOf, readBase64 } from "./json-values.ts";
 
-/** Messages inside each other, which the stack must have room for; a transaction inside another takes two. */
+/** The maximum message nesting, bounded by the call stack. Each nested transaction uses two levels. */
 const DEPTH_MAX = 1000;
 
 /** A buffer that has grown beyond this for a large message is not kept. */
@@ -48,7 +48,7 @@ const TRUE_WORD = Buffer.from("true");
 const FALSE_WORD = Buffer.from("false");
 const NULL_WORD = Buffer.from("null");
 
-/** The kinds of numbers as errors call them, and their ranges. */
+/** The integer kinds, with their names in error messages and their ranges. */
 const INTEGERS = {
   int64: { name: "int64", least: -(2n ** 63n), most: 2n ** 63n - 1n },
   bound: { name: "int64", least: -(2n ** 63n), most: 2n ** 63n - 1n },
@@ -83,7 +83,7 @@ export class JsonReader {
       return this.#embedded.putInto(this.#out);
     } catch (error) {
       if (!(error instanceof MalformedJson)) throw error;
-      // An error of the syntax comes first, even if it lies behind a value that does not fit.
+      // A syntax error takes precedence, even if it occurs after an invalid value.
       const scanner = new JsonScanner();
       if (scanner.scan(this.#text, this.#start, this.#end) < 0) scanner.finish();
       throw error;
@@ -118,7 +118,7 @@ export class JsonReader {
         if (first === NULL) this.#word(NULL_WORD);
         else {
           if (field.oneof !== undefined) {
-            // A message of etcd's API has at most one union.
+            // A message of etcd's API has at most one oneof.
             if (union !== undefined) {
               const name = `${type.type.name}.${union}`;
               throw this.#errorAt(
@@ -221,7 +221,7 @@ export class JsonReader {
       this.#at = close + 1;
       return;
     }
-    // Escapes are rare in base64, but some programs write \/ for each slash. Line breaks are passed over, as in Go.
+    // Escapes are rare in base64, but some programs write \/ for each slash. Line breaks are ignored, as in Go.
     this.#out.position = before;
     const valueAt = this.#at;
     const written = this.#string();
@@ -238,7 +238,7 @@ export class JsonReader {
     out.ensure(sizeMax + 2 * VARINT_SIZE_MAX);
     const { buffer } = out;
     const lengthAt = writeVarint(buffer, out.position, field.tag);
-    // The length is known but for the padding, and that hardly ever changes the size of the length.
+    // Only the padding makes the length uncertain, and that rarely changes the size of the length varint.
     const guess = varintSize(sizeMax);
     const from = lengthAt + guess;
     const to = readBase64(text, start, end, buffer, from);
@@ -273,7 +273,10 @@ export class JsonReader {
     this.#out.varintBig(value);
   }
 
-  /** Reads a number of up to 15 digits, in quotes or not; -1, having read nothing, if it is written in any other way. */
+  /**
+   * Fast path: reads an integer of up to 15 digits, quoted or not. Returns -1 without consuming input for any other
+   * form.
+   */
   #smallInteger(): number {
     const text = this.#text;
     let at = this.#at;
@@ -298,14 +301,14 @@ export class JsonReader {
     this.#out.varint(value);
   }
 
-  /** Reads the characters that numbers are written with. */
+  /** Reads a run of characters that can occur in a number. */
   #numberText(): string {
     const start = this.#at;
     while (isInNumber(this.#text[this.#at])) this.#at++;
     return this.#text.toString("latin1", start, this.#at);
   }
 
-  /** Reads the name of a member. */
+  /** Reads an object key. */
   #name(): string {
     const text = this.#text;
     if (text[this.#at] !== QUOTE) throw this.#syntaxError();
@@ -356,12 +359,12 @@ export class JsonReader {
     this.#at += word.length;
   }
 
-  /** Passes over a value, however deeply nested. Its strings must be well-formed too. */
+  /** Skips a value of any nesting depth, but still checks that its strings are well-formed. */
   #skip(): void {
     const end = new JsonScanner().scan(this.#text, this.#at, this.#end);
     if (end < 0) throw this.#syntaxError();
     const skipped = this.#text.subarray(this.#at, end);
-    // Otherwise no string can be wrong.
+    // A string can only be malformed if it has invalid UTF-8 or a \u escape.
     const mayBeWrong = !isUtf8(skipped) || skipped.includes("\\u");
     while (mayBeWrong) {
       const quote = this.#text.indexOf(QUOTE, this.#at);
@@ -372,7 +375,7 @@ export class JsonReader {
     this.#at = end;
   }
 
-  /** Passes over white space; returns the byte behind it, undefined at the end of the text. */
+  /** Skips whitespace and returns the next byte, or undefined at the end of the text. */
   #next(): number | undefined {
     const text = this.#text;
     let byte = text[this.#at];
@@ -380,7 +383,7 @@ export class JsonReader {
     return byte;
   }
 
-  /** The scanner finds out what exactly is wrong; see {@link read}. */
+  /** Returns a placeholder error. {@link read} then runs the scanner to get the exact syntax error. */
   #syntaxError(): MalformedJson {
     return new MalformedJson("unexpected EOF");
   }
@@ -393,7 +396,10 @@ export class JsonReader {
     return this.#invalidAt(this.#checked(), field, kind);
   }
 
-  /** The position of the next value. A string must be well-formed even where none is expected; that error comes first. */
+  /**
+   * Returns the position of the next value. If the value is a malformed string, throws that error first, even where no
+   * string is expected.
+   */
   #checked(): number {
     const at = this.#at;
     if (this.#text[at] === QUOTE) this.#string();
@@ -410,8 +416,8 @@ export class JsonReader {
 }
 
 /**
- * The message in `text`: see {@link JsonReader.read}. Throws MalformedJson, or InexactInteger for a counted number beyond
- * 2^53 - 1.
+ * Decodes a message from JSON; see {@link JsonReader.read}. Throws MalformedJson, or InexactInteger for a `number`
+ * field beyond 2^53 - 1.
  */
 export function fromJson<T extends object>(type: MessageType<T>, text: string): T {
   return type.decode(new JsonReader().read(type as unknown as MessageType<object>, Buffer.from(text)));
@@ -421,23 +427,23 @@ function isDigit(byte: number | undefined): byte is number {
   return byte !== undefined && byte >= 0x30 && byte <= 0x39;
 }
 
-/** Whether numbers are written with the character. */
+/** True if the character can occur in a JSON number. */
 function isInNumber(byte: number | undefined): boolean {
   return isDigit(byte) || byte === MINUS || byte === 0x2b || byte === 0x2e || byte === 0x65 || byte === 0x45;
 }
 
 /**
- * The lengths of embedded messages, which stand before their contents but are known only behind them. They are put in when
- * everything is written, all at once: to make room for each by itself would move the innermost bytes once per level.
+ * Tracks the length prefixes of embedded messages, which precede their contents but are known only afterwards. All are
+ * inserted in one final pass, because inserting each separately would move the innermost bytes once per nesting level.
  *
  *     written     tag │ fields ... tag │ fields
  *     put in      tag │ length │ fields ... tag │ length │ fields
  */
 class EmbeddedLengths {
-  /** Where the contents begin in what was written, ascending. */
+  /** The start offset of each embedded message's contents in the output, ascending. */
   readonly #starts: number[] = [];
   readonly #lengths: number[] = [];
-  /** What the lengths known so far will take. */
+  /** The total encoded size of the length prefixes known so far. */
   #sizeBytes = 0;
 
   reset(): void {
@@ -450,7 +456,7 @@ class EmbeddedLengths {
   begin(out: Writer, tag: number): number {
     out.varint(tag);
     this.#starts.push(out.position);
-    // Until the end, the place of the length says what the lengths before it take.
+    // Until `finish`, this slot holds the total size of the length prefixes known at this point.
     return this.#lengths.push(this.#sizeBytes) - 1;
   }
 
@@ -461,13 +467,13 @@ class EmbeddedLengths {
     this.#sizeBytes += varintSize(length);
   }
 
-  /** Forgets what was begun last and not finished. */
+  /** Discards the most recent unfinished `begin`. */
   dropLast(): void {
     this.#starts.pop();
     this.#lengths.pop();
   }
 
-  /** What was written, with all lengths in their places, in a buffer of its own. */
+  /** Returns the output with all length prefixes inserted, in a new buffer. */
   putInto(out: Writer): Uint8Array {
     if (this.#starts.length === 0) return out.copy();
     const bytes = Buffer.allocUnsafe(out.position + this.#sizeBytes);

@@ -1,16 +1,15 @@
 /**
- * Checks the syntax of JSON and finds where its values end, while the text arrives in pieces.
+ * An incremental JSON scanner: validates syntax and finds where values end, in text that arrives in chunks. Text after
+ * a value is not examined.
  *
- * It answers for the texts of syntax errors, which are those of Go's encoding/json, as etcd sends them. {@link JsonReader} reads
- * messages without it and asks it about a text that can not be read. The requests of a stream are told apart by it.
+ * Its syntax errors have the texts of Go's encoding/json, as etcd sends them. {@link JsonReader} parses without it and
+ * uses it to diagnose invalid input. It also splits a stream into separate requests.
  *
- * Text that follows a value is not looked at.
- *
- * The functions at the end make the errors of values that are JSON but do not fit their message. `start` is where the outermost
- * value begins: lines and columns are counted from there.
+ * The functions at the end of this file create the errors for valid JSON that does not match the message type. `start`
+ * is the start of the outermost value, from which lines and columns are counted.
  */
 
-/** The text is not JSON, or not JSON of the expected message. The error's text is the one that etcd answers. */
+/** The text is not valid JSON, or does not match the expected message. The error text matches etcd's. */
 export class MalformedJson extends Error {
   readonly kind = "MalformedJson";
   constructor(text: string) {
@@ -19,7 +18,10 @@ export class MalformedJson extends Error {
   }
 }
 
-/** What may come next. The names of the states in numbers and strings say what was read last. */
+/**
+ * The scanner's states. Most are named after what is expected next; those inside numbers and strings, after what was
+ * read last.
+ */
 const State = {
   Value: 0,
   ValueOrEnd: 1,
@@ -42,7 +44,7 @@ const State = {
 } as const;
 type State = (typeof State)[keyof typeof State];
 
-/** As in Go. */
+/** The maximum nesting depth, as in Go. */
 const DEPTH_MAX = 10_000;
 
 const QUOTE = 0x22;
@@ -58,10 +60,13 @@ const WORDS: ReadonlyMap<number, string> = new Map(["true", "false", "null"].map
 
 export class JsonScanner {
   #state: State = State.Value;
-  /** The closing brackets that are missing, the innermost last. */
+  /** The stack of expected closing brackets, innermost last. */
   readonly #closing: number[] = [];
   #isKey = false;
-  /** The word being read and how much of it was read; of an escape, the digits that are missing. */
+  /**
+   * The literal being read (true, false or null) and the count of its characters read so far. In an escape, `#count` is
+   * the number of remaining digits.
+   */
   #word = "";
   #count = 0;
 
@@ -71,8 +76,8 @@ export class JsonScanner {
   }
 
   /**
-   * Reads on in `bytes[start, end)`. Returns the position behind the value if it ends there, and the next call begins another
-   * value; -1 if it may go on. Throws {@link MalformedJson}.
+   * Continues scanning in `bytes[start, end)`. If the value ends there, returns the position after it, and the next
+   * call starts a new value. Returns -1 if the value may continue. Throws {@link MalformedJson}.
    */
   scan(bytes: Uint8Array, start: number, end: number): number {
     for (let at = start; at < end; at++) {
@@ -86,14 +91,17 @@ export class JsonScanner {
     return -1;
   }
 
-  /** The text has ended. A number may end with it; any other value that has begun is incomplete. Throws {@link MalformedJson}. */
+  /**
+   * Signals the end of the input. This completes a top-level number; any other unfinished value throws
+   * {@link MalformedJson}.
+   */
   finish(): void {
     const isNumber = this.#isNumberOver(0x20) && this.#closing.length === 0;
     if (this.isInside && !isNumber) throw new MalformedJson("unexpected EOF");
     this.#state = State.Value;
   }
 
-  /** Takes the next byte; true if a value that stands in no other has ended with it. */
+  /** Consumes one byte. Returns true if it completes a top-level value. */
   #take(byte: number): boolean {
     const isSpace = byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09;
     switch (this.#state) {
@@ -172,7 +180,7 @@ export class JsonScanner {
     return this.#endValue();
   }
 
-  /** True if the value stands in no other. */
+  /** Completes the current value. Returns true if it is a top-level value. */
   #endValue(): boolean {
     const isOutermost = this.#closing.length === 0;
     this.#state = isOutermost ? State.Value : State.AfterValue;
@@ -270,10 +278,10 @@ export function quoted(text: string): string {
   return `"${shown}"`;
 }
 
-/** Errors show this much of a value; etcd's show all of it. */
+/** The maximum length of a value quoted in an error. etcd quotes the whole value. */
 const SHOWN_BYTES_MAX = 1000;
 
-/** An escape such as \ud800 takes so many bytes. */
+/** The length of an escape such as \ud800. */
 const ESCAPE_BYTES = 6;
 
 /** "(line 1:12)"; columns count characters. */
@@ -300,7 +308,10 @@ export function malformedString(text: Buffer, start: number, at: number, reason:
   return new MalformedJson(`proto: syntax error ${positionOf(text, start, at)}: ${reason} in string`);
 }
 
-/** The string at `at` has an escape for one half of a character alone; the error shows what follows in place of the other half. */
+/**
+ * Creates the error for a string at `at` with an unpaired surrogate escape. The error quotes what follows in place of
+ * the second surrogate.
+ */
 export function loneSurrogate(text: Buffer, start: number, at: number): MalformedJson {
   const end = new JsonScanner().scan(text, start, text.length);
   for (let next = at + 1; ; ) {
@@ -328,7 +339,10 @@ function codeUnitOf(text: Buffer, at: number): number {
   return Number.parseInt(digits ?? "0", 16);
 }
 
-/** The value as errors show it: a string, a number or a word as it is written, and of others the first character. */
+/**
+ * Formats a value for an error message: strings, numbers and literals as written, and only the first character of
+ * objects and arrays.
+ */
 export function shownValue(text: Buffer, at: number): string {
   const written = text.toString("latin1", at, at + SHOWN_BYTES_MAX);
   if (text[at] !== QUOTE) return /^(?:[-+.eE\d]+|true|false|null)/.exec(written)?.[0] ?? written.slice(0, 1);

@@ -1,13 +1,11 @@
-/**
- * What the JSON codecs need to know about a message, derived from its table of fields once, when it is first asked for.
- */
+/** Per-message metadata for the JSON codecs, derived from the message's field table on first use. */
 import { assert } from "@quorate/platform";
 import { type Field, type MessageType, messageOf } from "../messages/message-type.ts";
 
 export class JsonField {
   readonly number: number;
   readonly tag: number;
-  /** The tag of repeated numbers that are written as one value; the same as `tag` for all other fields. */
+  /** The tag of a packed repeated field; the same as `tag` for all other fields. */
   readonly packedTag: number;
   readonly kind: Field["kind"];
   readonly isRepeated: boolean;
@@ -16,7 +14,7 @@ export class JsonField {
   readonly member: Uint8Array;
   /** The name in lowerCamelCase, which errors mention. */
   readonly jsonName: string;
-  /** This field alone among the bits of a message's fields. */
+  /** This field's bit in a mask of the message's fields. */
   readonly bit: number;
   readonly #field: Field;
   #message: JsonType | null = null;
@@ -55,7 +53,7 @@ export class JsonField {
 }
 
 export class JsonType {
-  /** By both spellings, as "range_end" and "rangeEnd". */
+  /** The fields by both spellings of their name, such as "range_end" and "rangeEnd". */
   readonly byName: ReadonlyMap<string, JsonField>;
   readonly type: MessageType<object>;
   readonly #byNumber: (JsonField | undefined)[];
@@ -87,7 +85,7 @@ export class JsonType {
   }
 }
 
-/** Derived from the tables of fields, which belong to the process, and as constant as they are. */
+/** A process-wide cache. Safe to share, because it is derived from the constant field tables. */
 const known = new WeakMap<MessageType<object>, JsonType>();
 
 export function jsonTypeOf(type: MessageType<object>): JsonType {

@@ -1,9 +1,12 @@
 /** The scalar values of messages as JSON text: integers, bytes in base64, and strings with their escapes. */
 
-/** Integers as people write them in JSON: 100, 1e2 or 100.0. */
+/** Matches a JSON number. Integers may be written as 100, 1e2 or 100.0. */
 const numberPattern = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
 
-/** A 64-bit integer has at most so many digits. As in etcd, a number is refused if its digits before the point and its exponent come to more. */
+/**
+ * The maximum number of digits in a 64-bit integer. As in etcd, a number is rejected if its integer digits plus its
+ * exponent exceed this.
+ */
 const DIGITS_MAX = 20;
 
 /** The value of a JSON number; undefined if the text is none, or not an integer, or far beyond 64 bits. */
@@ -30,7 +33,10 @@ function withoutTrailingZeros(digits: string): string {
   return digits.slice(0, end);
 }
 
-/** Writes 64-bit integers, given as two unsigned halves, in decimal digits. Returns the position behind them. */
+/**
+ * The weight of the high half of a 64-bit integer. The writers below take two unsigned halves, write decimal digits,
+ * and return the end offset.
+ */
 const TWO_32 = 0x1_0000_0000;
 /** The low digits are split off in groups of six: (10^6 - 1) * 2^32 is still an exact number. */
 const GROUP = 1_000_000;
@@ -42,7 +48,7 @@ const scratch = Buffer.alloc(24);
 export function writeInt64(high: number, low: number, into: Uint8Array, at: number): number {
   if (high < 0x8000_0000) return writeUint64(high, low, into, at);
   into[at] = 0x2d;
-  // Two's complement: all bits turned, plus one.
+  // Two's complement: invert all bits and add one.
   const negatedLow = -low >>> 0;
   const negatedHigh = (low === 0 ? -high : ~high) >>> 0;
   return writeUint64(negatedHigh, negatedLow, into, at + 1);
@@ -83,7 +89,7 @@ const LOOP_CHARACTERS_MAX = 64;
 const ALPHABET = Buffer.from("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/");
 const PADDING = 0x3d;
 
-/** Writes `from[start, end)` with padding; returns the position behind it. */
+/** Writes `from[start, end)` as padded base64, and returns the end offset. */
 export function writeBase64(from: Buffer, start: number, end: number, into: Buffer, at: number): number {
   if (end - start > LOOP_BYTES_MAX) return at + into.write(from.toString("base64", start, end), at, "latin1");
   let position = at;
@@ -113,8 +119,8 @@ VALUES[0x2d] = 62;
 VALUES[0x5f] = 63;
 
 /**
- * Decodes `from[start, end)`, of either alphabet (but not both), padded or not. `into` must have room for three bytes for each four
- * characters begun. Returns the position behind the bytes, or -1 if this is not base64.
+ * Decodes base64 in `from[start, end)`, standard or URL-safe (but not mixed), padded or not. `into` must have space for
+ * three bytes per group of up to four characters. Returns the end offset, or -1 for invalid input.
  */
 export function readBase64(from: Buffer, start: number, end: number, into: Buffer, at: number): number {
   let last = end;
@@ -128,7 +134,7 @@ export function readBase64(from: Buffer, start: number, end: number, into: Buffe
   if (length > LOOP_CHARACTERS_MAX) {
     const text = from.toString("latin1", start, last);
     if (/[-_]/.test(text) && /[+/]/.test(text)) return -1;
-    // Node passes over characters that are not base64, and then there are fewer bytes.
+    // Node skips invalid characters, which shows as a short result.
     return into.write(text, at, size, "base64") === size ? at + size : -1;
   }
   return decodeShort(from, start, last, into, at);
@@ -154,7 +160,7 @@ function decodeShort(from: Buffer, start: number, end: number, into: Buffer, at:
   return marks === 3 ? -1 : position;
 }
 
-/** A byte becomes at most this many: \u001f. */
+/** The maximum escaped size of one byte, as in \u001f. */
 export const ESCAPED_BYTES_MAX = 6;
 
 const BACKSLASH = 0x5c;
@@ -169,8 +175,8 @@ const SHORT_FORMS: ReadonlyMap<number, number> = new Map(
 const HTML = new Set(Buffer.from("<>&"));
 
 /**
- * Writes `from[start, end)` with its escapes, without quotes; returns the position behind it. There must be room for
- * {@link ESCAPED_BYTES_MAX} times its bytes. `escapesHtml`: see JsonWriter.
+ * Writes `from[start, end)` with JSON escapes but no quotes, and returns the end offset. `into` must have space for
+ * {@link ESCAPED_BYTES_MAX} times the input size. For `escapesHtml`, see JsonWriter.
  */
 export function writeEscaped(
   from: Uint8Array,

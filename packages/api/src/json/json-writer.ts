@@ -1,6 +1,8 @@
 /**
- * Writes messages as JSON in the form of etcd's gateway, straight from their protobuf bytes: .proto names, zero and empty fields
- * left out, 64-bit integers as strings, enums by name, bytes in base64, no spaces.
+ * Converts protobuf bytes directly to JSON in the format of etcd's gateway: .proto names, zero and empty fields
+ * omitted, 64-bit integers as strings, enums by name, bytes in base64, no whitespace.
+ *
+ * The writer is reusable. For example, this writes one line of a stream:
  *
  * The writer is meant to be reused. The text of a line of a stream, for example, is made so:
  *
@@ -34,10 +36,10 @@ const CLOSE_BRACKET = 0x5d;
 const COLON = 0x3a;
 
 export class JsonWriter {
-  /** Whether `<`, `>`, `&`, U+2028 and U+2029 are escaped: etcd does that in streams, not in unary answers. */
+  /** True if `<`, `>`, `&`, U+2028 and U+2029 are escaped. etcd escapes them in streams, but not in unary responses. */
   readonly #escapesHtml: boolean;
   #out = new Writer(INITIAL_BYTES);
-  /** The last byte before the buffer's first: `#separate`. */
+  /** The last byte written before the buffer was cleared, which `#separate` needs. */
   #before = COLON;
   readonly #reader = new Reader();
 
@@ -51,7 +53,9 @@ export class JsonWriter {
     this.#before = COLON;
   }
 
-  /** Goes on with the same text in an empty buffer, after `bytes` or `copy` has taken what was written so far. */
+  /**
+   * Clears the buffer but continues the same JSON text. Call it after `bytes` or `copy` has taken the output so far.
+   */
   next(): void {
     const out = this.#out;
     if (out.position > 0) this.#before = out.buffer[out.position - 1]!;
@@ -59,12 +63,12 @@ export class JsonWriter {
     else out.reset();
   }
 
-  /** What was written, borrowed until the next call. */
+  /** Returns the output, which is valid until the next call. */
   bytes(): Uint8Array {
     return this.#out.bytes();
   }
 
-  /** What was written, as bytes that belong to the caller. */
+  /** Returns a copy of the output, which the caller owns. */
   copy(): Uint8Array {
     return this.#out.copy();
   }
@@ -86,8 +90,8 @@ export class JsonWriter {
   }
 
   /**
-   * Writes the members of the message in `buffer[start, end)` without braces, so that an object can be put together from parts of
-   * its message. No repeated field may go on in the next part.
+   * Writes the fields of the message in `buffer[start, end)` without braces, so that an object can be assembled from
+   * parts of a message. A repeated field must not span two parts.
    */
   members(type: MessageType<object>, buffer: Uint8Array, start: number, end: number): void {
     this.#reader.reset(bufferOf(buffer), start, end);
@@ -102,8 +106,8 @@ export class JsonWriter {
   }
 
   /**
-   * Writes a comma unless the next member or element is the first of its object or array. The byte before tells: a member or an
-   * element never ends in an opening bracket or a colon.
+   * Writes a comma unless the next member or element is the first in its object or array. The previous byte decides
+   * this, since no value ends in an opening bracket or a colon.
    */
   #separate(): void {
     const out = this.#out;
@@ -205,7 +209,7 @@ export class JsonWriter {
         continue;
       }
       if (field.number < last || (field.number === last && open !== field)) {
-        // The fields of this message are not ascending, as all encoders write them. They are put in order once.
+        // The fields are out of order, which no standard encoder produces. Start over with a canonical re-encoding.
         this.#out.position = outStart;
         reader.moveTo(start, reader.end, depth);
         this.#membersInOrder(type, reader);
@@ -277,10 +281,10 @@ function bufferOf(bytes: Uint8Array): Buffer {
 }
 
 /**
- * The JSON of bytes that many messages end with. A thousand watchers of one key are sent the same events, each after a head of its
- * own: the events are turned into JSON for the first of them, and the others copy it.
+ * Caches the JSON of a suffix that many messages share. For example, a thousand watchers of one key receive the same
+ * events after different headers: the events are converted once, and then copied.
  *
- * The bytes themselves are the key, and their JSON lives for as long as they do. So the bytes must never change.
+ * The cache is keyed weakly by the byte array, so the bytes must never change.
  */
 export class SharedJson {
   readonly #writer: JsonWriter;
@@ -292,8 +296,8 @@ export class SharedJson {
   }
 
   /**
-   * Whole fields of a message as members of its object, for JsonWriter.copyMembers. `tail` has these fields alone, and may be in
-   * pieces cut anywhere.
+   * Returns the JSON members for the complete protobuf fields in `tail`, for JsonWriter.copyMembers. `tail` may be
+   * split into chunks anywhere.
    */
   membersOf(type: MessageType<object>, tail: Uint8Array | readonly Uint8Array[]): Uint8Array {
     let json = this.#known.get(tail);

@@ -1,6 +1,6 @@
 /**
- * The messages of the Auth service, and users, roles and permissions as stored.
- * What the fields mean: proto/.
+ * The messages of the Auth service, and the stored form of users, roles and permissions. The fields are documented in
+ * proto/.
  */
 
 import { PermissionType } from "../enums.ts";
@@ -39,7 +39,7 @@ export const User: MessageType<User> = message("authpb.User", {
 });
 
 export interface Permission {
-  /** PermissionType. */
+  /** A PermissionType value. */
   readonly permType: number;
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;

@@ -1,15 +1,9 @@
-/**
- * The header of almost every response, and the messages of the Cluster service.
- * What the fields mean: proto/.
- */
+/** The response header and the messages of the Cluster service. The fields are documented in proto/. */
 
 import type { MessageType } from "./message-type.ts";
 import { bool, embedded, int64, message, repeated, string, uid, uint64 } from "./message-type.ts";
 
-/**
- * The header of almost every response.
- * What the fields mean: proto/.
- */
+/** The header of almost every response. */
 export interface ResponseHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;

@@ -1,6 +1,6 @@
 /**
- * Every message of the public API as a plain object: `Member.encode({ name })`, `Member.decode(bytes)`. The tables follow
- * proto/, and tests hold them to it. The messages sent most have faster codecs of their own in ../fast-codecs.
+ * Every message of the public API as a plain object: `Member.encode({ name })`, `Member.decode(bytes)`. The field
+ * tables mirror proto/, which tests verify. The most frequent messages also have hand-written codecs in ../fast-codecs.
  */
 
 export * from "../extensions/index.ts";

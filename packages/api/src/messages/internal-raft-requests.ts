@@ -1,7 +1,6 @@
 /**
- * The operations that members themselves put into the log. Whole entries are read and written by ../fast-codecs/raft-request.ts; the
- * table of InternalRaftRequest is for tools that show a log.
- * What the fields mean: proto/.
+ * The internal requests that members propose to the Raft log. ../fast-codecs/raft-request.ts encodes and decodes whole
+ * entries; the InternalRaftRequest table is for tools that dump a log. The fields are documented in proto/.
  */
 
 import {

@@ -1,7 +1,6 @@
 /**
- * KeyValue, events and the messages of the KV service. The server reads and writes most of these with the codecs in ../fast-codecs;
- * these tables are for clients.
- * What the fields mean: proto/.
+ * KeyValue, events and the messages of the KV service. These tables are for clients; the server handles most of these
+ * messages with ../fast-codecs. The fields are documented in proto/.
  */
 
 import { CompareResult, CompareTarget, EventType, SortOrder, SortTarget } from "../enums.ts";
@@ -27,7 +26,7 @@ export const KeyValue: MessageType<KeyValue> = message("mvccpb.KeyValue", {
 });
 
 export interface Event {
-  /** EventType. */
+  /** An EventType value. */
   readonly type: number;
   readonly kv: KeyValue | undefined;
   readonly prevKv: KeyValue | undefined;
@@ -43,9 +42,9 @@ export interface RangeRequest {
   readonly rangeEnd: Uint8Array;
   readonly limit: number;
   readonly revision: number;
-  /** SortOrder. */
+  /** A SortOrder value. */
   readonly sortOrder: number;
-  /** SortTarget. */
+  /** A SortTarget value. */
   readonly sortTarget: number;
   readonly serializable: boolean;
   readonly keysOnly: boolean;
@@ -190,9 +189,9 @@ export const ResponseOp: MessageType<ResponseOp> = message("etcdserverpb.Respons
 });
 
 export interface Compare {
-  /** CompareResult. */
+  /** A CompareResult value. */
   readonly result: number;
-  /** CompareTarget. */
+  /** A CompareTarget value. */
   readonly target: number;
   readonly key: Uint8Array;
   readonly version: number | undefined;

@@ -1,7 +1,6 @@
 /**
- * The messages of the Lease service, the checkpoints in the log, the stored lease, and the requests members send each other
- * about leases.
- * What the fields mean: proto/.
+ * The messages of the Lease service, lease checkpoints in the Raft log, the stored lease, and the lease requests
+ * between members. The fields are documented in proto/.
  */
 
 import { ResponseHeader } from "./cluster.ts";

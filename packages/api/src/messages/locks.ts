@@ -1,17 +1,10 @@
-/**
- * The messages of the Lock and the Election service.
- * What the fields mean: proto/.
- */
+/** The messages of the Lock and Election services. The fields are documented in proto/. */
 
 import { ResponseHeader } from "./cluster.ts";
 import { KeyValue } from "./kv.ts";
 import type { MessageType } from "./message-type.ts";
 import { bound, bytes, embedded, id, message } from "./message-type.ts";
 
-/**
- * The messages of the Lock service.
- * What the fields mean: proto/.
- */
 export interface LockRequest {
   readonly name: Uint8Array;
   readonly lease: bigint;

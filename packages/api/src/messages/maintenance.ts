@@ -1,6 +1,5 @@
 /**
- * The messages of the Maintenance service and of gRPC's standard health service.
- * What the fields mean: proto/.
+ * The messages of the Maintenance service and of gRPC's standard health service. The fields are documented in proto/.
  */
 import { AlarmAction, AlarmType, DowngradeAction, ServingStatus } from "../enums.ts";
 import { ResponseHeader } from "./cluster.ts";
@@ -95,10 +94,10 @@ export const MoveLeaderResponse: MessageType<MoveLeaderResponse> = message("etcd
 });
 
 export interface AlarmRequest {
-  /** AlarmAction. */
+  /** An AlarmAction value. */
   readonly action: number;
   readonly memberID: bigint;
-  /** AlarmType. */
+  /** An AlarmType value. */
   readonly alarm: number;
 }
 export const AlarmRequest: MessageType<AlarmRequest> = message("etcdserverpb.AlarmRequest", {
@@ -109,7 +108,7 @@ export const AlarmRequest: MessageType<AlarmRequest> = message("etcdserverpb.Ala
 
 export interface AlarmMember {
   readonly memberID: bigint;
-  /** AlarmType. */
+  /** An AlarmType value. */
   readonly alarm: number;
 }
 export const AlarmMember: MessageType<AlarmMember> = message("etcdserverpb.AlarmMember", {
@@ -127,7 +126,7 @@ export const AlarmResponse: MessageType<AlarmResponse> = message("etcdserverpb.A
 });
 
 export interface DowngradeRequest {
-  /** DowngradeAction. */
+  /** A DowngradeAction value. */
   readonly action: number;
   readonly version: string;
 }
@@ -188,10 +187,7 @@ export const DowngradeInfo: MessageType<DowngradeInfo> = message("etcdserverpb.D
   targetVersion: string(2),
 });
 
-/**
- * The messages of gRPC's standard health service.
- * What the fields mean: proto/.
- */
+/** The request of gRPC's standard health service. */
 export interface HealthCheckRequest {
   readonly service: string;
 }
@@ -200,7 +196,7 @@ export const HealthCheckRequest: MessageType<HealthCheckRequest> = message("grpc
 });
 
 export interface HealthCheckResponse {
-  /** ServingStatus. */
+  /** A ServingStatus value. */
   readonly status: number;
 }
 export const HealthCheckResponse: MessageType<HealthCheckResponse> = message("grpc.health.v1.HealthCheckResponse", {

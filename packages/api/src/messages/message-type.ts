@@ -1,20 +1,21 @@
 /**
- * The codec of every message without a hand-made one in ../fast-codecs: a table of fields per message, and one encoder and one decoder
- * that work by these tables. Why it is not a library: docs/internals/decisions/0002-protobuf-codecs.md.
+ * The table-driven protobuf codec, used for every message without a hand-written codec in ../fast-codecs. Each message
+ * has a field table, which drives one shared encoder and decoder. docs/internals/decisions/0002-protobuf-codecs.md
+ * explains why no library is used.
  *
- * A message is a plain object with every field present: scalars at their zero, repeated fields `[]`, embedded messages
- * and members of a union `undefined` when not given. Decoded bytes and strings are copies: a message outlives the buffer
- * it came from. Encoding is canonical: fields ascending, zero values left out.
+ * A message is a plain object with every field present: unset scalars are zero, repeated fields `[]`, and embedded
+ * messages and oneof fields `undefined`. Decoded bytes and strings are copies, so a message outlives its source buffer.
+ * Encoding is canonical: fields ascending, zero values omitted.
  *
  *     kind      proto            value      beyond 2^53 - 1
- *     int64     int64            number     refused (InexactInteger); for numbers that this program counts itself
- *     uint64    uint64           number     refused
+ *     int64     int64            number     rejected (InexactInteger); for counters that Quorate maintains
+ *     uint64    uint64           number     rejected
  *     bound     int64            number     saturates both ways (Reader.bound); for numbers that are only compared
- *     id        int64            bigint     kept; for ids that others choose
+ *     id        int64            bigint     kept; for externally chosen IDs
  *     uid       uint64           bigint     kept
  *
- * The functions that message tables are written with: `key: bytes(1)`, `prevKv: bool(4, "prev_kv")`. The first argument is the
- * field's number, the second its name in the .proto file if that differs from the property.
+ * Tables are written with the helper functions below: `key: bytes(1)`, `prevKv: bool(4, "prev_kv")`. The first argument
+ * is the field number, the second the name in the .proto file if it differs from the property.
  */
 import { isUtf8 } from "node:buffer";
 import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
@@ -34,13 +35,13 @@ interface FieldSpec<Value> {
   /** The name in the .proto file; undefined if the property has the same. */
   readonly protoName: string | undefined;
   readonly isRepeated: boolean;
-  /** The union the field belongs to. */
+  /** The name of the oneof that the field belongs to. */
   readonly oneof: string | undefined;
   readonly message: (() => MessageType<object>) | undefined;
   readonly names: EnumNames | undefined;
   /** Whether the field is written even if it is zero, as the two fields of a map's entry are. */
   readonly isAlwaysWritten: boolean;
-  /** No field has this: it ties the spec to the type of its property. */
+  /** Never set. It only ties the spec to its property's type at compile time. */
   readonly phantom?: (value: Value) => Value;
 }
 
@@ -59,7 +60,7 @@ export interface Field {
   readonly isAlwaysWritten: boolean;
 }
 
-/** What a message is encoded from: any of its fields, to any depth. Fields that are left out are zero. */
+/** The input for encoding: a deep partial of the message. Omitted fields are zero. */
 export type Init<T> = { readonly [K in keyof T]?: InitValue<T[K]> | undefined };
 type InitValue<V> = V extends Uint8Array | string | number | bigint | boolean | undefined
   ? V
@@ -69,7 +70,7 @@ type InitValue<V> = V extends Uint8Array | string | number | bigint | boolean | 
 
 type Bag = Record<string, unknown>;
 
-/** Bounds the decoder's recursion. A txn's answer, which nests deepest, has two messages for each txn inside another. */
+/** Bounds the decoder's recursion. A TxnResponse nests deepest, with two levels per nested txn. */
 const DEPTH_MAX = 1000;
 
 /** The wire type of a single value, not packed with others. */
@@ -78,12 +79,14 @@ function wireTypeOf(kind: FieldKind): number {
 }
 
 export class MessageType<T extends object> {
-  /** With its package: "etcdserverpb.PutRequest". */
+  /** The full name, such as "etcdserverpb.PutRequest". */
   readonly name: string;
   /** Ascending by number. */
   readonly fields: readonly Field[];
   readonly #byTag: ReadonlyMap<number, Field>;
-  /** A message with every field at its zero, but for the repeated ones. Copying it is faster than setting field after field. */
+  /**
+   * A template message with zero values. Copying it is faster than setting each field; repeated fields get new arrays.
+   */
   #zero: Bag | null = null;
   readonly #repeated: readonly Field[];
 
@@ -134,7 +137,7 @@ export class MessageType<T extends object> {
       this.#readInto(reader, message as Bag);
       return message;
     } finally {
-      // The reader stays, and the buffer may be a large one.
+      // Release the buffer, which may be large, because the reader is shared and long-lived.
       reader.buffer = NO_BYTES;
     }
   }
@@ -144,7 +147,7 @@ export class MessageType<T extends object> {
     return this.decode(buffer, start, end, REQUEST_VALUES_MAX);
   }
 
-  /** The canonical encoding, in a buffer of its own. Throws InexactInteger for a number that is not a whole safe one. */
+  /** Returns the canonical encoding in a new buffer. Throws InexactInteger for a number that is not a safe integer. */
   encode(message: Init<T>): Uint8Array {
     writer.reset();
     this.write(writer, message);
@@ -162,7 +165,7 @@ export class MessageType<T extends object> {
       if (field.isAlwaysWritten) {
         writeField(writer, field, value ?? (field.kind === "message" ? {} : zeroOf(field)));
       } else if (value === undefined) {
-        // Left out.
+        // Unset fields are omitted.
       } else if (field.oneof !== undefined) {
         assert(field.oneof !== given, "at most one member of a union is given");
         given = field.oneof;
@@ -204,7 +207,9 @@ export class MessageType<T extends object> {
     }
   }
 
-  /** Reads an embedded message for the codec of the enclosing one; into `earlier`, if the field was given before. */
+  /**
+   * Decodes an embedded message for the enclosing message's codec. If the field occurred before, merges into `earlier`.
+   */
   readEmbedded(reader: Reader, earlier: object | undefined): object {
     const message = earlier ?? this.zero();
     const start = reader.position;
@@ -216,7 +221,7 @@ export class MessageType<T extends object> {
   }
 }
 
-/** Used by one message after the other: decoding and encoding run to their end and call nobody. */
+/** Shared by all message types. This is safe because encoding and decoding are synchronous and invoke no callbacks. */
 const reader: Reader = new Reader();
 const writer: Writer = new Writer();
 const FIRST_BYTES = 512;
@@ -293,7 +298,9 @@ function readBytes(reader: Reader): Uint8Array {
   return bytes;
 }
 
-/** proto3 strings are UTF-8. etcd 3.7 ends its process if one in the log is not, so a request with one is refused. */
+/**
+ * Reads a string and rejects invalid UTF-8, which proto3 forbids. etcd 3.7 crashes on such a string in its Raft log.
+ */
 function readString(reader: Reader): string {
   const start = reader.position;
   const bytes = reader.bytes();
@@ -352,7 +359,7 @@ export function message<T extends object>(
 export const bytes = (number: number, protoName?: string): FieldSpec<Uint8Array> => scalar(number, "bytes", protoName);
 export const string = (number: number, protoName?: string): FieldSpec<string> => scalar(number, "string", protoName);
 export const bool = (number: number, protoName?: string): FieldSpec<boolean> => scalar(number, "bool", protoName);
-/** See message-type.ts for how the 64-bit kinds differ. */
+/** See the top of this file for how the 64-bit kinds differ. */
 export const int64 = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "int64", protoName);
 export const uint64 = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "uint64", protoName);
 export const bound = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "bound", protoName);
@@ -387,7 +394,7 @@ export function entry<Value>(spec: FieldSpec<Value>): FieldSpec<Value> {
   return { ...spec, isAlwaysWritten: true };
 }
 
-/** A member of a union: undefined if it was not given, zero if it was given as zero. */
+/** A field of a oneof: undefined if unset, zero if explicitly set to zero. */
 export function oneof<Value>(union: string, spec: FieldSpec<Value>): FieldSpec<Value | undefined> {
   return { ...(spec as FieldSpec<unknown>), oneof: union } as FieldSpec<Value | undefined>;
 }

@@ -1,6 +1,7 @@
 /**
- * What an observer and a member tell each other over the line between them (member/src/observer/replication-stream.ts), besides raft's messages.
- * They are no part of the API for clients. Releases differ on the two ends of a line, so fields are only ever added.
+ * The messages, other than Raft's, on the replication stream between an observer and a member
+ * (member/src/observer/replication-stream.ts). They are not part of the client API. The two ends may run different
+ * releases, so fields may only be added.
  */
 import {
   bool,
@@ -15,17 +16,17 @@ import {
   uint64,
 } from "./message-type.ts";
 
-/** Where an observer's copy of the history ends, with what tells that history from any other. */
+/** The end of an observer's log, with enough detail to detect that its history has diverged. */
 export interface LogPosition {
-  /** The last entry of its log; 0 if it has none. */
+  /** The index of the observer's last entry; 0 if its log is empty. */
   readonly index: number;
   readonly term: number;
-  /** The first bytes of that entry; empty if a snapshot stands for it. */
+  /** The first bytes of the last entry; empty if a snapshot has replaced it. */
   readonly head: Uint8Array;
-  /** The newest revision that it has applied, and the time in that revision's stamp; 0 if the time is unknown. */
+  /** The observer's last applied revision, and that revision's timestamp (0 if unknown). */
   readonly revision: number;
   readonly revisionTimeMs: number;
-  /** The entry up to which it had applied its log at that revision; 0: none. */
+  /** The observer's applied index at that revision; 0 if none. */
   readonly appliedIndex: number;
 }
 export const LogPosition: MessageType<LogPosition> = message("quorate.LogPosition", {
@@ -43,11 +44,11 @@ export interface ObserverHello {
   readonly name: string;
   readonly clientUrls: readonly string[];
   readonly position: LogPosition | undefined;
-  /** Its release of Quorate. */
+  /** The observer's Quorate version. */
   readonly version: string;
-  /** The history that its data belongs to; 0 if it does not know. */
+  /** The ID of the history that the observer's data belongs to; 0 if unknown. */
   readonly historyId: bigint;
-  /** Drawn at each start, so that a copy of the observer differs from it; 0 in earlier releases. */
+  /** A random ID chosen at each start, to detect a cloned observer. Earlier releases send 0. */
   readonly process: bigint;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
@@ -60,21 +61,27 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
   process: uid(7),
 });
 
-/** The observer tells every member this several times in an election timeout, and its source whenever it has stored much. */
+/**
+ * The observer's status. It is sent to every member several times per election timeout, and to the upstream member
+ * whenever the observer has persisted a large amount.
+ */
 export interface ObserverProgress {
-  /** The member whose entries it follows; 0: none. Any other member stops sending entries. */
+  /** The upstream member that the observer replicates from, or 0. Any other member stops sending entries. */
   readonly source: bigint;
-  /** Its log is durable up to here. */
+  /** The observer's last durable index. */
   readonly storedIndex: number;
-  /** It reads a database of this member that ends at this entry, and will ask for the next ones; 0: it reads none. */
+  /**
+   * The last index of the database snapshot that the observer is loading from this member, or 0. The observer will
+   * request the entries after it.
+   */
   readonly fetchedIndex: number;
   readonly appliedIndex: number;
-  /** The rest is for the diagnosis, and means what it does in `ObserverState` of packages/health. */
+  /** This and the next three fields are for diagnostics; see `ObserverState` in packages/health. */
   readonly entriesBehind: number;
   readonly behindMs: number;
   readonly isFetching: boolean;
   readonly unreached: readonly bigint[];
-  /** It is being stopped in order, so the end of this line is no failure. */
+  /** True if the observer is shutting down gracefully, so closing this stream is not a failure. */
   readonly isLeaving: boolean;
 }
 export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.ObserverProgress", {
@@ -89,11 +96,11 @@ export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.
   fetchedIndex: uint64(9, "fetched_index"),
 });
 
-/** Asks up to which index the observer has to apply before it may answer the linearizable reads that wait. */
+/** A ReadIndex request: asks which index the observer must apply before it can serve its pending linearizable reads. */
 export interface ObserverRead {
-  /** Is given back with the answer. */
+  /** Echoed in the response. */
   readonly context: Uint8Array;
-  /** The observer's last index, and the term of the newest leader that it has heard of. */
+  /** The observer's last index, and the term of the newest leader that it knows of. */
   readonly index: number;
   readonly term: number;
   /** As in {@link ObserverProgress}. */
@@ -115,27 +122,32 @@ export const ObserverReadIndex: MessageType<ObserverReadIndex> = message("quorat
   index: uint64(2),
 });
 
-/** A member tells each observer this several times in an election timeout, and at once when its leader changes. */
+/**
+ * A member's status. It is sent to each observer several times per election timeout, and immediately when the leader
+ * changes.
+ */
 export interface MemberStanding {
   readonly id: bigint;
-  /** 0: it knows none. */
+  /** The member's leader, or 0 if unknown. */
   readonly leader: bigint;
   readonly term: number;
-  /** It can send the entries from `firstIndex` to `appliedIndex`. */
+  /** The member can send the entries from `firstIndex` to `appliedIndex`. */
   readonly firstIndex: number;
   readonly appliedIndex: number;
-  /** It sends this observer its entries. */
+  /** True if the member is replicating entries to this observer. */
   readonly isFeeding: boolean;
-  /** Much of what it has sent is not stored yet, so this message may be old when it is read. */
+  /** True if the observer has a large backlog of unpersisted entries, so this message may be stale when it is read. */
   readonly isQueued: boolean;
-  /** The observer has entries that are not in this member's history. The line gives nothing more. */
+  /** True if the observer has entries that are not in this member's history. The stream carries no further data. */
   readonly hasDiverged: boolean;
   readonly electionTimeoutMs: number;
-  /** Changes of the membership are applied by this setting, so the observer needs the same. */
+  /**
+   * The member's learner limit. It affects how membership changes are applied, so the observer must use the same value.
+   */
   readonly maxLearners: number;
-  /** 0 if it does not know. */
+  /** The ID of the member's history; 0 if unknown. */
   readonly historyId: bigint;
-  /** Another process with this observer's id was here first, and still runs. */
+  /** True if another process with this observer's ID connected earlier and is still running. */
   readonly isDuplicate: boolean;
 }
 export const MemberStanding: MessageType<MemberStanding> = message("quorate.MemberStanding", {

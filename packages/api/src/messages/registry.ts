@@ -1,4 +1,4 @@
-/** Message tables by name: methods.ts names the messages of each method, and this finds them. */
+/** Looks up message types by the names that methods.ts uses. */
 import * as own from "../extensions/index.ts";
 import * as auth from "./auth.ts";
 import * as cluster from "./cluster.ts";
@@ -15,7 +15,7 @@ type ByName = ReadonlyMap<string, MessageType<object>>;
 /** Every message of etcd by full name, as "etcdserverpb.PutRequest". */
 export const MESSAGE_TYPES: ByName = byName([cluster, kv, watch, lease, maintenance, auth, internal, locks]);
 
-/** The messages of Quorate's own methods, as "quorate.StampsRequest". */
+/** The messages of Quorate's extension methods by full name, such as "quorate.StampsRequest". */
 export const EXTENSION_MESSAGE_TYPES: ByName = byName([own]);
 
 function byName(files: readonly Readonly<Record<string, unknown>>[]): ByName {

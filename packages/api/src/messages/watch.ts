@@ -1,6 +1,6 @@
 /**
- * The messages of the Watch service. The server reads requests with these tables; mvcc writes the responses.
- * What the fields mean: proto/.
+ * The messages of the Watch service. The server decodes requests with these tables; mvcc encodes the responses. The
+ * fields are documented in proto/.
  */
 
 import { FilterType } from "../enums.ts";
@@ -47,7 +47,7 @@ export interface WatchCreateRequest {
   readonly rangeEnd: Uint8Array;
   readonly startRevision: number;
   readonly progressNotify: boolean;
-  /** FilterType. */
+  /** FilterType values. */
   readonly filters: readonly number[];
   readonly prevKv: boolean;
   readonly watchId: bigint;

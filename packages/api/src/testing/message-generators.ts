@@ -1,4 +1,6 @@
-/** Random messages for property tests, made from the message tables, with many of the values that break codecs. */
+/**
+ * Generates random messages from the field tables for property tests, biased toward the edge cases that break codecs.
+ */
 
 import fc from "fast-check";
 import type { Field, MessageType } from "../messages/index.ts";
@@ -29,7 +31,7 @@ const someSigned: fc.Arbitrary<number> = fc.oneof(
   someNumber.map((value) => (value === 0 ? 0 : -value)),
 );
 
-/** See Reader.bound: the largest and smallest stand for the ends of int64. */
+/** A saturating integer (see Reader.bound): the extremes represent the limits of int64. */
 const someBound: fc.Arbitrary<number> = fc.oneof(someSigned, fc.constantFrom(SAFE_MAX, -SAFE_MAX));
 
 export const someId: fc.Arbitrary<bigint> = fc.oneof(
@@ -104,7 +106,7 @@ function someValue(field: Field, depth: number): fc.Arbitrary<unknown> {
   }
 }
 
-/** The bytes with a few of them changed, inserted or cut away. */
+/** Generates the bytes with a few of them changed, inserted or deleted. */
 export function mutated(bytes: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
   return fc
     .tuple(

@@ -1,9 +1,9 @@
 /**
- * An independent implementation to compare our codecs with: proto/ is compiled by buf, and protobuf-es reads and writes the
- * messages through its reflection.
+ * A reference implementation to compare this package's codecs with: buf compiles proto/, and protobuf-es encodes and
+ * decodes the messages by reflection.
  *
- * {@link referenceEncode} takes a message as ../messages has it, a plain object, and {@link referenceDecode} returns one. Views and
- * objects of ../fast-codecs are turned into such objects as well, so that one can be compared with the other.
+ * {@link referenceEncode} takes and {@link referenceDecode} returns plain objects, as in ../messages. The views and
+ * objects of ../fast-codecs are converted to the same form for comparison.
  */
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -49,7 +49,7 @@ export function descriptorOf(name: string): DescMessage {
   return desc;
 }
 
-/** The object as the reference encodes it. */
+/** Encodes the object with the reference implementation. */
 export function referenceEncode(type: MessageType<object>, message: object): Uint8Array {
   const desc = descriptorOf(type.name);
   const made = reflect(desc, create(desc));
@@ -57,21 +57,23 @@ export function referenceEncode(type: MessageType<object>, message: object): Uin
   return toBinary(desc, made.message);
 }
 
-/** The object the reference reads from the bytes. Throws what the reference throws. */
+/** Decodes the bytes with the reference implementation, and propagates its errors. */
 export function referenceDecode(type: MessageType<object>, bytes: Uint8Array): object {
   const desc = descriptorOf(type.name);
   return extract(type, reflect(desc, fromBinary(desc, bytes)));
 }
 
-/** What the reference writes after reading: the canonical form, unknown fields dropped. */
+/**
+ * Returns the canonical form according to the reference implementation: decoded and re-encoded, without unknown fields.
+ */
 export function referenceCanonical(name: string, bytes: Uint8Array): Uint8Array {
   const desc = descriptorOf(name);
   return toBinary(desc, fromBinary(desc, bytes), { writeUnknownFields: false });
 }
 
 /**
- * Whether some known field comes with a wire type that is not its own. We skip such a field, as Go's decoder does; the
- * reference reads it anyway and then goes wrong, so on such bytes it proves nothing.
+ * True if a known field has the wrong wire type. This package skips such a field, as Go's decoder does, but the
+ * reference implementation misreads it, so such input cannot be compared.
  */
 export function hasForeignWireType(type: MessageType<object>, bytes: Uint8Array): boolean {
   const reader = new BinaryReader(bytes);
@@ -194,7 +196,10 @@ function fromReference(field: Field, value: unknown): unknown {
 
 export { ScalarType };
 
-/** Views and objects of ../fast-codecs as the plain objects of ../messages, so that one can be compared with the other. */
+/**
+ * Copies a range of a view's buffer. The functions below convert views to the plain objects of ../messages for
+ * comparison.
+ */
 function slice(view: { buffer: Uint8Array }, start: number, end: number): Buffer {
   return Buffer.from(view.buffer.subarray(start, end));
 }
@@ -297,7 +302,7 @@ function rangeOptions(range: RangeView | RangeRequest): object {
   };
 }
 
-/** The decoded value, or the kind of the error if the bytes were refused. Any other error is thrown on. */
+/** Returns the decoded value, or the error's kind if the bytes were rejected. Rethrows any other error. */
 export function attempt<T>(decode: () => T): { value: T } | { refused: string } {
   try {
     return { value: decode() };

@@ -15,7 +15,7 @@ import { BboltReader } from "../reader.ts";
 import type { BboltSink } from "../tree-writer.ts";
 import { BboltWriter, type BboltWriterOptions } from "../writer.ts";
 
-/** Pairs by their keys' order, a list per bucket. */
+/** The contents of a file: for each bucket, its pairs in key order. */
 export type Contents = readonly (readonly [bucket: string, pairs: readonly Pair[]])[];
 export type Pair = readonly [key: Uint8Array, value: Uint8Array];
 
@@ -60,7 +60,7 @@ export function fileOf(contents: Contents, options: Omit<BboltWriterOptions, "si
   return file;
 }
 
-/** Everything in the file. */
+/** Returns all buckets and pairs of the file. */
 export function contentsOf(reader: BboltReader): Contents {
   return reader.bucketNames().map((name) => {
     const pairs: Pair[] = [];
@@ -99,7 +99,7 @@ interface ForgedMeta {
   txid?: bigint;
 }
 
-/** Builds files page by page, so that tests have files which no writer would write. */
+/** Builds bbolt files page by page, so that tests can create invalid files. */
 export class FileBuilder {
   readonly pageBytes: number;
   readonly #pages: Buffer[] = [];
@@ -162,7 +162,7 @@ export class FileBuilder {
     return this.page(Flag.freelist, [content], count);
   }
 
-  /** The file. Its two metas are equal except for the fields that each argument overrides. */
+  /** Returns the file. Its two meta pages are equal except for the fields that `first` and `second` override. */
   file(root: number, first: ForgedMeta = {}, second: ForgedMeta = {}): MemoryFile {
     const metas = Buffer.alloc(2 * this.pageBytes);
     const { pageBytes, nextPage: pageCount } = this;
@@ -173,7 +173,7 @@ export class FileBuilder {
   }
 }
 
-/** A key with its value, or a bucket: with a page number instead of the value it lies there, with pairs it is inline. */
+/** A leaf element: a key with a string value, with the root page of a bucket, or with the pairs of an inline bucket. */
 type LeafPair = readonly [key: string, value: string | number | readonly LeafPair[]];
 
 /** The file whose one bucket "b" starts at `root`. */
