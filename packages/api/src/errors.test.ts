@@ -13,7 +13,7 @@ test("ERRORS.md has every kind with its code and exact text, in order", () => {
   assert.equal(ours.length, 80);
 });
 
-test("texts are unique, so that a client can tell every kind from its text", () => {
+test("error texts are unique, so that a client can identify every kind by its text", () => {
   const texts = Object.values(ERRORS).map((row) => row.message);
   assert.equal(new Set(texts).size, texts.length);
 });
@@ -113,7 +113,7 @@ test("codes and texts are those of etcd, and none is missing or made up", () => 
   assert.deepEqual(ours.sort(), expected.sort());
 });
 
-test("a watcher is refused with the words of etcd", () => {
+test("a rejected watcher gets etcd's cancel reason", () => {
   assert.deepEqual(watchCancelReasons, {
     Compacted: "etcdserver: mvcc: required revision has been compacted",
     PermissionDenied: "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
@@ -125,7 +125,7 @@ test("a watcher is refused with the words of etcd", () => {
   });
 });
 
-test("an ApiError is its row, with a cause that the client never sees", () => {
+test("an ApiError has its row's code and text, and a cause that the client never sees", () => {
   const kind: ErrorKind = "NoSpace";
   const cause = new Error("disk full");
   const error = new ApiError(kind, { cause });
@@ -135,7 +135,7 @@ test("an ApiError is its row, with a cause that the client never sees", () => {
   assert.equal(error.cause, cause);
 });
 
-test("a refusal of a kind without a row does not compile", () => {
+test("a rejection whose kind has no row does not compile", () => {
   class Unlisted extends RequestRejection {
     // @ts-expect-error: the compiler finds no such row.
     readonly kind = "Unlisted";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keyAfter, prefixEnd } from "./key-ranges.ts";
 
-test("the end of a prefix is the first key that does not begin with it, and none behind bytes of 0xff", () => {
+test("a prefix's range end is the first key without that prefix, and is unbounded for a prefix of only 0xff", () => {
   for (const [prefix, end] of [
     ["61", "62"],
     ["61ff", "62"],

@@ -46,7 +46,7 @@ test("a range is checked for its key, then its sort options", () => {
   }
 });
 
-test("a range stream takes key order alone, and no filters", () => {
+test("a range stream accepts only key order, and no filters", () => {
   assert.equal(checkRangeStreamView(range({ key })), null);
   assert.equal(checkRangeStreamView(range({ key, sortTarget: 3 })), null, "order NONE with any target is key order");
   assert.equal(checkRangeStreamView(range({ key, sortOrder: 1 })), null);

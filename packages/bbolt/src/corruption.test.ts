@@ -57,7 +57,7 @@ test("an empty inline bucket is written as bbolt writes it", () => {
   assert.equal(value.toString("hex"), `${"0".repeat(48)}0200000000000000`);
 });
 
-test("the newer of two intact metas counts, the other one if it is damaged, and none is refused", () => {
+test("the newer intact meta page is used, the other if the newer is corrupt, and a file with neither is rejected", () => {
   const forge = new FileBuilder();
   const old = forge.leaf([["b", [["k", "old"]]]]);
   const now = forge.leaf([["b", [["k", "new"]]]]);
@@ -77,7 +77,7 @@ test("the newer of two intact metas counts, the other one if it is damaged, and 
   assert.throws(() => value(spoilt(40, 4096 + 40)), refused(/neither meta page is intact/));
 });
 
-test("a file with a spoilt first meta is read whatever its page size is", () => {
+test("a file with a corrupt first meta page is readable at any page size", () => {
   for (const pageBytes of [2048, 4096, 16_384, 65_536]) {
     const file = fileOf(small(), { pageBytes });
     file.bytes[30]! ^= 0xff;
@@ -93,7 +93,7 @@ test("a file may be longer than its pages, and a digest may follow", () => {
   assert.deepEqual(readAll(longer), small());
 });
 
-test("a file cut short anywhere is refused", () => {
+test("a file truncated anywhere is rejected", () => {
   const whole = fileOf(small()).bytes;
   for (let length = 0; length < whole.length; length += length < 8192 ? 61 : 509) {
     assert.throws(() => readAll(new MemoryFile(whole.subarray(0, length))), refused(/short|intact|ends here/));
@@ -101,14 +101,14 @@ test("a file cut short anywhere is refused", () => {
   assert.throws(() => readAll(new MemoryFile(whole.subarray(0, -1))), refused(/the file ends here/));
 });
 
-test("a file that shrinks while it is read is refused", () => {
+test("a file that shrinks while it is read is rejected", () => {
   const file = fileOf(small());
   const reader = new BboltReader(file);
   file.bytes = file.bytes.subarray(0, 3 * 4096);
   assert.throws(() => contentsOf(reader), refused(/the file ends here/));
 });
 
-test("one altered byte ends in a refusal, or in pairs that ascend, and in nothing else", () => {
+test("one corrupt byte causes either a rejection or pairs in ascending order", () => {
   const contents: Contents = [
     ["alarm", []],
     ["auth", numberedPairs(2, (i) => `a${i}`)],
@@ -131,7 +131,7 @@ test("one altered byte ends in a refusal, or in pairs that ascend, and in nothin
   assert.ok(refusals > 1000, `${refusals} refusals`);
 });
 
-test("what lies between pages' contents does not matter", () => {
+test("padding between page contents is ignored", () => {
   const file = fileOf(small());
   file.bytes.fill(0xaa, META_END, 4096);
   file.bytes.fill(0xaa, 4096 + META_END, 8192);
@@ -278,12 +278,12 @@ const forgeries: Record<string, readonly [make: (forge: FileBuilder) => MemoryFi
 };
 
 for (const [name, [make, text]] of Object.entries(forgeries)) {
-  test(`refused: ${name}`, () => {
+  test(`rejected: ${name}`, () => {
     assert.throws(() => visitB(make(new FileBuilder())), refused(text));
   });
 }
 
-test("refused: metas that lead outside", () => {
+test("rejected: meta pages that point outside the file", () => {
   const forge = new FileBuilder();
   const root = forge.leaf([]);
   const say = (meta: object): MemoryFile => forge.file(root, meta);
@@ -296,7 +296,7 @@ test("refused: metas that lead outside", () => {
   }
 });
 
-test("refused: an element reaching out of its page, or into what lies before it", () => {
+test("rejected: an element that extends beyond its page or overlaps the preceding data", () => {
   const forge = new FileBuilder();
   const leaf = forge.leaf([
     ["a", "1"],
@@ -318,7 +318,7 @@ test("refused: an element reaching out of its page, or into what lies before it"
   assert.throws(() => visitB(altered(12, 4096)), refused(/outside its page/, leaf));
 });
 
-test("a leaf is read that holds four values as long as an entry of the log may be", () => {
+test("a leaf with four values of the maximum Raft entry size is readable", () => {
   const valueBytes = 512 * 1024 * 1024;
   const forge = new FileBuilder();
   const root = forge.leaf([["b", forge.nextPage + 1]]);
@@ -358,7 +358,7 @@ test("a leaf is read that holds four values as long as an entry of the log may b
   );
 });
 
-test("refused: a page longer than any leaf may be, without asking for the memory", () => {
+test("rejected: a page larger than any valid leaf, without allocating memory for it", () => {
   const pageBytes = 16 * 1024 * 1024;
   const forge = new FileBuilder(pageBytes);
   const overflow = PAGE_RUN_BYTES_MAX / pageBytes;
@@ -368,7 +368,7 @@ test("refused: a page longer than any leaf may be, without asking for the memory
   assert.ok(file.longestRead <= pageBytes);
 });
 
-test("refused: inline buckets that are cut short or no leaf", () => {
+test("rejected: inline buckets that are truncated or not a leaf", () => {
   const forge = new FileBuilder();
   const root = forge.leaf([["b", [["k", "v"]]]]);
   const whole = forge.file(root);
@@ -403,7 +403,7 @@ test("an empty leaf below a branch is skipped", () => {
   );
 });
 
-test("the check goes into buckets in buckets, down to a bound", () => {
+test("the check descends into nested buckets, up to a depth limit", () => {
   const forge = new FileBuilder();
   const inner = forge.leaf([["k", "v"]]);
   const good = forge.file(
@@ -430,7 +430,7 @@ test("the check goes into buckets in buckets, down to a bound", () => {
   assert.throws(() => new BboltReader(forge.file(nested)).check(), refused(/buckets inside each other/));
 });
 
-test("the check accounts for every page where free pages are listed", () => {
+test("the check accounts for every page if the file has a freelist", () => {
   const check = (free: (unused: number) => number[], count?: number): void => {
     const forge = new FileBuilder();
     const leaf = forge.leaf([["k", "v"]]);
@@ -449,14 +449,14 @@ test("the check accounts for every page where free pages are listed", () => {
   assert.throws(() => check(() => [2 ** 40], 0xffff), refused(/more than the list holds/));
 });
 
-test("the check refuses a list of free pages that is none", () => {
+test("the check rejects an invalid freelist", () => {
   const forge = new FileBuilder();
   const leaf = forge.leaf([]);
   const root = forge.leaf([]);
   assert.throws(() => new BboltReader(forge.file(root, { freelist: leaf })).check(), refused(/kind 2/, leaf));
 });
 
-test("what the source throws goes through unchanged", () => {
+test("errors from the source propagate unchanged", () => {
   const file = fileOf(small());
   const reader = new BboltReader(file);
   const cause = Object.assign(new Error("i/o error, read"), { code: "EIO" });

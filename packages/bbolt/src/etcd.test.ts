@@ -52,7 +52,7 @@ function tombstone(key: string): Uint8Array {
   return Buffer.concat([Buffer.from([0x0a, ...length]), Buffer.from(key)]);
 }
 
-test("etcd's tool checks and reads what is written here", { skip: without(SNAPSHOT_TOOL) }, () => {
+test("etcd's tool validates and reads files from this writer", { skip: without(SNAPSHOT_TOOL) }, () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-bbolt-"));
   try {
     for (const count of [0, 3, 20_000]) {
@@ -81,7 +81,7 @@ test("etcd's tool checks and reads what is written here", { skip: without(SNAPSH
   }
 });
 
-test("what a stopped etcd left is read as its own tool reads it", {
+test("the database of a stopped etcd reads the same as with etcd's own tool", {
   skip: without("etcd", "etcdctl", SNAPSHOT_TOOL),
 }, async () => {
   const etcd = await ServerProcess.etcd();

@@ -65,28 +65,28 @@ test("a tree of several levels keeps its order, and one key is found without rea
   assert.ok(reads < 7 * 5, `${reads} pages for 7 keys`);
 });
 
-test("a visit ends when told", () => {
+test("a visit stops when the visitor returns false", () => {
   const reader = new BboltReader(fileOf([["key", numberedPairs(1000, String)]]));
   let visited = 0;
   reader.visit(bytes("key"), { visit: () => ++visited < 300 });
   assert.equal(visited, 300);
 });
 
-test("a bucket that is not there has no pairs", () => {
+test("a missing bucket has no pairs", () => {
   const reader = new BboltReader(fileOf([["a", numberedPairs(1, String)]]));
   reader.visit(bytes("b"), { visit: () => assert.fail("a pair") });
   assert.equal(reader.get(bytes("b"), bytes("key-00000000")), null);
   assert.deepEqual([reader.hasBucket(bytes("a")), reader.hasBucket(bytes("b"))], [true, false]);
 });
 
-test("keys of the longest kind, in leaves and in branches, and values across many pages", () => {
+test("maximum-length keys in leaves and branches, and multi-page values, are read back", () => {
   const long = (i: number): Uint8Array => new Uint8Array(32_768).fill(i);
   const pairs = Array.from({ length: 40 }, (_, i) => [long(i + 1), new Uint8Array(i === 7 ? 3_000_000 : i)] as const);
   for (const pageBytes of [2048, 4096, 65_536])
     assert.deepEqual(readAll(fileOf([["key", pairs]], { pageBytes })), [["key", pairs]]);
 });
 
-test("small buckets lie inside the tree of buckets, larger ones on pages of their own", () => {
+test("small buckets are stored inline, and larger ones on their own pages", () => {
   const contents: Contents = [
     ["empty", []],
     ["small", numberedPairs(5, () => "v")],
@@ -98,16 +98,16 @@ test("small buckets lie inside the tree of buckets, larger ones on pages of thei
   assert.deepEqual(readAll(file), contents);
 });
 
-test("a file without buckets is a file", () => {
+test("a file without buckets is valid", () => {
   assert.deepEqual(readAll(fileOf([])), []);
 });
 
-test("hundreds of buckets make a tree of their own", () => {
+test("hundreds of buckets form a multi-page tree", () => {
   const contents: Contents = Array.from({ length: 400 }, (_, i) => [`b${1000 + i}`, numberedPairs(3, String)]);
   assert.deepEqual(readAll(fileOf(contents)), contents);
 });
 
-test("pairs and buckets out of order, and calls out of turn, are refused", () => {
+test("out-of-order pairs, buckets and calls are rejected", () => {
   const put = (writer: BboltWriter, key: string): void => writer.put(bytes(key), 0, key.length, bytes(""), 0, 0);
   const fresh = (): BboltWriter => new BboltWriter({ sink: new MemoryFile() });
   const writer = fresh();
@@ -128,7 +128,7 @@ test("the same pairs give the same bytes", () => {
   assert.ok(fileOf(contents).bytes.equals(fileOf(contents).bytes));
 });
 
-test("nothing but the metas is written twice, and they are written last", () => {
+test("only the meta pages are written twice, and they are written last", () => {
   const positions: number[] = [];
   const file = new MemoryFile();
   const writer = new BboltWriter({

@@ -25,13 +25,13 @@ function putsOf(log: EtcdLog): number {
     try {
       request.decode(data, 0, data.length);
     } catch {
-      return false; // Older etcds publish themselves with requests of their own kind.
+      return false; // Older etcd versions publish their member attributes with a different request type.
     }
     return request.op === RaftOp.Put;
   }).length;
 }
 
-test("the log that a killed etcd left is read, with the identity it goes by", { skip }, async () => {
+test("the WAL of a killed etcd is read, including its member and cluster IDs", { skip }, async () => {
   const etcd = await ServerProcess.etcd();
   try {
     for (let i = 0; i < 10; i++) run(etcd, "put", `key${i}`, "v".repeat(i * 3000));
@@ -50,7 +50,7 @@ test("the log that a killed etcd left is read, with the identity it goes by", { 
   }
 });
 
-test("the log and the snapshot files of an etcd that took snapshots go together", { skip }, async () => {
+test("the WAL and the snapshot files of an etcd that took snapshots are consistent", { skip }, async () => {
   const etcd = await ServerProcess.etcd({ flags: ["--snapshot-count=5"] });
   try {
     for (let i = 0; i < 23; i++) run(etcd, "put", `key${i}`, "value");

@@ -36,7 +36,7 @@ function historyOf(disk: SimDisk, seed: number, steps: number): RandomWalBuilder
   return history;
 }
 
-/** A history whose last segment has entries. */
+/** Creates a random WAL whose last segment has entries. */
 function historyWithTail(seed: number): { disk: SimDisk; history: RandomWalBuilder; path: string } {
   for (let at = seed; ; at += 1000) {
     const disk = newDisk();
@@ -66,7 +66,7 @@ function putEntry(output: SegmentOutput, at: number, inTerm: number): void {
   );
 }
 
-test("a log is read as it was written, whatever happened while it was written", () => {
+test("a WAL with any random history is read back as written", () => {
   let snapshots = 0;
   for (let seed = 0; seed < 150; seed++) {
     const disk = newDisk();
@@ -80,7 +80,7 @@ test("a log is read as it was written, whatever happened while it was written", 
   assert.ok(snapshots > 35);
 });
 
-test("files that are no segments are ignored, and a directory without segments is refused by name", () => {
+test("files other than segments are ignored, and a directory without segments is rejected with a named error", () => {
   const disk = newDisk();
   putContents(disk, `${DIRECTORY}/0.tmp`, Buffer.alloc(100));
   putContents(disk, `${DIRECTORY}/0000000000000000-0000000000000000.wal.broken`, Buffer.alloc(100, 7));
@@ -90,7 +90,7 @@ test("files that are no segments are ignored, and a directory without segments i
 });
 
 // covers: WA-01
-test("a last segment that a crash cut off or left zeroed from a sector on ends with the last whole record", () => {
+test("a last segment that a crash truncated or zeroed from some sector on ends at the last complete record", () => {
   for (let seed = 0; seed < 2; seed++) {
     const { disk, history, path } = historyWithTail(seed);
     const whole = contentsOf(disk, path);
@@ -111,7 +111,7 @@ test("a last segment that a crash cut off or left zeroed from a sector on ends w
 });
 
 // covers: WA-02
-test("zeroes in the midst of records are refused, because what follows them may have been promised to clients", () => {
+test("zeroes between records are rejected, because later records may have been acknowledged to clients", () => {
   for (let seed = 0; seed < 12; seed++) {
     const { disk, history, path } = historyWithTail(seed);
     const whole = contentsOf(disk, path);
@@ -126,7 +126,7 @@ test("zeroes in the midst of records are refused, because what follows them may 
 });
 
 // covers: WA-14
-test("a byte that is altered anywhere is refused or changes nothing", () => {
+test("a corrupt byte anywhere is either rejected or harmless", () => {
   for (let seed = 0; seed < 2; seed++) {
     const { disk, history } = historyWithTail(seed);
     const random = new SeededRandom(seed);
@@ -151,7 +151,7 @@ test("a byte that is altered anywhere is refused or changes nothing", () => {
   }
 });
 
-test("a segment that is missing, or that continues another log, is refused", () => {
+test("a missing segment, or a segment of another WAL, is rejected", () => {
   for (let seed = 0, refused = 0; refused < 10; seed++) {
     const disk = newDisk();
     const history = historyOf(disk, seed, 30);
@@ -168,7 +168,7 @@ test("a segment that is missing, or that continues another log, is refused", () 
 });
 
 // covers: WA-04
-test("records that contradict each other are refused although their checksums hold", () => {
+test("inconsistent records are rejected even if their checksums are valid", () => {
   const cases: readonly (readonly [RegExp, (output: SegmentOutput) => void])[] = [
     [/entry 3 follows entry 1/, (output) => [1, 3].forEach((at) => void putEntry(output, at, 1))],
     [
@@ -213,7 +213,7 @@ test("records that contradict each other are refused although their checksums ho
   }
 });
 
-test("a log whose beginning was given up without a mark that covers it is refused", () => {
+test("a WAL whose first segments were released without a covering snapshot marker is rejected", () => {
   const disk = newDisk();
   logOf(disk, (output) => {
     for (const at of [7, 8, 9]) putEntry(output, at, 1);
@@ -223,7 +223,7 @@ test("a log whose beginning was given up without a mark that covers it is refuse
   assert.throws(() => read(disk), /the first entry is 7/);
 });
 
-test("a log whose beginning was given up begins with the mark that covers it", () => {
+test("a WAL whose first segments were released starts at the covering snapshot marker", () => {
   const disk = newDisk();
   logOf(disk, (output) => {
     for (const at of [7, 8, 9]) putEntry(output, at, 1);
@@ -240,18 +240,18 @@ test("a log whose beginning was given up begins with the mark that covers it", (
 });
 
 // covers: WA-03
-test("a length that the file cannot hold allocates nothing and is refused", () => {
+test("a length larger than the file is rejected without allocating memory", () => {
   const disk = newDisk();
   const history = historyOf(disk, 3, 12);
   const first = contentsOf(disk, history.path[0]!);
-  // The metadata's word, behind the checksum of nothing.
+  // The length word of the metadata record, after the initial checksum record.
   first.writeUInt32LE(0xffff_fff8, 16);
   first.writeUInt32LE(0x00ff_ffff, 20);
   putContents(disk, history.path[0]!, first);
   assert.throws(() => read(disk), isDamaged);
 });
 
-test("records that come in another encoding of etcd's, with zeroes spelled out, read the same", () => {
+test("records in etcd's alternative encoding with explicit zeroes decode identically", () => {
   const disk = newDisk();
   logOf(disk, (output) => {
     output.put(RecordType.Snapshot, Buffer.from([0x08, 0, 0x10, 0]));

@@ -13,7 +13,7 @@ const SNAPSHOT: Snapshot = {
 };
 const PATH = `${DIRECTORY}/0000000000000007-0000000000001234.snap`;
 
-test("a snapshot file is read as it was written, under the name of its place in the log", () => {
+test("a snapshot file is named after its term and index, and is read back as written", () => {
   const disk = newDisk();
   writeSnapFile(disk, DIRECTORY, SNAPSHOT);
   const { data, metadata } = readSnapFile(disk, PATH);
@@ -23,7 +23,7 @@ test("a snapshot file is read as it was written, under the name of its place in 
 });
 
 // covers: WA-14
-test("a snapshot file cut short or altered anywhere is refused", () => {
+test("a truncated or corrupt snapshot file is rejected", () => {
   const disk = newDisk();
   writeSnapFile(disk, DIRECTORY, SNAPSHOT);
   const whole = contentsOf(disk, PATH);

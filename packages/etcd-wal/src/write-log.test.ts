@@ -17,7 +17,7 @@ import {
 } from "./testing/wal-fixtures.ts";
 import { writeEtcdLog } from "./write-log.ts";
 
-test("what is written is read again, in as many segments as it takes", () => {
+test("a written WAL is read back, across any number of segments", () => {
   for (let seed = 0; seed < 60; seed++) {
     const random = new SeededRandom(seed);
     const disk = newDisk();
@@ -45,7 +45,7 @@ test("what is written is read again, in as many segments as it takes", () => {
   }
 });
 
-test("a log begins with the bytes that one of etcd's begins with", () => {
+test("a written WAL starts with the same bytes as one of etcd's", () => {
   const first = Buffer.from(
     "040000000000008408041000000000001d000000000000830801108d9cf9161a1408c0c0caafc1ba96892e1087d5edba8fd59dc104000000",
     "hex",

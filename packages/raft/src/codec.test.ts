@@ -1,4 +1,4 @@
-/** covers: RA-20 (malformed bytes are refused with a named error, never believed) */
+/** covers: RA-20 (malformed bytes are rejected with a named error) */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
@@ -133,7 +133,7 @@ property("every configuration change survives the log, in both forms", (round) =
   );
 });
 
-test("what is written is what protocol buffers write: ascending fields, no zeros, minimal numbers", () => {
+test("the encoding is canonical protobuf: ascending fields, no zero values, minimal varints", () => {
   const beat = new Message(MessageType.Heartbeat, 0x8e9e05c52164694dn, 300n);
   beat.term = 2 as Term;
   beat.commit = 150 as Index;
@@ -144,7 +144,7 @@ test("what is written is what protocol buffers write: ascending fields, no zeros
   assert.equal(Buffer.from(encodeConfChange(change)).toString("hex"), "080110011802");
 });
 
-test("an etcd 3.5 heartbeat, with its zeros and its empty snapshot, reads as one without", () => {
+test("an etcd 3.5 heartbeat with explicit zeros and an empty snapshot decodes like one without them", () => {
   // The snapshot is metadata {conf_state {auto_leave false}, index 0, term 0}.
   const old = Buffer.from("0808100218012002280030004000" + "4a0a12080a02280010001800" + "50005800", "hex");
   const read = decodeMessage(old);
@@ -153,7 +153,7 @@ test("an etcd 3.5 heartbeat, with its zeros and its empty snapshot, reads as one
   assert.equal(read.snapshot, null);
 });
 
-test("fields of later versions are passed over, packed lists are read", () => {
+test("unknown fields are skipped and packed lists are decoded", () => {
   const unknown = "f80101" + "fa01026869" + "fd0100000000" + "f9010000000000000000";
   assert.equal(decodeMessage(Buffer.from(`${unknown}0803`, "hex")).type, MessageType.App);
   const groups = "fb01" + "10016b6c" + "fc01";
@@ -180,14 +180,14 @@ test("an unknown field is skipped in every message, also in nested ones", () => 
   }
 });
 
-test("terms and indexes beyond 2^53 are refused, ids are not", () => {
+test("terms and indexes beyond 2^53 are rejected, but IDs are not", () => {
   assert.equal(decodeMessage(Buffer.from("20ffffffffffffff0f", "hex")).term, Number.MAX_SAFE_INTEGER);
   assert.throws(() => decodeMessage(Buffer.from("20808080808080801000".slice(0, -2), "hex")), MalformedMessage);
   assert.throws(() => decodeMessage(Buffer.from("20ffffffffffffffffff01", "hex")), MalformedMessage);
   assert.equal(decodeMessage(Buffer.from("10ffffffffffffffffff01", "hex")).to, 0xffff_ffff_ffff_ffffn);
 });
 
-test("malformed bytes are refused", () => {
+test("malformed bytes are rejected", () => {
   const cases: Readonly<Record<string, string>> = {
     "a number cut short": "0880",
     "a number of eleven bytes": "10ffffffffffffffffffff01",
@@ -235,7 +235,7 @@ test("entry data is a view of the buffer it was read from", () => {
   assert.equal(decodeEntry(into).data.buffer, into.buffer);
 });
 
-test("an empty configuration change of the second form is no bytes at all", () => {
+test("an empty ConfChangeV2 encodes to zero bytes", () => {
   assert.equal(encodeConfChangeV2({ transition: 0, changes: [], context: new Uint8Array() }).length, 0);
   assert.deepEqual(decodeConfState(new Uint8Array()), EMPTY_CONF_STATE);
 });

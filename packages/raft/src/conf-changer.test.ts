@@ -15,7 +15,7 @@ function restored(voters: readonly NodeId[], learners: readonly NodeId[]): Confi
   return restoreConfiguration({ ...EMPTY_CONF_STATE, voters, learners }, 1 as Index, newInflights);
 }
 
-test("whatever is changed, a configuration keeps its invariants and survives being stored", () => {
+test("any change preserves a configuration's invariants, and the result survives a round trip through storage", () => {
   let changed = 0;
   for (let seed = 1; seed <= 100; seed++) {
     const random = new SeededRandom(seed);
@@ -49,7 +49,7 @@ test("whatever is changed, a configuration keeps its invariants and survives bei
   assert.ok(changed > 300, `${changed} changes were legal`);
 });
 
-test("any two configurations next to each other share a voter in every pair of quorums", () => {
+test("the quorums of consecutive configurations always intersect", () => {
   // Simple changes move one voter at most, which is what makes their majorities overlap.
   const now = restored([1n, 2n, 3n], [4n]);
   const simple = (nodeId: NodeId, type: ConfChangeType): Configuration =>
@@ -66,7 +66,7 @@ test("any two configurations next to each other share a voter in every pair of q
   );
 });
 
-test("a joint configuration can only be left, and only a joint one can be left", () => {
+test("leaving is the only change allowed in a joint configuration, and is allowed in no other", () => {
   const changer = (from: Configuration): Changer => new Changer(from, 1 as Index, newInflights);
   const add = [{ type: ConfChangeType.AddNode, nodeId: 2n }];
   const joint = changer(restored([1n], [])).enterJoint(false, add);
@@ -84,6 +84,6 @@ test("updating a learner leaves it a learner", () => {
   assert.deepEqual(next.config, now.config);
 });
 
-test("ids sort as numbers, not as text", () => {
+test("IDs sort numerically, not as text", () => {
   assert.deepEqual(restored([10n, 9n, 18446744073709551000n], []).config.voters, [9n, 10n, 18446744073709551000n]);
 });

@@ -35,7 +35,7 @@ function terms(of: RaftLog): number[] {
   return of.entriesFrom(of.firstIndex(), Number.POSITIVE_INFINITY)!.map((one) => one.term);
 }
 
-test("a leader's entries are appended where they fit, and only what conflicts is replaced", () => {
+test("a leader's entries are appended after a matching entry, and only conflicting entries are replaced", () => {
   const cases: [previous: EntryId, entries: Entry[], last: number | undefined, after: number[]][] = [
     [id(3, 3), [], 3, [1, 2, 3]],
     [id(3, 3), [entry(4, 4)], 4, [1, 2, 3, 4]],
@@ -56,8 +56,8 @@ test("a leader's entries are appended where they fit, and only what conflicts is
   }
 });
 
-test("a leader's commit index is believed as far as its entries reach, not as far as ours do", () => {
-  // What lies behind them here may still be replaced.
+test("a follower commits only up to the last entry in the leader's message, not up to its own last index", () => {
+  // The follower's later entries may still be replaced.
   const subject = log([1, 1, 1, 1], 4);
   subject.maybeAppend(id(1, 1), [entry(2, 1)], at(4));
   assert.equal(subject.committed, 2);
@@ -99,7 +99,7 @@ test("the conflict hint skips every entry of a later term", () => {
   assert.deepEqual(subject.findConflictByTerm(at(6), 0 as Term), id(0, 0));
 });
 
-test("an entry counts as durable only if the write that finished wrote this very entry", () => {
+test("an entry is marked durable only if the completed write contained that same entry", () => {
   const subject = log([1, 1], 0);
   subject.acceptUnstable();
   subject.append([entry(2, 2)], 0);
@@ -114,7 +114,7 @@ test("an entry counts as durable only if the write that finished wrote this very
   assert.equal(subject.hasUnstableEntries(), false);
 });
 
-test("entries handed out for writing are not handed out twice, unless they were replaced", () => {
+test("entries are returned for writing only once, unless they were replaced", () => {
   const subject = log([1, 1, 1], 0);
   assert.equal(subject.nextUnstableEntries().length, 3);
   subject.acceptUnstable();
@@ -137,7 +137,7 @@ test("a read across the durable and the unstable part respects the limit in both
   assert.deepEqual(subject.entriesFrom(at(7), 1), []);
 });
 
-test("applying stops at the budget and goes on when it is given back", () => {
+test("applying pauses when the byte budget is spent and resumes when it is released", () => {
   const subject = log([1, 1, 1, 1], 4, 2 * SIZE);
   subject.commitTo(at(4));
   const first = subject.nextCommittedEntries(true);
@@ -154,7 +154,7 @@ test("applying stops at the budget and goes on when it is given back", () => {
   );
 });
 
-test("with storage writes of its own pace, only durable entries are applied", () => {
+test("with asynchronous storage writes, only durable entries are applied", () => {
   const subject = log([1, 1, 1], 2);
   subject.commitTo(at(3));
   assert.deepEqual(
@@ -167,7 +167,7 @@ test("with storage writes of its own pace, only durable entries are applied", ()
   );
 });
 
-test("a snapshot replaces the log, and nothing is applied before it is", () => {
+test("a snapshot replaces the log, and no entry is applied before the snapshot", () => {
   const subject = log([1, 1, 1], 2);
   const metadata = { index: at(9), term: 3 as Term, confState: EMPTY_CONF_STATE };
   subject.restore({ data: new Uint8Array(), metadata });

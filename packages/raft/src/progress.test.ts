@@ -14,7 +14,7 @@ function progress(match: number, next: number): Progress {
   return new Progress(2n, initial, new Inflights(2, 0));
 }
 
-test("replicating sends ahead until the window is full, and an acknowledgement opens it", () => {
+test("the replicate state pipelines messages until the window is full, and an acknowledgement frees space", () => {
   const p = progress(5, 6);
   p.becomeReplicate();
   p.sentEntries(1, 10);
@@ -26,14 +26,14 @@ test("replicating sends ahead until the window is full, and an acknowledgement o
   assert.equal(p.toString(), "StateReplicate match=6 next=9 inflight=1");
 });
 
-test("an acknowledgement that is no news changes nothing", () => {
+test("a duplicate acknowledgement changes nothing", () => {
   const p = progress(5, 6);
   assert.equal(p.maybeUpdate(at(5)), false);
   assert.equal(p.maybeUpdate(at(3)), false);
   assert.equal(p.toString(), "StateProbe match=5 next=6");
 });
 
-test("a stale refusal is ignored, in either state", () => {
+test("a stale rejection is ignored in both the probe and the replicate state", () => {
   const replicating = progress(5, 6);
   replicating.becomeReplicate();
   replicating.sentEntries(3, 0);
@@ -47,13 +47,13 @@ test("a stale refusal is ignored, in either state", () => {
   assert.equal(probing.next, 3);
 });
 
-test("a refusal never moves next to or below match, whatever the hint", () => {
+test("a rejection never moves next to or below match, whatever the hint", () => {
   const p = progress(5, 7);
   assert.equal(p.maybeDecrease(at(6), at(0)), true);
   assert.equal(p.next, 6);
 });
 
-test("a probe that is out pauses, an empty message does not", () => {
+test("an outstanding probe pauses replication, but an empty message does not", () => {
   const p = progress(0, 3);
   p.sentEntries(0, 0);
   assert.equal(p.isPaused(), false);
@@ -61,7 +61,7 @@ test("a probe that is out pauses, an empty message does not", () => {
   assert.equal(p.isPaused(), true);
 });
 
-test("probing after a snapshot starts behind it, unless it failed", () => {
+test("probing resumes after the snapshot's index, unless the snapshot failed", () => {
   const delivered = progress(0, 3);
   delivered.becomeSnapshot(at(9));
   assert.equal(delivered.isPaused(), true);
@@ -75,7 +75,7 @@ test("probing after a snapshot starts behind it, unless it failed", () => {
   assert.equal(failed.next, 1);
 });
 
-test("a change of state forgets what was under way, bytes included", () => {
+test("a state change clears the in-flight messages and their byte count", () => {
   const p = new Progress(
     2n,
     { match: at(0), next: at(1), isLearner: false, recentActive: true },
@@ -123,7 +123,7 @@ test("match stays below next through any sequence of events", () => {
 });
 
 /** covers: RA-17 */
-test("inflights behave as a list of (index, bytes) does, whatever is added and freed", () => {
+test("inflights match a simple list model for any sequence of adds and frees", () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);
     const maxCount = 1 + random.below(20);
@@ -152,7 +152,7 @@ test("inflights behave as a list of (index, bytes) does, whatever is added and f
   }
 });
 
-test("the message that crosses the byte limit is the last one let through", () => {
+test("the message that crosses the byte limit is the last one allowed", () => {
   const inflights = new Inflights(10, 100);
   inflights.add(1 as Index, 99);
   assert.equal(inflights.isFull(), false);

@@ -15,7 +15,7 @@ import { SimulatedGroup } from "./testing/simulated-group.ts";
 const SEEDS = Number(process.env.RAFT_SEEDS ?? 150);
 const FIRST_SEED = Number(process.env.RAFT_FIRST_SEED ?? 1);
 
-test(`no promise is broken, and the group recovers, in ${SEEDS} random schedules`, () => {
+test(`no safety property is violated, and the group recovers, in ${SEEDS} random schedules`, () => {
   const total = { elections: 0, committed: 0, reads: 0, stranded: 0 };
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const group = new SimulatedGroup(seed);
@@ -30,7 +30,7 @@ test(`no promise is broken, and the group recovers, in ${SEEDS} random schedules
     total.reads += group.history.counts.reads;
     total.stranded += group.history.counts.stranded;
   }
-  // A schedule in which nothing happens would break no promise either.
+  // Guard against vacuous runs: a schedule in which nothing happens would also pass.
   assert.ok(total.elections > SEEDS * 2, `${total.elections} elections`);
   assert.ok(total.committed > SEEDS * 10, `${total.committed} entries committed`);
   assert.ok(total.reads > SEEDS, `${total.reads} reads answered`);

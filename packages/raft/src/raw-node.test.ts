@@ -51,7 +51,7 @@ function stored(voters: readonly NodeId[]): MemoryLogStorage {
   return storage;
 }
 
-/** Does everything a Ready asks, for as long as there is one. Returns what was applied and sent. */
+/** Processes Readies until none is left. Returns what was applied and sent. */
 function settle(node: RawNode, storage: MemoryLogStorage): { applied: Entry[]; sent: Message[]; reads: Index[] } {
   const [applied, sent, reads]: [Entry[], Message[], Index[]] = [[], [], []];
   while (node.hasReady()) {
@@ -87,7 +87,7 @@ function text(value: string): Uint8Array {
   return new TextEncoder().encode(value);
 }
 
-test("a node alone elects itself, and a batch is appended, committed and applied in order", () => {
+test("a single node elects itself, and a batch is appended, committed and applied in order", () => {
   const { node, storage } = leader();
   node.proposeBatch([text("a"), text("b"), text("c")]);
   const { applied } = settle(node, storage);
@@ -106,7 +106,7 @@ test("a node alone elects itself, and a batch is appended, committed and applied
 });
 
 // covers: RA-10
-test("a pre-vote of an earlier term is refused with the newer term", () => {
+test("a pre-vote of an earlier term is rejected with the newer term", () => {
   const storage = stored([1n, 2n]);
   storage.setHardState({ term: 5 as Term, vote: 0n, commit: 2 as Index });
   const node = new RawNode({ ...DEFAULTS, storage });
@@ -115,7 +115,7 @@ test("a pre-vote of an earlier term is refused with the newer term", () => {
   assert.deepEqual(responses, [[MessageType.PreVoteResp, 5, true]]);
 });
 
-test("a candidate of an earlier term is told the newer one if this node does not know it as a member", () => {
+test("a candidate of an earlier term receives the newer term if it is not in this node's configuration", () => {
   const storage = stored([1n, 2n]);
   storage.setHardState({ term: 5 as Term, vote: 0n, commit: 2 as Index });
   const node = new RawNode({ ...DEFAULTS, storage });
@@ -126,7 +126,7 @@ test("a candidate of an earlier term is told the newer one if this node does not
   assert.deepEqual(responses, [[MessageType.VoteResp, 3n, 5, true]]);
 });
 
-test("a follower's answer to a message of an earlier term does not make the leader send a snapshot", () => {
+test("a follower's response to a message of an earlier term does not make the leader send a snapshot", () => {
   const storage = stored([1n, 2n]);
   const node = new RawNode({ ...DEFAULTS, storage });
   node.campaign();
@@ -154,7 +154,7 @@ test("a follower elected by timeout has waited at least electionTicks and less t
   }
 });
 
-test("a vote is not counted before it is durable, even one's own", () => {
+test("a vote is not counted before it is durable, not even the candidate's own", () => {
   const storage = stored([1n]);
   const node = new RawNode({ ...DEFAULTS, storage, asyncStorageWrites: true });
   node.campaign();
@@ -166,7 +166,7 @@ test("a vote is not counted before it is durable, even one's own", () => {
   assert.equal(node.role, Role.Leader);
 });
 
-test("with storage writes of its own pace, several writes are under way and each is acknowledged for itself", () => {
+test("with asynchronous storage writes, several writes are in flight and each is acknowledged separately", () => {
   const { node: seed, storage } = leader();
   assert.equal(seed.lastIndex, 3);
   const node = new RawNode({ ...DEFAULTS, storage, applied: 3 as Index, asyncStorageWrites: true });
@@ -194,7 +194,7 @@ test("with storage writes of its own pace, several writes are under way and each
   assert.equal(node.committed, 6);
 });
 
-test("a Ready belongs to its taker: what happens afterwards does not change it", () => {
+test("a Ready is not modified by later calls on the node", () => {
   const { node } = leader();
   node.propose(text("x"));
   const ready = node.ready();
@@ -206,7 +206,7 @@ test("a Ready belongs to its taker: what happens afterwards does not change it",
   assert.throws(() => node.advance(ready), { name: "BrokenInvariant" });
 });
 
-test("a proposal that cannot be appended says why", () => {
+test("a dropped proposal reports the reason", () => {
   const storage = stored([1n, 2n]);
   const node = new RawNode({ ...DEFAULTS, storage, disableProposalForwarding: true });
   assert.throws(() => node.propose(text("x")), { kind: "ProposalDropped", reason: "no leader is known" });
@@ -214,7 +214,7 @@ test("a proposal that cannot be appended says why", () => {
   assert.throws(() => node.propose(text("x")), { kind: "ProposalDropped", reason: "forwarding is disabled" });
 });
 
-test("a follower passes proposals on to its leader, without a term", () => {
+test("a follower forwards proposals to its leader, without a term", () => {
   const storage = stored([1n, 2n]);
   const node = new RawNode({ ...DEFAULTS, storage });
   node.step(message(MessageType.Heartbeat, 2n, { term: 1 as Term }));
@@ -235,12 +235,12 @@ function follower(options: Partial<typeof DEFAULTS>): { node: RawNode; storage: 
 }
 
 // covers: RA-21 (etcd#16822)
-test("a proposal passed on in its term is taken by the leader of that term and by no other", () => {
+test("a proposal forwarded with a term is accepted only by the leader of that term", () => {
   const { node, storage } = follower({ forwardInTerm: true });
   node.propose(Buffer.from("a"));
   const [passedOn] = settle(node, storage).sent;
   assert.deepEqual([passedOn!.type, passedOn!.to, passedOn!.term], [MessageType.Prop, 1n, 1]);
-  // A proposal for the leader of term 1 is refused by a follower, which knows another leader, and after the term.
+  // A proposal for the leader of term 1 is rejected by a follower that knows another leader, and in any later term.
   const strange = Object.assign(new Message(MessageType.Prop, 2n, 3n), { term: 1, entries: passedOn!.entries });
   assert.throws(() => node.step(strange), { reason: "meant for another leader" });
   node.step(Object.assign(new Message(MessageType.Heartbeat, 2n, 3n), { term: 2 }));
@@ -249,7 +249,7 @@ test("a proposal passed on in its term is taken by the leader of that term and b
   assert.deepEqual(settle(node, storage).sent, []);
 });
 
-test("of two that ask for pre-votes at once, the one with the larger id gives way", () => {
+test("of two concurrent pre-candidates, the one with the larger ID withdraws", () => {
   for (const [other, goesOn] of [
     [1n, false],
     [3n, true],
@@ -266,7 +266,7 @@ test("of two that ask for pre-votes at once, the one with the larger id gives wa
   }
 });
 
-test("a candidate that hears from the leader of its term follows it, and answers that very message", () => {
+test("a candidate that receives a message from its term's leader becomes a follower and responds to that message", () => {
   const metadata = { index: 9 as Index, term: 2 as Term, confState: { ...EMPTY_CONF_STATE, voters: [1n, 2n, 3n] } };
   for (const [type, fields, response] of [
     [MessageType.Heartbeat, {}, MessageType.HeartbeatResp],
@@ -282,7 +282,7 @@ test("a candidate that hears from the leader of its term follows it, and answers
   }
 });
 
-test("uncommitted bytes are bounded, and the bound lifts when they are applied", () => {
+test("uncommitted bytes are limited, and applying entries frees the quota", () => {
   const { node, storage } = leader({ maxUncommittedSizeBytes: 10 });
   node.propose(new Uint8Array(100));
   assert.throws(() => node.propose(new Uint8Array(1)), { reason: "too many uncommitted bytes" });
@@ -305,7 +305,7 @@ test("a proposal delivered twice within one process is two entries", () => {
   );
 });
 
-test("a read is not answered before an entry of the term is committed, even in a group of one", () => {
+test("a read waits until an entry of the current term is committed, even in a single-node group", () => {
   const { storage } = leader();
   storage.setHardState({ term: 5 as Term, vote: 0n, commit: 2 as Index });
   const node = new RawNode({ ...DEFAULTS, storage });
@@ -343,7 +343,7 @@ function elect(node: RawNode, storage: MemoryLogStorage): void {
   assert.equal(node.role, Role.Leader);
 }
 
-test("a new leader takes no configuration change before it has applied what its predecessors left in its log", () => {
+test("a new leader accepts no configuration change until it has applied the entries of earlier leaders", () => {
   const storage = stored([1n, 2n, 3n]);
   const add = { id: 0n, type: ConfChangeType.AddLearnerNode, nodeId: 4n, context: NO_BYTES };
   storage.append([new Entry(EntryType.ConfChange, 1 as Term, 3 as Index, encodeConfChange(add))]);
@@ -356,7 +356,7 @@ test("a new leader takes no configuration change before it has applied what its 
   assert.deepEqual(types, [EntryType.ConfChange, EntryType.Normal, EntryType.Normal]);
 });
 
-test("a read asked of a leader is not answered by the same node when it leads again", () => {
+test("a pending read is dropped when leadership is lost, even if the same node is re-elected", () => {
   const storage = stored([1n, 2n, 3n]);
   const node = new RawNode({ ...DEFAULTS, storage });
   const from2 = (type: MessageType, fields: Partial<Message>): { reads: Index[] } => {
@@ -378,7 +378,7 @@ test("a read asked of a leader is not answered by the same node when it leads ag
   assert.deepEqual(from2(MessageType.HeartbeatResp, { context }).reads, []);
 });
 
-test("an illegal configuration change changes nothing, and the node goes on", () => {
+test("an illegal configuration change has no effect, and the node keeps running", () => {
   const { node, storage } = leader();
   const remove = { id: 0n, type: ConfChangeType.RemoveNode, nodeId: 1n, context: NO_BYTES };
   assert.throws(() => node.applyConfChange(remove), { kind: "InvalidConfChange", message: "removed all voters" });
@@ -387,14 +387,14 @@ test("an illegal configuration change changes nothing, and the node goes on", ()
   assert.equal(settle(node, storage).applied.length, 1);
 });
 
-test("node 0 in a configuration change is nobody", () => {
+test("a configuration change for node 0 is a no-op", () => {
   const { node } = leader();
   const nobody = { id: 0n, type: ConfChangeType.RemoveNode, nodeId: 0n, context: NO_BYTES };
   assert.deepEqual(node.applyConfChange(nobody).voters, [1n]);
 });
 
 // covers: SN-06
-test("a follower that has fallen silent gets no snapshot before it answers again", () => {
+test("an inactive follower is sent no snapshot until it responds again", () => {
   const storage = stored([1n, 2n, 3n]);
   const node = new RawNode({ ...DEFAULTS, checkQuorum: true, storage });
   const response = (type: MessageType, from: NodeId, index = 0): void => {
@@ -408,7 +408,7 @@ test("a follower that has fallen silent gets no snapshot before it answers again
   response(MessageType.VoteResp, 3n);
   settle(node, storage);
   for (const from of [2n, 3n]) response(MessageType.AppResp, from, 3);
-  // At the first check of the quorum both have answered lately, at the second only 3 has.
+  // Both followers are active at the first quorum check; only node 3 is at the second.
   for (let tick = 0; tick < 20; tick++) {
     if (tick === 10) response(MessageType.HeartbeatResp, 3n);
     node.tick();
@@ -427,7 +427,7 @@ test("a follower that has fallen silent gets no snapshot before it answers again
   assert.equal(snapshotsSent(), 1);
 });
 
-test("a change handed out before a snapshot came is not applied on top of it", () => {
+test("a configuration change delivered before a snapshot arrived is not applied on top of the snapshot", () => {
   const storage = stored([1n, 2n]);
   const node = new RawNode({ ...DEFAULTS, storage, asyncStorageWrites: true });
   const confState = { ...EMPTY_CONF_STATE, voters: [1n, 2n], learners: [3n] };
@@ -459,7 +459,7 @@ test("a voter accepts the snapshot that makes it a learner", () => {
   assert.deepEqual(node.status().config, confState);
 });
 
-test("what only this process may say is refused from peers", () => {
+test("local message types are rejected from peers", () => {
   const { node } = leader();
   for (const type of [MessageType.Hup, MessageType.Beat, MessageType.CheckQuorum, MessageType.StorageAppendResp]) {
     assert.throws(() => node.step(message(type, 2n, {})), { kind: "LocalMessageFromPeer" });
@@ -467,7 +467,7 @@ test("what only this process may say is refused from peers", () => {
   assert.throws(() => node.step(message(MessageType.AppResp, 9n, { term: 1 as Term })), { kind: "UnknownPeer" });
 });
 
-test("messages no correct peer sends are refused and change nothing", () => {
+test("malformed messages are rejected and change nothing", () => {
   const storage = stored([1n, 2n]);
   const node = new RawNode({ ...DEFAULTS, storage });
   const entry = (term: number, index: number, type: EntryType = EntryType.Normal): Entry =>
@@ -490,13 +490,13 @@ test("messages no correct peer sends are refused and change nothing", () => {
   assert.deepEqual([node.term, node.lastIndex, node.lead, node.hasReady()], [0, 2, 0n, false]);
 });
 
-test("an acknowledgement of entries that do not exist is refused", () => {
+test("an acknowledgement of nonexistent entries is rejected", () => {
   const { node } = leader();
   const ack = message(MessageType.AppResp, 1n, { term: 1 as Term, index: 99 as Index });
   assert.throws(() => node.step(ack), { kind: "MalformedMessage" });
 });
 
-test("a leader without a quorum steps down, and says so", () => {
+test("a leader without a quorum steps down and reports it", () => {
   const lines: string[] = [];
   const log = {
     ...silentLog,
@@ -514,7 +514,7 @@ test("a leader without a quorum steps down, and says so", () => {
   assert.deepEqual(lines, ["1 stepped down to follower since quorum is not active"]);
 });
 
-test("a joint configuration is left by itself, once", () => {
+test("a joint configuration is left automatically, exactly once", () => {
   const { node, storage } = leader();
   const changes = [
     { type: ConfChangeType.AddLearnerNode, nodeId: 2n },
@@ -531,7 +531,7 @@ test("a joint configuration is left by itself, once", () => {
   assert.deepEqual(node.status().config, { ...EMPTY_CONF_STATE, voters: [1n], learners: [2n, 3n] });
 });
 
-test("a configuration out of its limits is refused", () => {
+test("settings outside their limits are rejected", () => {
   const storage = stored([1n]);
   const wrong: Partial<RaftConfig>[] = [
     { id: 0n },
@@ -548,7 +548,7 @@ test("a configuration out of its limits is refused", () => {
   }
 });
 
-test("a snapshot whose configuration contradicts itself is refused, and the node goes on as it was", () => {
+test("a snapshot with an inconsistent configuration is rejected, and the node's state is unchanged", () => {
   const good = { ...EMPTY_CONF_STATE, voters: [1n, 2n, 3n] };
   const cases: [ConfState, number][] = [
     [{ ...good, voters: [1n, 1n, 2n] }, 2],

@@ -11,7 +11,7 @@ function read(): Message {
   return new Message(MessageType.ReadIndex, 1n, 1n);
 }
 
-test("a late answer to an earlier heartbeat does not confirm a later read", () => {
+test("a late response to an earlier heartbeat does not confirm a later read", () => {
   const reads = new ReadOnlyQueue();
   const [first, second] = [read(), read()];
   reads.add(10 as Index, first, 1n);
@@ -58,7 +58,7 @@ test("a context of the wrong length, or of a read that does not exist, is ignore
   assert.equal(Buffer.from(reads.heartbeatContext()).toString("hex"), "0100000000000000");
 });
 
-test("a new term knows nothing of the reads before it", () => {
+test("a new term drops the pending reads of the previous term", () => {
   const reads = new ReadOnlyQueue();
   reads.add(1 as Index, read(), 1n);
   const context = reads.heartbeatContext();

@@ -16,13 +16,13 @@ const OWN = join(import.meta.dirname, "../scenarios/testdata");
 const PUBLISHED = process.env.RAFT_SCENARIOS ?? "";
 
 for (const file of scenarioFiles(OWN)) {
-  test(`own scenario ${basename(file)} plays as written`, () => {
+  test(`Quorate scenario ${basename(file)} produces its expected output`, () => {
     assert.equal(firstDifference(file), null);
   });
 }
 
 const isPublishedHere = existsSync(PUBLISHED);
-test("etcd-io/raft's scenarios play as published", {
+test("etcd-io/raft's scenarios produce their published output", {
   skip: !isPublishedHere && "RAFT_SCENARIOS names no folder with these files",
 }, () => {
   const files = scenarioFiles(PUBLISHED);
@@ -30,7 +30,7 @@ test("etcd-io/raft's scenarios play as published", {
   for (const file of files) assert.equal(firstDifference(file), null, file);
 });
 
-test("a directive that prints something else is a difference, and rewriting removes it", () => {
+test("unexpected output is reported as a difference, and rewriting updates the file", () => {
   const text = "# story\nsimple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=2\n\nsimple\nv2 v3\n----\nok\n";
   assert.deepEqual(replay(text, runnerFor(text))?.directive.line, 2);
   const rewritten = rewrite(text, runnerFor(text));
@@ -38,7 +38,7 @@ test("a directive that prints something else is a difference, and rewriting remo
   assert.ok(rewritten.startsWith("# story\nsimple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n"));
 });
 
-test("the file format knows lists, nested parentheses, continued lines and blank lines in output", () => {
+test("the parser supports lists, nested parentheses, line continuations and blank lines in output", () => {
   const text = "cmd a=(1, (2,3)) \\\n  b=x c= d\nin put\n\nmore\n----\n----\none\n\ntwo\n----\n----\n";
   const [directive] = parseScenario(text).directives;
   assert.deepEqual(directive?.args, [

@@ -28,7 +28,7 @@ function terms(storage: MemoryLogStorage): number[] {
   return all!.map((one) => one.term);
 }
 
-test("a fresh log is empty and starts at 1, after an entry of term 0 that stands for nothing", () => {
+test("a new log is empty and starts at index 1, after a dummy entry of term 0", () => {
   const storage = new MemoryLogStorage();
   assert.deepEqual([storage.firstIndex(), storage.lastIndex(), storage.term(at(0))], [1, 0, 0]);
 });
@@ -41,7 +41,7 @@ test("terms are known from just before the first entry to the last, and nowhere 
   );
 });
 
-test("entries stop at the size limit but are at least one", () => {
+test("entries are limited by size, but at least one is returned", () => {
   const storage = filled();
   const size = entrySizeBytes(entry(4, 4));
   const count = (limit: number): number => storage.entries(at(4), at(7), limit)!.length;
@@ -50,7 +50,7 @@ test("entries stop at the size limit but are at least one", () => {
   assert.throws(() => storage.entries(at(4), at(8), 1000), { name: "BrokenInvariant" });
 });
 
-test("appending replaces what stands in the way and passes over what is compacted", () => {
+test("append replaces conflicting entries and skips compacted ones", () => {
   const storage = filled();
   storage.append([entry(5, 7)]);
   assert.deepEqual(terms(storage), [4, 7]);
@@ -61,7 +61,7 @@ test("appending replaces what stands in the way and passes over what is compacte
   assert.throws(() => storage.append([entry(7, 9)]), { name: "BrokenInvariant" });
 });
 
-test("the size is that of the data held, whatever came and went", () => {
+test("sizeBytes tracks the stored data as entries are added and removed", () => {
   const storage = filled();
   const sized = (index: number, bytes: number): Entry => ({ ...entry(index, 9), data: new Uint8Array(bytes) });
   const base = storage.sizeBytes;
@@ -86,7 +86,7 @@ test("compaction keeps the term of the last entry it removes", () => {
   assert.throws(() => storage.compact(at(7)), { name: "BrokenInvariant" });
 });
 
-test("a snapshot of our own leaves the log, one from the leader replaces it, an old one is refused", () => {
+test("a local snapshot keeps the log, a leader's snapshot replaces it, and an outdated one is rejected", () => {
   const storage = filled();
   const own = storage.createSnapshot(at(5), { ...EMPTY_CONF_STATE, voters: [1n] }, new Uint8Array([7]));
   assert.deepEqual([own.metadata.term, storage.lastIndex(), storage.snapshot()], [5, 6, own]);

@@ -28,7 +28,7 @@ test("the committed index is the highest one a majority of each half has reached
   );
 });
 
-test("a vote is won, lost or open as the votes still missing can decide", () => {
+test("a vote is won, lost or pending depending on what the missing votes can still change", () => {
   const votes = fc.array(fc.option(fc.boolean(), { nil: undefined }), { minLength: 8, maxLength: 8 });
   const wins = (voters: readonly bigint[], given: ReadonlyMap<bigint, boolean>): boolean =>
     voters.length === 0 || voters.filter((id) => given.get(id) === true).length * 2 > voters.length;

@@ -14,9 +14,9 @@ property("a log with any damage is refused, or has all saves but perhaps the las
     const path = `${DIRECTORY}/${chance.pick(disk.readDirectory(DIRECTORY))}`;
     const good = disk.contents(path);
     const resized = chance.oneIn(3) ? chance.mutated(good) : good;
-    // A shift that another one makes up for may leave zeroes where the last stamps were, and those saves then look unwritten.
+    // Two shifts that cancel out may zero the last sector stamps, which makes those saves appear unwritten.
     const bytes = resized.length === good.length ? chance.overwritten(good) : resized;
-    // A last segment of which nothing is left looks like a spare. Only the caller's `mustReach` can tell them apart.
+    // A fully zeroed last segment looks like a spare. Only the caller's `mustReach` can distinguish the two.
     if (bytes.every((byte) => byte === 0)) continue;
     disk.replace(path, bytes);
     const replay = round.attempt(() => openWal(disk).replay, WalCorruptError, WalVersionError);

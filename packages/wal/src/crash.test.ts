@@ -20,7 +20,7 @@ import {
 } from "./testing/wal-fixture.ts";
 import { Wal } from "./wal.ts";
 
-/** A simple model of the log: what it must contain. */
+/** A reference model of what the WAL must contain. */
 interface Twin {
   /** Entries since index 1 or since the snapshot that replaced the log. */
   readonly log: readonly Entry[];
@@ -31,7 +31,7 @@ interface Twin {
 
 interface Operation {
   readonly name: string;
-  /** Everything the log may hold if this operation is interrupted; the last is its full effect. */
+  /** The states that the WAL may be in if this operation is interrupted. The last is the completed operation. */
   readonly outcomes: readonly Twin[];
   start(wal: Wal, done: (error: Error | null) => void): void;
 }
@@ -96,7 +96,7 @@ function drawSave(random: SeededRandom, twin: Twin, commit: number, currentTerm:
   };
 }
 
-/** Draws the size of an entry: now and then one that is written in pieces, or one that needs a segment of its own. */
+/** Picks a random entry size, occasionally one that is written in chunks or needs a dedicated segment. */
 function drawSize(random: SeededRandom): number {
   if (random.below(20) > 0) return random.below(500);
   return random.below(4) > 0 ? 4000 : SEGMENT_BYTES / 2 + random.below(2 * SEGMENT_BYTES);
@@ -125,7 +125,7 @@ function fromReplay(replay: Replay): Twin {
 }
 
 // covers: WA-01, WA-06 (etcd#6368), WA-08, WA-09, WA-13, X-08, SN-01
-test("whatever crashes, kills and disk errors happen, every acknowledged save survives", () => {
+test("every acknowledged save survives any sequence of crashes, kills and disk errors", () => {
   let interruptions = 0;
   let failures = 0;
   for (let seed = 1; seed <= 60; seed++) {
@@ -155,7 +155,7 @@ test("whatever crashes, kills and disk errors happen, every acknowledged save su
       if (outcome === null) twin = operation.outcomes.at(-1)!;
       if (outcome === null && plan > 2 && wal.failure === null) continue;
 
-      // After a crash or an error alike, the process ends and the log is opened again.
+      // After either a crash or an error, the process exits and the WAL is reopened.
       if (outcome !== null) interruptions++;
       if (wal.failure !== null) {
         failures++;
@@ -169,7 +169,7 @@ test("whatever crashes, kills and disk errors happen, every acknowledged save su
       assert.ok(found !== undefined, `seed ${seed} step ${step}: ${operation.name}`);
       let current = opened;
       if (random.below(2) === 0) {
-        // What was read must itself be durable: a loss of power right after must not take it back.
+        // The recovered state must itself be durable: an immediate power failure must not roll it back.
         disk.crash();
         current = openWal(disk);
         assert.ok(isSame(current.replay, found), `seed ${seed} step ${step}: ${operation.name}, read again`);
@@ -182,7 +182,7 @@ test("whatever crashes, kills and disk errors happen, every acknowledged save su
 });
 
 // covers: WA-08, WA-10
-test("an error at any call makes the log unusable, loses nothing, and the next opening goes on", () => {
+test("an error in any disk call makes the WAL unusable but loses nothing, and the WAL works after reopening", () => {
   for (const code of ["ENOSPC", "EIO"]) {
     for (let failAt = 1; ; failAt++) {
       const disk = newDisk(failAt);
@@ -221,7 +221,7 @@ test("an error at any call makes the log unusable, loses nothing, and the next o
         assert.match(message, /\.wal/);
         assert.throws(() => wal.save([entry(last + 1)], null, () => {}), failure);
       } else {
-        // Only filling the next segment may meet a full disk and carry on.
+        // Only preallocation of the next segment may tolerate a full disk.
         assert.equal(code, "ENOSPC", `call ${failAt}`);
         assert.equal(last, 60);
       }
@@ -230,7 +230,7 @@ test("an error at any call makes the log unusable, loses nothing, and the next o
       const opened = openWal(disk);
       wal = opened.wal;
       assert.ok(opened.replay.lastIndex === last || opened.replay.lastIndex === last + 1, `call ${failAt}`);
-      // Into the next segments, so that whatever the error left behind comes into use.
+      // Write into the next segments, so that any file left behind by the error is used.
       let next: number = opened.replay.lastIndex;
       for (let i = 0; i < 50; i++) save(disk, wal, [entry(++next, 1, 600)]);
       disk.crash();
@@ -241,7 +241,7 @@ test("an error at any call makes the log unusable, loses nothing, and the next o
 });
 
 // covers: WA-06
-test("after a kill before any call, what the next process writes survives a loss of power at any time", () => {
+test("after a kill before any disk call, the next process's writes survive a power failure at any time", () => {
   const killed = new Error("killed");
   for (let killAt = 1; ; killAt++) {
     let isKilled = false;
@@ -252,7 +252,7 @@ test("after a kill before any call, what the next process writes survives a loss
       let last = 0;
       disk.onCall = (call, path) => {
         if (++calls === killAt) throw killed;
-        // The first segments cannot be prepared after a save, so that the cut within one must make them.
+        // Fail the preallocation of the first segments, so that the rollover during a save must create them.
         return call === "open" && !isInSave && last < 20 ? systemError("ENOSPC", call, path) : null;
       };
       let isInSave = false;
@@ -290,10 +290,10 @@ test("after a kill before any call, what the next process writes survives a loss
   }
 });
 
-test("a loss of power while segments are released and saves go on leaves no gap, and loses no segment's name", () => {
+test("a power failure during concurrent releases and saves leaves no gap and loses no segment file", () => {
   for (let seed = 1; seed <= 4; seed++) {
     for (let steps = 0; steps < 30; steps++) {
-      // The disk ends what is under way in any order.
+      // The disk completes in-flight operations in random order.
       const random = new SeededRandom(seed * 100 + steps);
       const pending: (() => void)[] = [];
       const run = (count: number): void => {
@@ -326,7 +326,7 @@ test("a loss of power while segments are released and saves go on leaves no gap,
 });
 
 // covers: WA-01, WA-06
-test("a loss of power at any point of writing a large entry, and again while what it left is cut off, stops nothing", () => {
+test("the WAL recovers from a power failure at any point in writing a large entry, and from another during recovery", () => {
   const power = new Error("power");
   let interrupted = 0;
   for (let seed = 1; seed <= 60; seed++) {
@@ -340,7 +340,8 @@ test("a loss of power at any point of writing a large entry, and again while wha
         isDone = true;
       });
       disk.runPending(writes);
-      // The next write is under way, and then the syncs of the repair are: any of their sectors may have arrived.
+      // Crash during the next write, and then during the fsyncs of recovery. Any of their sectors may have reached the
+      // disk.
       disk.crash();
       let syncs = 1 + (seed % 4);
       disk.onCall = (call) => {
@@ -363,7 +364,7 @@ test("a loss of power at any point of writing a large entry, and again while wha
 });
 
 // covers: WA-10
-test("a log that does not fit says where it was to be and what it needs, and leaves nothing behind", () => {
+test("creating a WAL on a full disk reports the directory and the space needed, and leaves no files", () => {
   const disk = newDisk(50);
   disk.capacityBytes = 9000;
   assert.throws(() => createWal(disk), {
@@ -375,7 +376,7 @@ test("a log that does not fit says where it was to be and what it needs, and lea
   createWal(disk).close();
 });
 
-test("on a full disk the log goes on to the end of its prepared segments, stops by name, and resumes with space", () => {
+test("on a full disk the WAL fills its preallocated segments, fails with a named error, and resumes once there is space", () => {
   const disk = newDisk(50);
   let wal = createWal(disk);
   disk.capacityBytes = 16_384 + 9000;
@@ -397,7 +398,7 @@ test("on a full disk the log goes on to the end of its prepared segments, stops 
   assert.match(String(failure), /no space left in .* for the log: cannot/);
   assert.ok(last >= 12);
   disk.kill();
-  // Still full: what is there can be read, so that the operator can be told.
+  // The WAL must be readable while the disk is still full, so that the problem can be reported to the operator.
   const full = openWal(disk);
   assert.equal(full.replay.lastIndex, last);
   full.wal.close();
@@ -414,7 +415,7 @@ test("on a full disk the log goes on to the end of its prepared segments, stops 
 });
 
 // covers: WA-07 (etcd#12578)
-test("a crash at any call of creation leaves no log or a whole one, and creation can be tried again", () => {
+test("a crash at any point of creation leaves no WAL or a complete one, and creation can be retried", () => {
   const power = new Error("power");
   for (let seed = 0; seed < 20; seed++) {
     for (let stopAt = 1; ; stopAt++) {
@@ -442,7 +443,7 @@ test("a crash at any call of creation leaves no log or a whole one, and creation
   }
 });
 
-test("the twin tells states apart", () => {
+test("the reference model distinguishes different states", () => {
   const disk = new SimDisk({ random: new SeededRandom(1) });
   disk.makeDirectory("/data");
   createWal(disk).close();

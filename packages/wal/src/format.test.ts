@@ -14,7 +14,7 @@ function stamped(sequence: number, startSector: number, length = 1300): Buffer {
   return buffer;
 }
 
-test("spreading keeps every byte, in order, and zeroes the rest of the last sector", () => {
+test("splitting a batch into sectors keeps every byte in order, and zeroes the rest of the last sector", () => {
   for (const length of [1, 499, 500, 501, 1000, 1300, 5000, 5001]) {
     const buffer = stamped(3, 8, length);
     for (let i = 0; i < sectorsFor(length) * PAYLOAD_BYTES; i++) {
@@ -24,12 +24,12 @@ test("spreading keeps every byte, in order, and zeroes the rest of the last sect
   }
 });
 
-test("a sector tells which batch of its segment it belongs to", () => {
+test("a sector's stamp identifies its batch within the segment", () => {
   const buffer = stamped(3, 8);
   for (let i = 0; i < 3; i++) assert.equal(classify(buffer, i * SECTOR_BYTES, SALT, 3, 8 + i), 8);
 });
 
-test("to a later segment in the same file it counts as unwritten, to an earlier one as damaged", () => {
+test("a sector counts as unwritten for a later segment in the same file, and as corrupt for an earlier one", () => {
   const buffer = stamped(3, 8);
   assert.equal(classify(buffer, 0, SALT, 4, 8), UNWRITTEN);
   assert.equal(classify(buffer, 0, SALT, 4_000_000_000, 8), UNWRITTEN);
@@ -37,7 +37,7 @@ test("to a later segment in the same file it counts as unwritten, to an earlier 
   assert.equal(classify(Buffer.alloc(SECTOR_BYTES), 0, SALT, 3, 8), UNWRITTEN);
 });
 
-test("at another place, or of another log, it is damaged", () => {
+test("a sector at the wrong offset or from another WAL is corrupt", () => {
   const buffer = stamped(3, 8);
   assert.equal(classify(buffer, 0, SALT, 3, 9), CORRUPT);
   assert.equal(classify(buffer, 0, SALT + 1, 3, 8), CORRUPT);
@@ -55,7 +55,7 @@ test("no change of a single bit of a stamp makes it another valid stamp", () => 
   }
 });
 
-test("the check differs whenever exactly one of its numbers does", () => {
+test("the hash changes whenever exactly one input changes", () => {
   const random = new SeededRandom(5);
   for (let i = 0; i < 20_000; i++) {
     const numbers = [0, 0, 0, 0].map(() => random.below(2 ** 32)) as [number, number, number, number];

@@ -26,7 +26,7 @@ function segmentPath(sequence: number): string {
   return `${DIRECTORY}/${sequence.toString(16).padStart(16, "0")}.wal`;
 }
 
-/** A log whose last save can be torn at will: what each segment held before it, and after it. */
+/** A WAL whose last save can be torn in any way: the segment contents before and after that save. */
 interface Scene {
   readonly disk: SimDisk;
   readonly acknowledged: readonly Entry[];
@@ -34,13 +34,13 @@ interface Scene {
   readonly path: string;
   readonly before: Uint8Array;
   readonly after: Uint8Array;
-  /** The sectors in which they differ because the last batch is there. */
+  /** The sectors that the last batch changed. */
   readonly batch: readonly number[];
 }
 
 type Kind = "zero-filled segment" | "recycled segment" | "new segment" | "new recycled segment";
 
-/** Fills segments and releases them until the log writes into files that were used before. */
+/** Fills and releases segments until the WAL writes into recycled files. */
 function makeScene(kind: Kind, lastBytes: number): Scene {
   const disk = newDisk(31);
   const wal = createWal(disk);
@@ -94,7 +94,7 @@ function snapshot(disk: SimDisk): Map<string, Uint8Array> {
   return files;
 }
 
-/** The segment with the highest sequence number whose first stamp bears it. */
+/** Returns the newest segment whose first sector is stamped with its own sequence number. */
 function newestStarted(files: Map<string, Uint8Array>): Uint8Array {
   let newest: Uint8Array = new Uint8Array(0);
   for (const [path, bytes] of files) {
@@ -117,7 +117,7 @@ function location(scene: Scene, bytes: Uint8Array): void {
   scene.disk.damage(scene.path, 0, bytes);
 }
 
-/** Opens; the log must hold all that was acknowledged before, and with `isWhole` the last save as well. */
+/** Opens the WAL and asserts that it has all earlier acknowledged saves, and with `isWhole` the last save too. */
 function expectRecovered(scene: Scene, isWhole: boolean): Wal {
   const { wal, replay } = openWal(scene.disk);
   const expected = isWhole ? [...scene.acknowledged, ...scene.last] : scene.acknowledged;
@@ -130,7 +130,7 @@ const KINDS: readonly Kind[] = ["zero-filled segment", "recycled segment", "new 
 // covers: WA-01 (etcd#5250, etcd#15069)
 for (const kind of KINDS) {
   test(`any subset of the sectors of the last save may be missing: ${kind}`, () => {
-    // Not a large entry, which is not written in one go.
+    // Avoid a large entry, which is written in several chunks.
     const scene = makeScene(kind, 1900);
     const count = scene.batch.length;
     assert.ok(count >= 4 && count <= 5, `${count}`);
@@ -147,7 +147,7 @@ for (const kind of KINDS) {
         wal.close();
         continue;
       }
-      // The same place is written again, torn again, and must not be mixed up with the first attempt.
+      // A second torn write at the same offset must not be confused with the first.
       const other = entry(scene.acknowledged.at(-1)!.index + 1, 2, 1900);
       wal.save([other], null, () => {});
       scene.disk.kill();
@@ -169,7 +169,7 @@ for (const kind of KINDS) {
 }
 
 // covers: WA-01, WA-02
-test("a write cut at any byte, with any sector zeroed, loses nothing acknowledged or is refused by name", () => {
+test("a write torn at any byte, with any sector zeroed, loses no acknowledged data or fails with a named error", () => {
   for (const kind of ["zero-filled segment", "new recycled segment"] as const) {
     const scene = makeScene(kind, 900);
     const from = scene.batch[0]! * SECTOR;
@@ -194,13 +194,13 @@ test("a write cut at any byte, with any sector zeroed, loses nothing acknowledge
         refused++;
       }
     }
-    // Only a cut within a stamp leaves a sector that is neither old nor new.
+    // Only a tear inside a stamp leaves a sector that is neither old nor new.
     assert.ok(refused <= scene.batch.length * 12 && recovered > refused, `${recovered} recovered, ${refused} refused`);
   }
 });
 
 // covers: WA-02, WA-14
-test("any single damaged byte is either without effect or refused with file and offset", () => {
+test("any single corrupt byte is either harmless or reported with file and offset", () => {
   const disk = newDisk(32);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 3, 1, 200), hardState(1, 2));
@@ -233,9 +233,9 @@ test("any single damaged byte is either without effect or refused with file and 
     disk.damage(path, at, good.subarray(at, at + 1));
   };
   for (let at = 0; at < good.length; at += at < used ? 1 : 11) attempt(at, at % 9 === 8 ? 0xff : 1 << (at % 9));
-  // The header of the last batch, bit by bit: nothing but its own check vouches for the length.
+  // Flip each bit of the last batch's header, since only the header's own hash protects the length.
   for (let at = lastBatch; at < lastBatch + 12; at++) for (let bit = 0; bit < 8; bit++) attempt(at, 1 << bit);
-  // What is not refused is padding behind the last record of a batch, and blocks never written.
+  // The harmless bytes are the padding after a batch's last record, and blocks that were never written.
   assert.ok(refused > 1500, `${refused} refused`);
 });
 
@@ -262,7 +262,7 @@ test("a zeroed or stale sector anywhere before the last save is corruption, and 
 
 // covers: WA-02
 test("a zeroed sector in the last entry is corruption if it is a large one, whose first page is written last", () => {
-  // Behind others in its segment, at the beginning of a usual segment, and in one of its own.
+  // Test the entry after other entries, at the start of a regular segment, and in a dedicated segment.
   for (const [before, sizeBytes] of [
     [1, SEGMENT_BYTES / 4],
     [30, SEGMENT_BYTES / 2],
@@ -306,7 +306,7 @@ test("a missing segment is corruption", () => {
   openWal(disk).wal.close();
 });
 
-test("a last segment whose stamps were cut off or shifted is corruption, and not unwritten", () => {
+test("a last segment that was truncated or shifted is reported as corrupt, not as unwritten", () => {
   const disk = newDisk(34);
   const wal = createWal(disk);
   for (let at = 1; at <= 4; at++) save(disk, wal, [entry(at, 1, 4000)]);
@@ -323,7 +323,7 @@ test("a last segment whose stamps were cut off or shifted is corruption, and not
   }
 });
 
-test("a shortened segment and a segment under another's name are corruption", () => {
+test("a truncated segment and a renamed segment are corruption", () => {
   const disk = newDisk(34);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 3));
@@ -345,13 +345,13 @@ test("a shortened segment and a segment under another's name are corruption", ()
   assert.throws(() => openWal(other), { kind: "WalCorrupt" });
 });
 
-test("a segment of another log is corruption", () => {
+test("a segment of another WAL is corruption", () => {
   const disk = newDisk(36);
   const wal = createWal(disk);
   for (let at = 1; at <= 100; at++) save(disk, wal, [entry(at, 1, 300)]);
   wal.close();
   disk.runPending();
-  // The same log, but for its identity.
+  // An identical WAL, except for its identity.
   const bytes = Buffer.from(disk.contents(segmentPath(1)));
   bytes.writeUInt8(bytes.readUInt8(36) ^ 1, 36);
   disk.damage(segmentPath(1), 0, bytes);

@@ -30,7 +30,7 @@ function mark(at: number, inTerm = 1): SnapshotMark {
   return { index: index(at), term: term(inTerm), confState: Buffer.from(`voters of ${at}`) };
 }
 
-test("a new log is empty and gives its metadata back", () => {
+test("a new WAL is empty and returns its metadata", () => {
   const disk = newDisk(1);
   createWal(disk).close();
   const { replay } = openWal(disk);
@@ -41,7 +41,7 @@ test("a new log is empty and gives its metadata back", () => {
   assert.equal(replay.lastIndex, 0);
 });
 
-test("what was saved is read back, after a clean close and after a loss of power alike", () => {
+test("saved data is read back after both a clean close and a power failure", () => {
   for (const end of ["close", "crash"]) {
     const disk = newDisk(2);
     const wal = createWal(disk);
@@ -86,7 +86,7 @@ test("later entries overwrite earlier ones from their index on", () => {
   assert.deepEqual(described(replay.entries), described([...entries(1, 3), ...entries(4, 5, 2)]));
 });
 
-test("the log goes on over many segments and openings", () => {
+test("the WAL continues across many segments and reopens", () => {
   const disk = newDisk(5);
   let wal = createWal(disk);
   let last = 0;
@@ -108,7 +108,7 @@ test("the log goes on over many segments and openings", () => {
   }
 });
 
-test("a save larger than a segment is one save to the caller", () => {
+test("a save larger than a segment completes as a single save", () => {
   const disk = newDisk(6);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 200, 1, 300), hardState(1, 200));
@@ -118,7 +118,7 @@ test("a save larger than a segment is one save to the caller", () => {
   assert.deepEqual(replay.hardState, hardState(1, 200));
 });
 
-test("a crash within a save of several batches keeps a prefix, its term and vote, and no commit beyond it", () => {
+test("a crash during a multi-batch save keeps a prefix with its term and vote, and no commit index beyond the prefix", () => {
   for (let steps = 1; steps < 40; steps++) {
     const disk = newDisk(steps);
     const wal = createWal(disk);
@@ -140,7 +140,7 @@ test("a crash within a save of several batches keeps a prefix, its term and vote
 });
 
 // covers: WA-05
-test("entries larger than a segment are written and read back, and what comes after them", () => {
+test("entries larger than a segment, and the entries after them, are written and read back", () => {
   const disk = newDisk(7);
   const wal = createWal(disk);
   const list = [40, HALF, HALF, HALF + 1, 3 * SEGMENT_BYTES, 40, 40, 100_000, SEGMENT_BYTES, 40].map((sizeBytes, i) =>
@@ -158,7 +158,7 @@ test("entries larger than a segment are written and read back, and what comes af
   assert.equal(openWal(disk).replay.lastIndex, 11);
 });
 
-test("an entry larger than members can send each other is refused and does no harm", () => {
+test("an entry above the peer message limit is rejected, and the WAL stays usable", () => {
   const disk = newDisk(7);
   const wal = createWal(disk);
   const tooLarge = { ...entry(1), data: { length: ENTRY_BYTES_MAX + 1 } as Uint8Array };
@@ -171,7 +171,7 @@ test("an entry larger than members can send each other is refused and does no ha
   assert.equal(openWal(disk).replay.lastIndex, 1);
 });
 
-test("a large entry is a batch like any other, but for a record without entries that says how it was written", () => {
+test("a large entry is stored as an ordinary batch, plus an empty entries record that flags it as chunked", () => {
   for (const startSector of [0, 1, 7, 8, 11]) {
     const written = new Map<boolean, Buffer>();
     for (const isLong of [false, true]) {
@@ -200,7 +200,7 @@ test("a large entry is a batch like any other, but for a record without entries 
   }
 });
 
-test("the segment of a large entry is given up like any other, and not used again", () => {
+test("a large entry's segment is released like any other, but not recycled", () => {
   const disk = newDisk(8);
   const wal = createWal(disk);
   for (let at = 1; at <= 3; at++) save(disk, wal, [entry(at, 1, 10 * SEGMENT_BYTES)], hardState(1, at));
@@ -216,7 +216,7 @@ test("the segment of a large entry is given up like any other, and not used agai
   assert.equal(openWal(disk).replay.lastIndex, 200);
 });
 
-test("metadata and conf state of the largest size fit beside the largest entry", () => {
+test("maximum-size metadata and conf state fit together with the largest entry", () => {
   const disk = newDisk(8);
   const metadata = new Uint8Array(SEGMENT_BYTES / 16).fill(5);
   const wal = Wal.create({
@@ -257,7 +257,7 @@ test("metadata and conf state of the largest size fit beside the largest entry",
   );
 });
 
-test("entries before the newest mark are not given back", () => {
+test("entries before the newest snapshot marker are not replayed", () => {
   const disk = newDisk(9);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 10), hardState(1, 8));
@@ -271,7 +271,7 @@ test("entries before the newest mark are not given back", () => {
 });
 
 // covers: SN-01 (etcd#11888)
-test("a mark whose snapshot is missing is passed over for an older one", () => {
+test("a marker whose snapshot is missing is skipped in favor of an older one", () => {
   const disk = newDisk(10);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 10), hardState(1, 8));
@@ -288,7 +288,7 @@ test("a mark whose snapshot is missing is passed over for an older one", () => {
 });
 
 // covers: SN-01
-test("a log that begins after the newest usable snapshot is refused by name", () => {
+test("a WAL that starts after the newest usable snapshot is rejected with a named error", () => {
   const disk = newDisk(11);
   const wal = createWal(disk);
   for (let at = 1; at <= 100; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
@@ -325,7 +325,7 @@ test("without entries after it, a received snapshot leaves none of the old log",
 });
 
 // covers: WA-18
-test("released segments are recycled, the one that holds the index stays", () => {
+test("released segments are recycled, and the segment that contains the index is kept", () => {
   const disk = newDisk(14);
   const wal = createWal(disk);
   for (let at = 1; at <= 300; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
@@ -360,7 +360,7 @@ test("a segment is released only when its last entry lies before the index", () 
   assert.ok(!disk.exists(path));
 });
 
-test("over many lives of its files the log stays the same size and right", () => {
+test("the WAL stays correct and constant in size while its files are recycled many times", () => {
   const disk = newDisk(15);
   let wal = createWal(disk);
   for (let at = 1; at <= 1500; at++) {
@@ -394,7 +394,7 @@ test("the next segment is ready before it is needed, without a timer", () => {
   assert.equal(cutsWithoutSpare, 0);
 });
 
-test("under a load of large saves each byte is written once, into the same few files, and the loop never syncs", () => {
+test("under large saves each byte is written once, into the same few files, and the event loop never blocks on fsync", () => {
   const segmentBytes = 4 * 1024 * 1024;
   const disk = newDisk(26);
   const wal = createWal(disk, segmentBytes);
@@ -425,7 +425,7 @@ test("under a load of large saves each byte is written once, into the same few f
   assert.ok(calls.rename! >= 5);
 });
 
-test("a log that is closed lets go of all released segments", () => {
+test("closing the WAL recycles or deletes all released segments", () => {
   const disk = newDisk(27);
   const wal = createWal(disk);
   for (let at = 1; at <= 300; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
@@ -437,10 +437,11 @@ test("a log that is closed lets go of all released segments", () => {
   assert.equal(openWal(disk).replay.lastIndex, 300);
 });
 
-test("a cut while a slice of the next segment is being written waits for it", () => {
+test("a rollover waits for an in-flight zero-fill write to the next segment", () => {
   const disk = newDisk(17);
   const wal = createWal(disk);
-  // Saves of almost a segment: each cuts, and each finds the slice begun after the previous one.
+  // Each save is almost a segment long, so it rolls over while the zero-fill started after the previous save is in
+  // flight.
   let last = 0;
   const next = (): void => {
     last++;
@@ -460,7 +461,7 @@ test("a cut while a slice of the next segment is being written waits for it", ()
 });
 
 // covers: WA-17 (etcd#7287)
-test("files that are not the log's are ignored with a warning, and do not count as a log", () => {
+test("unrelated files are ignored with a warning, and do not count as a WAL", () => {
   const disk = newDisk(18);
   disk.makeDirectory(DIRECTORY);
   disk.makeDirectory(`${DIRECTORY}/lost+found`);
@@ -477,14 +478,14 @@ test("files that are not the log's are ignored with a warning, and do not count 
   assert.deepEqual(warned, ["lost+found", "notes.txt"]);
 });
 
-test("creating over a log is refused, opening none is refused", () => {
+test("creating over an existing WAL and opening a missing WAL are rejected", () => {
   const disk = newDisk(19);
   assert.throws(() => openWal(disk), { kind: "WalMissing" });
   createWal(disk).close();
   assert.throws(() => createWal(disk), { kind: "WalExists" });
 });
 
-test("a log of another format version is refused by name", () => {
+test("a WAL of another format version is rejected with a named error", () => {
   const disk = newDisk(20);
   createWal(disk).close();
   disk.damage(`${DIRECTORY}/0000000000000001.wal`, 12, Buffer.from("002"));
@@ -494,7 +495,7 @@ test("a log of another format version is refused by name", () => {
   });
 });
 
-test("a log that ends before what the store has applied is refused", () => {
+test("a WAL that ends before the store's applied index is rejected", () => {
   const disk = newDisk(21);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 3));
@@ -503,7 +504,7 @@ test("a log that ends before what the store has applied is refused", () => {
   assert.throws(() => openWal(disk, { mustReach: index(4) }), { kind: "WalCorrupt", message: /index 4 is known/ });
 });
 
-test("the segment size may change between openings", () => {
+test("the segment size may change when the WAL is reopened", () => {
   const disk = newDisk(22);
   let wal = createWal(disk);
   let last = 0;
@@ -526,7 +527,7 @@ test("the segment size may change between openings", () => {
   assert.throws(() => openWal(disk, { segmentBytes: 20_000 }), RangeError);
 });
 
-test("misuse by the caller is a broken invariant, found before anything is written", () => {
+test("misuse by the caller violates an invariant before anything is written", () => {
   const disk = newDisk(23);
   const wal = createWal(disk);
   save(disk, wal, entries(1, 5, 3), hardState(3, 4));

@@ -56,7 +56,7 @@ property("entries are written as the reference writes them, and read back", (rou
       fc.constantFrom(...operations),
       fc.nat({ max: 300 }),
       (idHigh, idLow, username, authRevision, op, length) => {
-        // Every operation's message may carry a bytes or string field 1; what it says is of no matter here.
+        // Every operation's message may have a bytes or string field 1; its content is irrelevant here.
         const field = type.fields.find((candidate) => candidate.number === op)!;
         const inner = field.message!();
         const first = inner.fields.find((candidate) => candidate.kind === "bytes" || candidate.kind === "string");
@@ -117,7 +117,7 @@ property("damaged entries are refused or read as the reference reads them", (rou
   assert.ok(read > 50, `enough survives: ${read}`);
 });
 
-test("the legacy id comes before the header's", () => {
+test("the legacy ID takes precedence over the header's ID", () => {
   const bytes = Buffer.from(type.encode({ ID: 7n, header: { ID: 2n ** 64n - 1n }, put: {} }));
   view.decode(bytes, 0, bytes.length);
   assert.deepEqual([view.idHigh, view.idLow], [0, 7]);
@@ -126,7 +126,7 @@ test("the legacy id comes before the header's", () => {
   assert.deepEqual([view.idHigh, view.idLow], [0xffff, 2 ** 48 - 1]);
 });
 
-test("an entry of an operation we do not know says so", () => {
+test("an entry with an unknown operation decodes as RaftOp.None", () => {
   const bytes = Buffer.from("a2060208 05 e23e0161".replaceAll(" ", ""), "hex");
   view.decode(bytes, 0, bytes.length);
   assert.equal(view.op, RaftOp.None);
@@ -135,7 +135,7 @@ test("an entry of an operation we do not know says so", () => {
   assert.deepEqual([view.op, view.idHigh, view.idLow, view.username()], [RaftOp.None, 0, 0, ""]);
 });
 
-test("an entry of two operations is refused, and so is encoding one without an id", () => {
+test("an entry with two operations is rejected, and so is encoding one without an ID", () => {
   const bytes = Buffer.from(type.encode({ put: {}, compaction: {} }));
   assert.throws(() => view.decode(bytes, 0, bytes.length), { kind: "MalformedMessage" });
   assert.throws(() => encodeRaftRequest(0, 0, Buffer.alloc(0), 0, RaftOp.Put, bytes, 0, 0), {
@@ -147,7 +147,7 @@ function filler(kind: string, length: number): unknown {
   return kind === "bytes" ? Buffer.alloc(length, 1) : "x".repeat(length);
 }
 
-test("a stamp is read back, and a decoder that does not know it reads the rest as before", () => {
+test("revision metadata is read back, and a decoder that does not know the field reads the rest unchanged", () => {
   const user = Buffer.from("deploy");
   const put = Uint8Array.of(0x0a, 1, 0x61);
   const plain = encodeRaftRequest(7, 9, user, 3, RaftOp.Put, put, 0, put.length);

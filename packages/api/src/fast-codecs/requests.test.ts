@@ -34,7 +34,10 @@ import {
   typeOf,
 } from "../testing/reference-codec.ts";
 
-/** A hot codec under test: how it reads a message into the plain form, what it says of canonical, how it writes. */
+/**
+ * A fast codec under test: how it decodes to a plain object, whether it reports the input as canonical, and how it
+ * encodes.
+ */
 interface Subject {
   readonly name: string;
   decode(bytes: Uint8Array, start: number, end: number): object;
@@ -187,14 +190,17 @@ for (const subject of subjects) {
   });
 }
 
-/** Whether some bound was cut to ±BOUND_MAX, so that writing it gives the end of int64 and not the number that came. */
+/**
+ * True if any integer saturated at ±BOUND_MAX, so that re-encoding yields the int64 limit instead of the original
+ * number.
+ */
 function saturates(value: unknown): boolean {
   if (typeof value === "number") return Math.abs(value) === BOUND_MAX;
   if (typeof value !== "object" || value === null || value instanceof Uint8Array) return false;
   return Object.values(value).some(saturates);
 }
 
-test("each way of not being canonical is noticed", () => {
+test("every kind of non-canonical encoding is detected", () => {
   const canonical = "0a0161 120162 1805 2001";
   for (const [hex, why] of [
     ["120162 0a0161", "fields out of order"],
@@ -222,7 +228,7 @@ test("each way of not being canonical is noticed", () => {
   assert.equal(put.isCanonical, true);
 });
 
-test("a view says nothing of the message before", () => {
+test("a reused view keeps no state from the previous message", () => {
   const full = encodePutRequest({
     buffer: Buffer.from("kv"),
     keyStart: 0,
@@ -264,7 +270,7 @@ test("bounds of max-int64, as etcd's own clients send, are read as the largest n
   assert.deepEqual(Buffer.from(encodeTxnRequest(claimed)), compare);
 });
 
-test("a compare whose union changes its mind keeps the last alone", () => {
+test("a compare with several oneof fields keeps only the last", () => {
   const bytes = Buffer.from("0a08 1a0161 2005 3a0162".replaceAll(" ", ""), "hex");
   const { txn: claimed } = decodeTxnRequest(bytes, 0, bytes.length);
   assert.equal(claimed.compare[0]?.union, CompareUnion.Value);
@@ -272,7 +278,7 @@ test("a compare whose union changes its mind keeps the last alone", () => {
   assert.equal(Buffer.from(claimed.compare[0]?.value ?? []).toString(), "b");
 });
 
-test("transactions are read and written nested as deep as Go's decoder follows, and refused beyond", () => {
+test("transactions can be nested as deeply as Go's decoder allows, and deeper nesting is rejected", () => {
   // Each level is a RequestOp around a TxnRequest: success=2 { request_txn=4 { ... } }.
   const nested = (txns: number, inner: string): Buffer => {
     const writer = new Writer();
@@ -285,7 +291,8 @@ test("transactions are read and written nested as deep as Go's decoder follows, 
   const deepest = nested(4999, "120512030a0161");
   const { txn } = decodeTxnRequest(deepest, 0, deepest.length, DEPTH_IN_ENTRY);
   assert.deepEqual(Buffer.from(encodeTxnRequest(txn)), deepest);
-  // A claim in the innermost is the ten thousandth message: one by itself, and one too many in an entry.
+  // A compare in the innermost txn is at nesting level 10,000: allowed on its own, but one level too deep inside an
+  // entry.
   const claiming = nested(5000, "0a031a0161");
   assert.equal(decodeTxnRequest(claiming, 0, claiming.length).isCanonical, true);
   assert.throws(() => decodeTxnRequest(claiming, 0, claiming.length, DEPTH_IN_ENTRY), MalformedMessage);

@@ -108,7 +108,7 @@ test("RangeResponse", () => {
   );
 });
 
-test("TxnResponse: answers of every kind, and of a nested transaction", () => {
+test("TxnResponse: responses of every kind, including a nested transaction", () => {
   fc.assert(
     fc.property(someHeader, someKv, fc.boolean(), someNumber, (header, kv, succeeded, revision) => {
       const { buffer, start, end } = stored(kv);
@@ -160,7 +160,7 @@ test("TxnResponse: answers of every kind, and of a nested transaction", () => {
   );
 });
 
-test("LeaseKeepAliveResponse, with the TTL 0 that says the lease is gone", () => {
+test("LeaseKeepAliveResponse, including TTL 0 for a missing lease", () => {
   fc.assert(
     fc.property(someHeader, someId, someNumber, (header, ID, TTL) => {
       writer.reset();

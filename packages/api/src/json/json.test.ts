@@ -67,7 +67,7 @@ property("JSON of either naming and spacing is read as the reference reads it", 
   }
 });
 
-test("it is the gateway's JSON: .proto names, zeroes left out, 64 bits as strings, enums by name", () => {
+test("the output matches the gateway's JSON: .proto names, zeroes omitted, 64-bit integers as strings, enums by name", () => {
   assert.equal(
     toJson(Member, { ID: 2n ** 64n - 1n, peerURLs: ["http://a:1"] }),
     '{"ID":"18446744073709551615","peerURLs":["http://a:1"]}',
@@ -135,7 +135,7 @@ test("a large value is read", () => {
   );
 });
 
-test("unknown fields and enum names are passed over, and so is text after the value", () => {
+test("unknown fields, unknown enum names and text after the value are ignored", () => {
   assert.deepEqual(
     fromJson(WatchCreateRequest, '{"filters":["NOPUT","NOPE","toString",1],"prevKv":true,"new":[{"deep":1}]} trailing'),
     { ...WatchCreateRequest.zero(), filters: [0, 1], prevKv: true },
@@ -144,7 +144,7 @@ test("unknown fields and enum names are passed over, and so is text after the va
   assert.deepEqual(fromJson(PutRequest, "  \n"), PutRequest.zero());
 });
 
-test("what is given twice is refused, under either name", () => {
+test("a duplicate field is rejected, under either name", () => {
   for (const text of ['{"key":"","key":""}', '{"prev_kv":true,"prevKv":true}', '{"lease":null,"lease":1}']) {
     assert.throws(() => fromJson(PutRequest, text), { kind: "MalformedJson", message: /duplicate field/ }, text);
   }
@@ -154,7 +154,7 @@ test("what is given twice is refused, under either name", () => {
   assert.equal(fromJson(RequestOp, '{"request_put":{},"requestRange":null}').requestRange, undefined);
 });
 
-test("what is not JSON of the message is refused", () => {
+test("JSON that does not match the message is rejected", () => {
   for (const text of [
     "[]",
     "1",
@@ -184,7 +184,7 @@ test("what is not JSON of the message is refused", () => {
 });
 
 // covers: GR-05
-test("JSON is nested as deeply as Go's and no deeper", () => {
+test("JSON may be nested as deeply as in Go, and no deeper", () => {
   const scan = (text: string): number => new JsonScanner().scan(Buffer.from(text), 0, text.length);
   assert.throws(() => scan("[".repeat(100_000)), { kind: "MalformedJson", message: /exceeded max depth/ });
   assert.equal(scan(`${"[".repeat(10_000)}${"]".repeat(10_000)} `), 20_000);
@@ -228,8 +228,8 @@ function hasMaps(type: MessageType<object>): boolean {
 
 const reader = new JsonReader();
 
-test("errors have the texts of etcd, with the place of what is wrong", () => {
-  // As etcd 3.7.1 answered.
+test("errors have etcd's texts, including the position", () => {
+  // The expected texts are the responses of etcd 3.7.1.
   for (const [text, error] of [
     ['{"key":', "unexpected EOF"],
     ['{"key":tru}', "invalid character '}' in literal true (expecting 'e')"],
@@ -295,7 +295,7 @@ test("transactions are read as deeply nested as the stack allows, and no deeper"
   assert.equal(reader.read(RangeRequest, Buffer.from(unknown)).length, 3);
 });
 
-test("the scanner tells values apart that follow each other, in pieces cut anywhere", () => {
+test("the scanner separates consecutive values in chunks that are split anywhere", () => {
   const text = Buffer.from('{"a":"}\\""} {"b":[1,{}]}\n12 "x"null');
   const scanner = new JsonScanner();
   const ends: number[] = [];
@@ -314,7 +314,7 @@ function jsonOf(type: MessageType<object>, bytes: Uint8Array, escapesHtml = fals
   return Buffer.from(writer.bytes()).toString();
 }
 
-test("strings are escaped as in etcd's unary answers, and in its streams so that HTML can hold them", () => {
+test("strings are escaped as in etcd's unary responses, and with HTML escaping in streams", () => {
   const users = AuthUserListResponse.encode({ users: ['<&>\u2028é\u007f\u0001\n\t/"\\', "\u2029\u20aa"] });
   assert.equal(
     jsonOf(AuthUserListResponse, users),
@@ -336,14 +336,14 @@ property("64-bit integers keep all their digits", (round) => {
   );
 });
 
-test("base64 of every length is Node's", () => {
+test("base64 of every length matches Node's", () => {
   for (let length = 1; length < 300; length++) {
     const value = Buffer.from(Array.from({ length }, (_, i) => (i * 89 + length) & 255));
     assert.equal(toJson(KeyValue, { value }), `{"value":"${value.toString("base64")}"}`);
   }
 });
 
-test("fields out of order, given twice or zero are written as their canonical encoding is", () => {
+test("unordered, duplicate and zero fields produce the JSON of the canonical encoding", () => {
   // version 2, key "a", version 3, lease 0
   const bytes = Buffer.from("20020a0161200330" + "00", "hex");
   assert.equal(jsonOf(KeyValue, bytes), '{"key":"YQ==","version":"3"}');
@@ -369,7 +369,7 @@ property("a message in pieces, wherever they are cut, becomes the same JSON as t
   }
 });
 
-test("a large value is written while it arrives, however deep it lies", () => {
+test("a large value is converted incrementally, at any nesting depth", () => {
   const value = Buffer.alloc(1_500_000, "value");
   const bytes = TxnResponse.encode({
     responses: [{ responseRange: { kvs: [{ value, lease: 7n }, { value }], count: 2 } }],

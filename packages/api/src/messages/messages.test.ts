@@ -43,7 +43,7 @@ test("every message of proto/ has a table and every table a message", () => {
   assert.ok(inProto.length > 130);
 });
 
-test("every table has the numbers, names, types and unions of proto/", () => {
+test("every table has the field numbers, names, types and oneofs of proto/", () => {
   for (const type of MESSAGE_TYPES.values()) {
     if (type.name.endsWith("Entry")) continue;
     const desc = descriptorOf(type.name);
@@ -118,7 +118,7 @@ property("a message cut anywhere is refused or is a shorter message", (round) =>
   );
 });
 
-test("ids keep all 64 bits", () => {
+test("IDs keep all 64 bits", () => {
   for (const id of [2n ** 64n - 1n, 2n ** 63n, 2n ** 53n + 1n, 0x8e9e05c52164694dn]) {
     assert.equal(Member.decode(Member.encode({ ID: id })).ID, id);
   }
@@ -127,7 +127,7 @@ test("ids keep all 64 bits", () => {
   }
 });
 
-test("counted integers beyond 2^53 - 1 are refused, both ways", () => {
+test("counters beyond 2^53 - 1 are rejected in both encoding and decoding", () => {
   // mod_revision = 3 with max-int64, then with 2^53.
   const max = Buffer.from("18ffffffffffffffff7f", "hex");
   assert.throws(() => KeyValue.decode(max), { kind: "InexactInteger", message: /9223372036854775807/ });
@@ -138,7 +138,7 @@ test("counted integers beyond 2^53 - 1 are refused, both ways", () => {
   assert.equal(StatusResponse.decode(Buffer.from("18ffffffffffffffffff01", "hex")).dbSize, -1);
 });
 
-test("bounds saturate and go back out as the end of int64 they stand for", () => {
+test("saturating integers are re-encoded as the int64 limit that they represent", () => {
   const max = Buffer.from("08ffffffffffffffff7f", "hex");
   assert.equal(LeaseGrantRequest.decode(max).TTL, BOUND_MAX);
   assert.deepEqual(Buffer.from(LeaseGrantRequest.encode({ TTL: BOUND_MAX })), max);
@@ -147,7 +147,7 @@ test("bounds saturate and go back out as the end of int64 they stand for", () =>
   assert.deepEqual(Buffer.from(LeaseGrantRequest.encode({ TTL: -BOUND_MAX })), min);
 });
 
-test("a string that is not UTF-8 is refused", () => {
+test("a string that is not UTF-8 is rejected", () => {
   assert.throws(() => Member.decode(Buffer.from("1201ff", "hex")), { kind: "MalformedMessage", offset: 1 });
 });
 
@@ -158,7 +158,7 @@ test("decoded bytes do not share the buffer they came from", () => {
   assert.equal(kv.key.toString(), "foo");
 });
 
-test("the last member of a union wins, and the same one twice is merged", () => {
+test("the last field of a oneof wins, and a repeated occurrence of the same field is merged", () => {
   const put = RequestOp.encode({ requestPut: { key: Buffer.from("a") } });
   const range = RequestOp.encode({ requestRange: { key: Buffer.from("b") } });
   const value = RequestOp.encode({ requestPut: { value: Buffer.from("c") } });
@@ -171,7 +171,7 @@ test("the last member of a union wins, and the same one twice is merged", () => 
   assert.throws(() => RequestOp.encode({ requestPut: {}, requestRange: {} }), { kind: "BrokenInvariant" });
 });
 
-test("what is left out is the zero, and zeroes are not written", () => {
+test("omitted fields decode as zero, and zero values are not encoded", () => {
   assert.equal(AlarmRequest.encode({ action: 0, memberID: 0n, alarm: 0 }).length, 0);
   assert.deepEqual(AlarmRequest.decode(Buffer.alloc(0)), { action: 0, memberID: 0n, alarm: 0 });
 });

@@ -52,7 +52,7 @@ test("a crash keeps any mixture of unsynced sectors, and all synced ones", () =>
 });
 
 // covers: WA-06
-test("a crash keeps any of the unsynced creations, renamings and removals, and none of them half", () => {
+test("a crash keeps any subset of unsynced creations, renames and removals, each atomically", () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 300; seed++) {
     const disk = make(seed);
@@ -68,7 +68,7 @@ test("a crash keeps any of the unsynced creations, renamings and removals, and n
 });
 
 // covers: WA-08, WA-09
-test("after a failed sync the bytes are still read, a later sync does not write them, and a crash loses them", () => {
+test("after a failed fsync the bytes are still readable, a later fsync does not write them, and a crash loses them", () => {
   for (const call of ["sync", "writeDurably"] as const) {
     const disk = make();
     const file = disk.open("/d/f", "create");
@@ -95,7 +95,7 @@ test("after a failed sync the bytes are still read, a later sync does not write 
   }
 });
 
-test("a durable write is durable when it ends, in doubt before, and never ends after a crash", () => {
+test("a durable write is durable on completion, uncertain before, and never completes after a crash", () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {
     const disk = make(seed);
@@ -111,7 +111,7 @@ test("a durable write is durable when it ends, in doubt before, and never ends a
   assert.equal(seen.size, 16);
 });
 
-test("a killed process loses its files but not what it wrote", () => {
+test("a killed process loses its open files but not its written data", () => {
   const disk = make();
   const file = disk.open("/d/f", "create");
   file.write(ones, 0, 2048, 0);
@@ -120,7 +120,7 @@ test("a killed process loses its files but not what it wrote", () => {
   assert.equal(look(disk, "/d/f"), "1111");
 });
 
-test("a full disk refuses to grow a file and still overwrites", () => {
+test("a full disk rejects growing a file but still allows overwrites", () => {
   const disk = make();
   const file = disk.open("/d/f", "create");
   file.write(ones, 0, 2048, 0);
@@ -130,7 +130,7 @@ test("a full disk refuses to grow a file and still overwrites", () => {
   assert.equal(look(disk, "/d/f"), "2222");
 });
 
-test("a directory that was moved is whole in one of its places after a crash, and in the new one after a sync", () => {
+test("a moved directory is intact at one of its paths after a crash, and at the new path after an fsync", () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 40; seed++) {
     const disk = make(seed);
