@@ -265,7 +265,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     await a2.serve(["--address", a2.address]).untilLogged(READY);
     for (const each of [b, c]) assert.match(await each.untilEnded(), /has had a rescue .* goes on without this member/);
     const status = (await a2.run("cluster status", 1)).replace(/\s+/g, " ");
-    assert.match(status, new RegExp(`beside the rescued one.* held by .*${b.address}:2380`));
+    assert.match(status, new RegExp(`alongside the rescued one.* held by .*${b.address}:2380`));
     await b.run(`${/"quorate (cluster merge [^"]+)"/.exec(status)![1]} --yes`);
     assert.match(await a2.run("get from-b"), /1/);
   });
@@ -281,7 +281,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     machines.network.heal();
     for (const each of [b, c]) assert.match(await each.untilEnded(), /has had a start with --force-new-cluster/);
     const status = (await a.run("cluster status", 1)).replace(/\s+/g, " ");
-    assert.match(status, new RegExp(`beside the forced one.* held by .*${b.address}:2380`));
+    assert.match(status, new RegExp(`alongside the forced one.* held by .*${b.address}:2380`));
     await b.run(`${/"quorate (cluster merge [^"]+)"/.exec(status)![1]} --yes`);
     assert.match(await a.run("get from- --prefix"), /from-a[\s\S]*from-b/);
     await untilWell(a);

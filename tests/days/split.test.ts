@@ -24,7 +24,7 @@ function splitSeenFrom(machine: Machine): Promise<string> {
     const { code, stdout } = await machine.type("cluster", "status").end();
     return (
       code === 1 &&
-      /The cluster (is|may be) split/.test(stdout) &&
+      /(Split|Possible split) brain: /.test(stdout) &&
       stdout.replace(/^[+|].*$/gm, "").replace(/\s+/g, " ")
     );
   });

@@ -19,7 +19,7 @@ const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
 const FLAGS = ["--snapshot-count=40", "--snapshot-catchup-entries=10", "--strict-reconfig-check=false"];
 const FAULTS = ["killed", "paused", "cut off", "replaced"] as const;
 type Fault = (typeof FAULTS)[number];
-const FETCHED = /^.*fetching the database.*$/gm;
+const FETCHED = /^.*fetching a member's database.*$/gm;
 
 test(`${WATCHERS} watchers get every event once and in order through faults, seed ${SEED}`, {
   skip: withoutNamespaces(),

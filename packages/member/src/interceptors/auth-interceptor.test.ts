@@ -230,7 +230,7 @@ test("a method without a row in the table cannot be served", async () => {
   const method = { kind: "unary", handle: () => {} } as const;
   assert.throws(
     () => new AuthInterceptor(simulated.member).guard("/etcdserverpb.KV/Other", method),
-    /what its caller needs/,
+    /has a row with its required permission/,
   );
 });
 

@@ -3,7 +3,7 @@
  *
  * A lock alone does not guarantee mutual exclusion: a paused holder may resume after its lease has expired. To protect
  * data, use the create revision of the lock's key as a fencing token in every transaction that writes the data
- * (docs/locks.md).
+ * (docs/guides/distributed-locks.md).
  */
 import {
   DeleteRangeRequest,
