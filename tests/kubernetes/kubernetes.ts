@@ -15,7 +15,7 @@ import type { StatefulSet } from "./objects.ts";
 const ROLLOUT_MS = 180_000;
 const LOG_CHARACTERS_SHOWN = 3000;
 
-const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/guides/deploy.md"), "utf8");
+const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/guides/kubernetes.md"), "utf8");
 
 export const CHART = "packaging/helm/quorate";
 /** Only processes end here. */
@@ -23,7 +23,7 @@ export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
 
 /** A command that the manual shows. */
 export function shown(command: string): string {
-  assert.ok(MANUAL.includes(command), `docs/guides/deploy.md does not show: ${command}`);
+  assert.ok(MANUAL.includes(command), `docs/guides/kubernetes.md does not show: ${command}`);
   return command;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The Helm chart in a Kubernetes of the test's own, by the commands of docs/guides/deploy.md, one day after the other. A client writes through
+ * The Helm chart in a Kubernetes of the test's own, by the commands of docs/guides/kubernetes.md, one day after the other. A client writes through
  * the Service all the while, and no acknowledged write is lost.
  */
 import assert from "node:assert/strict";

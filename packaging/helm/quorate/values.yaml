@@ -32,7 +32,7 @@ clusterDomain: cluster.local
 
 storage:
   # Without a size an installation has 24Gi, and an upgrade keeps the size that it finds. Kubernetes rejects a change of it.
-  # Allow six times the sum of --quota-backend-bytes and --history-limit-bytes, which is 4 GiB by default (docs/guides/deploy.md).
+  # Allow six times the sum of --quota-backend-bytes and --history-limit-bytes, which is 4 GiB by default (docs/guides/production-checklist.md).
   size: ""
   # Without a name: the default class.
   className: ""
@@ -57,5 +57,5 @@ podSecurityContext: {}
 terminationGracePeriodSeconds: 2592000
 # An upgrade fails if it would cost the quorum by restarting a pod of an earlier chart, which does not wait. With true it goes ahead.
 skipQuorumCheck: false
-# Under Helm 4 a hook runs a short-lived pod that prevents a conflict with `kubectl scale` (docs/guides/deploy.md). With true there is no hook.
+# Under Helm 4 a hook runs a short-lived pod that prevents a conflict with `kubectl scale` (docs/guides/kubernetes.md). With true there is no hook.
 skipReplicasHook: false
