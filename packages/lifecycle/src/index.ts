@@ -1,4 +1,7 @@
-/** Decides who a member is and what happens to its data directory. supervisor/state-machine.ts is the place to start reading. */
+/**
+ * Member lifecycle: decides a member's identity and what happens to its data directory. Start reading at
+ * supervisor/state-machine.ts.
+ */
 export { chooseDirectory, type Sibling } from "./address/default-directory.ts";
 export {
   beginConversion,

@@ -1,6 +1,7 @@
 /**
- * Ends a split: the only member of a cluster leaves it, and joins the cluster that has a member at the same address. Only an operator on
- * the member's machine asks for that, by `quorate cluster rejoin` or by starting it with the other cluster's join token.
+ * Resolves a split brain: the only member of a cluster leaves it, and joins the other cluster that lists a member at
+ * the same address. Only an operator on the member's machine can request this, with `quorate cluster rejoin` or by
+ * starting the member with the other cluster's join token.
  *
  *   request ─▶ the member closes ─▶ the other cluster admits it ─▶ its files are quarantined ─▶ it starts empty, as a learner
  *                                   └─ otherwise nothing changes
@@ -12,10 +13,13 @@ import { UNUSED_VERSION } from "../disaster-recovery/auth-differences.ts";
 import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";
 
-/** How the other cluster is found: by its join token, or with a join secret or etcd's flags by the peer URLs of its members. */
+/**
+ * Identifies the cluster to switch to: by its join token or, with a join secret or etcd's flags, by its members' peer
+ * URLs.
+ */
 export type SwitchRequest = { readonly token: string } | { readonly peerUrls: readonly string[] };
 
-/** `text`: a join token, or peer URLs with commas between them. Throws BadJoinToken if it is neither. */
+/** Parses a join token or a comma-separated list of peer URLs. Throws BadJoinToken if `text` is neither. */
 export function switchRequestIn(text: string): SwitchRequest {
   const peerUrls = text.split(",").map((each) => each.trim());
   if (peerUrls.every((each) => /^(https?|unixs?):\/\/\S+$/.test(each))) return { peerUrls };
@@ -24,8 +28,8 @@ export function switchRequestIn(text: string): SwitchRequest {
 }
 
 /**
- * Why the member of `roster` may not leave its cluster, as a clause; null if it may. `hasOwnCa`: it was started with --address or --join.
- * `hasSecret`: also with a join secret, for which the other cluster issues a join token.
+ * Returns why the member may not leave its cluster, as a clause; null if it may. `hasOwnCa`: it uses the built-in CA
+ * (--address or --join). `hasSecret`: it also has a join secret, with which the other cluster issues it a join token.
  */
 export function switchProblem(
   roster: CachedMemberList | null,
@@ -46,7 +50,10 @@ export function switchProblem(
     : "it was started with etcd's flags, and the other cluster with --address: stop it, and start it with --join TOKEN and another --data-dir";
 }
 
-/** What the data of a cluster that is left holds, as an object for "holds". `revision` is null if it cannot be read. */
+/**
+ * Describes the data of the cluster being left, as the object of "holds" in a message. `revision` is null if it is
+ * unreadable.
+ */
 export function heldText(revision: number | null, { replaces }: Pick<CachedMemberList, "replaces">): string {
   if (revision === null) return "an unknown number of changes";
   // A restore or rescue skips revisions.
@@ -55,8 +62,8 @@ export function heldText(revision: number | null, { replaces }: Pick<CachedMembe
 }
 
 /**
- * The record by which the other cluster reports the quarantined writes until they are merged or dismissed; null if there are none. `copy` is
- * null if the data cannot be read.
+ * Returns the record with which the other cluster reports the quarantined writes until they are merged or dismissed;
+ * null if there are none. `copy` is null if the data is unreadable.
  */
 export function unmergedOfLeft(
   copy: Pick<CopyContents, "revision" | "lastEntry" | "committedAuthVersion"> | null,
@@ -75,8 +82,9 @@ export function unmergedOfLeft(
 }
 
 /**
- * The IDs under which another cluster awaits a new member at one of `ownUrls`; null if none does. `lists`: what its members have answered.
- * An ID that has run has voted, so one list that says so outweighs those of members that lag.
+ * Returns the IDs under which another cluster expects a new member at one of `ownUrls`; null if none does. `lists` are
+ * the member lists that its members returned. A member that has started may have voted, so one list that shows it as
+ * started overrides the lists of lagging members.
  */
 export function awaitedIdentity(
   lists: readonly Pick<CachedMemberList, "clusterId" | "members">[],

@@ -1,8 +1,9 @@
 /**
- * The caller's side of the join service (join-service.ts): decides which member is asked, when it is asked again, and when a new member
- * or observer gives up. The server supplies the requests.
+ * The client of the join service (join-service.ts): decides which member to query, when to retry, and when a joining
+ * member or observer gives up. The server package supplies the transport.
  *
- * Invariant: a learner that waits for its vote never gives up because members are silent. It is a member, and has data.
+ * Invariant: a learner that waits for promotion never gives up because members do not respond. It is already a member,
+ * and has data.
  */
 import { BootstrapError } from "@quorate/member";
 import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
@@ -14,22 +15,32 @@ export interface JoinClientDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** True ends all asking, with a BootstrapError. Default: never. */
+  /** When this returns true, the request in progress rejects with a BootstrapError. Default: never. */
   readonly isStopping?: () => boolean;
-  /** Nobody watches this start, and the members' names may take a while to resolve. Default false. */
+  /**
+   * Use a longer timeout, because the start is unattended and the members' DNS names may take a while to resolve.
+   * Default: false.
+   */
   readonly isPatient?: boolean;
 }
 
-/** Sends a request to `host:port`, within a time limit. Rejects with the TLS or system error, or with one whose `cause` is the HTTP status. */
+/**
+ * Sends a request to `host:port`, with a timeout. Rejects with the TLS or system error, or with an error whose `cause`
+ * is the HTTP status.
+ */
 export type PostJoin = (peer: string, request: JoinRequest | ObserverRequest) => Promise<JoinAnswer>;
 
 const RETRY_MS = 500;
-/** Before anything has changed, silence ends the start: a wrong address does not become right. */
+/**
+ * The start fails if no member responds for this long before anything has changed, because the address is probably
+ * wrong.
+ */
 const NO_RESPONSE_TIMEOUT_MS = 10_000;
 const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
- * A request for a place is given up only after so many failures in a row. A member probes this machine at each request, and on busy machines
- * a probe or the request may time out. A request that has timed out may also have added the learner, which would block other joins.
+ * The consecutive failures after which a "place" (add as learner) request is abandoned. A member probes this machine on
+ * each request, and on busy machines the probe or the request may time out. A request that timed out may still have
+ * added the learner, which would block other joins.
  */
 const ADD_LEARNER_ATTEMPTS = 3;
 
@@ -41,7 +52,7 @@ class JoinerRemovedError extends BootstrapError {
   readonly wasRemoved = true;
 }
 
-/** The join service answers so to a request of a kind that it does not know. */
+/** The HTTP status with which the join service rejects an unknown kind of request. */
 const UNKNOWN_REQUEST = 400;
 const TOO_OLD = "its release has no observers: upgrade the members first";
 
@@ -52,9 +63,9 @@ export class JoinClient {
   readonly #tokenPeers: readonly string[];
   readonly #post: PostJoin;
   readonly #deps: JoinClientDeps;
-  /** The peers to which a member has last referred the caller; null if none has. */
+  /** The peers to which a member last redirected this client; null if there was no redirect. */
   #referred: readonly string[] | null = null;
-  /** Why members have not answered the last question. */
+  /** The errors of the members that did not respond to the last request. */
   #problems: readonly string[] = [];
 
   /** `peers`: the members that the join token names, as `host:port`. */
@@ -65,8 +76,9 @@ export class JoinClient {
   }
 
   /**
-   * Rejects with {@link BootstrapError} if the question is refused, or no member answers for `silenceMs`. `choosePeers` is given the join
-   * token's peers before each attempt, and returns whom to ask.
+   * Sends a request, and retries until it succeeds. Rejects with {@link BootstrapError} if the request is rejected, or
+   * no member responds for `silenceMs`. Before each attempt, `choosePeers` receives the join token's peers and returns
+   * the peers to try.
    */
   async ask<Asked extends JoinQuery>(
     question: Asked,
@@ -96,7 +108,7 @@ export class JoinClient {
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs && !mustRetry)
         throw new BootstrapError(`no member named in the join token answers: ${why}. ${SILENCE_ADVICE}`);
-      // The next one may answer at once.
+      // Follow a new redirect without a delay, but not twice in a row.
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;
       if (why !== told) log.info("this new member has to wait", { for: wants, why });
@@ -105,7 +117,7 @@ export class JoinClient {
     }
   }
 
-  /** The first answer of one of the members. */
+  /** Tries the peers in order, and returns the first response. */
   async #answerOf(asked: JoinRequest | ObserverRequest, peers: ReadonlySet<string>): Promise<JoinAnswer | Silence> {
     const problems: string[] = [];
     this.#problems = problems;
@@ -115,7 +127,7 @@ export class JoinClient {
         return await this.#post(peer, asked);
       } catch (error) {
         throwIfBroken(error);
-        // The join token vouches for the CA, so it is not the certificate that is wrong.
+        // The join token pins the CA, so a validity error means a wrong clock, not a wrong certificate.
         const { code } = error as NodeJS.ErrnoException;
         if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
           const now = timeText(this.#deps.clock.wallMs());
@@ -131,7 +143,10 @@ export class JoinClient {
   }
 }
 
-/** A member's certificate is not valid at the time `now` of this machine. Either clock may be the wrong one. */
+/**
+ * Returns the message for a member's certificate that is not valid at this machine's time `now`. Either clock may be
+ * wrong.
+ */
 function clockText(code: "CERT_NOT_YET_VALID" | "CERT_HAS_EXPIRED", peer: string, now: string): string {
   return code === "CERT_HAS_EXPIRED"
     ? `this machine's clock is months ahead of the cluster's: it says ${now}, when the certificate of ${peer} has expired. Set the clock that is wrong`

@@ -1,16 +1,18 @@
 /**
- * Lets new members in. They have no certificate yet, so they are heard on the peer port before the check for one, and may say nothing
- * but POST /join with their invitation (join-token.ts). A newcomer asks three things, one after the other, each as often as it likes:
+ * Admits new members. A joining member has no certificate yet, so the peer port accepts one request without a
+ * certificate: POST /join with a join token (join-token.ts). The joining member makes three requests in order, and may
+ * repeat each:
  *
- *   "certificate"  signs its key                        ── it can bind its ports and speak to members
+ *   "certificate"  signs its key                        ── it can bind its ports and connect to members
  *   "place"        adds it as a learner                 ── the leader sends it the data
- *   "vote"         makes it a voter once it has caught up, in place of the member that the invitation replaces, if any
+ *   "vote"         promotes it once it has caught up, in place of the member that the join token replaces, if any
  *
- * A member that had the newcomer's address is removed before the place is given: that the newcomer answers there shows that it is gone.
+ * An existing member with the joining member's address is removed before the learner is added: the joining member's
+ * response at that address proves that the old member is gone.
  *
- * Before it has a place nothing has changed, so whatever is wrong with it is said before.
+ * Nothing changes before the learner is added, so every problem with the joining member is reported before that step.
  *
- * An observer asks for a certificate and nothing else (observer-admission.ts).
+ * An observer requests only a certificate (observer-admission.ts).
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { isIP } from "node:net";
@@ -37,20 +39,20 @@ import {
 
 export interface JoinRequest {
   readonly code: string;
-  /** Where the members will find the newcomer. */
+  /** The joining member's peer URL. */
   readonly peerUrl: string;
   readonly wants: "certificate" | "place" | "vote";
-  /** For "certificate": the newcomer's public key, SPKI as PEM. */
+  /** For "certificate": the joining member's public key, SPKI as PEM. */
   readonly publicKey?: string;
-  /** For "certificate": the newcomer's clock, in milliseconds since 1970. */
+  /** For "certificate": the joining member's clock, in milliseconds since 1970. */
   readonly nowMs?: number;
 }
 
 export interface ObserverRequest {
   readonly wants: "observer";
-  /** The addresses and names at which clients reach it. */
+  /** The IP addresses and DNS names at which clients reach the observer. */
   readonly hosts: readonly string[];
-  /** Its clock, in milliseconds since 1970. */
+  /** The observer's clock, in milliseconds since 1970. */
   readonly nowMs: number;
   /** `publicKey` is SPKI and `certificate` X.509, both as PEM; `signature` is {@link signatureOf} the hosts. */
   readonly proof:
@@ -59,12 +61,17 @@ export interface ObserverRequest {
 }
 
 export type ObserverAnswer =
-  /** PEM; the observer's certificate is followed by the authority's. */
+  /**
+   * Both in PEM. `certificate` is the observer's certificate followed by the CA's; `authority` is the CA certificate.
+   */
   | { readonly kind: "observer"; readonly certificate: string; readonly authority: string }
   | { readonly kind: "refused"; readonly why: string };
 
 export type JoinAnswer =
-  /** PEM; the newcomer's certificate is followed by the authority's. `hasMemberThere`: the newcomer has the address of a member. */
+  /**
+   * In PEM, `certificate` is the joining member's certificate followed by the CA's. `hasMemberThere`: a listed member
+   * has the joining member's address.
+   */
   | {
       readonly kind: "certificate";
       readonly certificate: string;
@@ -72,21 +79,21 @@ export type JoinAnswer =
       readonly version: string;
       readonly hasMemberThere?: boolean;
     }
-  /** `members`: each as members tell each other of it (membership/src/member-json.ts). */
+  /** The joining member was added as a learner. `members` are in the JSON format of membership/src/member-json.ts. */
   | { readonly kind: "place"; readonly clusterId: string; readonly members: readonly string[] }
   | { readonly kind: "vote" }
   | Extract<ObserverAnswer, { readonly kind: "observer" }>
-  /** Ask again in a moment. */
+  /** Retry shortly. */
   | { readonly kind: "later"; readonly why: string }
-  /** Ask one of these, `host:port`. */
+  /** Retry at one of these peers, each `host:port`. */
   | { readonly kind: "elsewhere"; readonly peers: readonly string[] }
-  /** For people, one sentence. Asking again is of no use. */
+  /** Permanently rejected. `why` is one human-readable sentence. */
   | { readonly kind: "refused"; readonly why: string; readonly isRemoved?: boolean };
 
-/** What the join service needs of its member. */
+/** The member operations that the join service uses. */
 export interface JoinHost {
   readonly clusterId: bigint;
-  /** "not_decided": none yet. */
+  /** Returns the cluster version; "not_decided" if there is none yet. */
   clusterVersion(): string;
   members(): readonly Member[];
   isRemoved(id: bigint): boolean;
@@ -117,7 +124,7 @@ export function hostOf(member: RunningMember): JoinHost {
 export interface JoinServiceOptions {
   /** The cluster's CA. */
   readonly authority: {
-    /** Whether this member has the CA's private key. Without it, the rest is not used. */
+    /** True if this member has the CA's private key. Without the key, the other fields are unused. */
     readonly hasKey: boolean;
     readonly joinTokenSecret: Buffer;
     readonly certificatePem: string;
@@ -127,7 +134,7 @@ export interface JoinServiceOptions {
   readonly admitObserver: (asked: ObserverRequest) => ObserverAnswer;
   readonly host: JoinHost;
   readonly client: {
-    /** GET /members. `isOtherService`: something has answered, but not with a list of members. Never rejects. */
+    /** GET /members. `isOtherService` means that something responded, but not with a member list. Never rejects. */
     members(
       urls: readonly string[],
       limitMs: number,
@@ -138,9 +145,9 @@ export interface JoinServiceOptions {
   };
   readonly clock: Clock;
   readonly log: Log;
-  /** What members' certificates are good for besides their addresses. Default: nothing. */
+  /** Additional DNS names for members' certificates, besides their addresses. Default: none. */
   readonly names?: readonly string[];
-  /** False while the member starts, when it may know its cluster as it was long ago. Default: true. */
+  /** False while the member is starting, when its member list may be stale. Default: true. */
   readonly isServing?: () => boolean;
 }
 
@@ -208,7 +215,7 @@ export class JoinService {
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
-    // A certificate with the name of a voter would get the authority's key.
+    // Leave out members' hostnames: a certificate with a voter's name could fetch the CA key.
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
@@ -233,12 +240,12 @@ export class JoinService {
       const reached = await client.members([peerUrl], REACH_MS);
       if (reached.kind === "unreachable" && reached.isOtherService !== true) {
         const why = `${UNREACHABLE_JOINER} ${peerUrl}: ${reached.message}`;
-        // A new name, or its new address, takes a while to get around.
+        // A new or changed DNS record takes a while to propagate, so retry.
         return isIP(parseUrl(peerUrl).host) === 0 ? { kind: "later", why } : refused(why);
       }
       if (host.leader() === 0n) return { kind: "later", why: NO_MAJORITY };
       if (there !== undefined) {
-        // The newcomer answers that it has not started. Any list of members is somebody else's.
+        // The joining member responds that it has not started, so a member list must come from another process.
         if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
         const waiting = await this.#changeMembership({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;
@@ -247,7 +254,7 @@ export class JoinService {
       const error = await new Promise<ErrorKind | null>((resolve) => host.add(member, resolve));
       if (error === "UnhealthyCluster") return { kind: "later", why: NO_MAJORITY };
       if (error !== null && error !== "MemberExists") return { kind: "later", why: ERRORS[error].message };
-      // Another machine may have used the invitation meanwhile.
+      // Another machine may have used the join token in the meantime.
       const added = host.members().find((each) => each.id === id);
       if (added === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
       if (!added.peerUrls.includes(peerUrl)) return usedBy(added);
@@ -264,7 +271,9 @@ export class JoinService {
     return (await this.#changeMembership({ toAdd: [peerUrl], toRemove })) ?? { kind: "vote" };
   }
 
-  /** Resolves with null when the change is made, or else with whom or when to ask again. */
+  /**
+   * Resolves with null once the membership change is applied; otherwise with a redirect or a request to retry later.
+   */
   async #changeMembership(change: Change): Promise<JoinAnswer | null> {
     const { host } = this.#options;
     const outcome = await new Promise<MembershipChangeOutcome>((resolve) => host.reshape(change, resolve));

@@ -1,36 +1,36 @@
 /**
- * The code by which a new member finds its cluster and is let in:
+ * The join token, with which a new member finds its cluster and is admitted:
  *
- *   q1-  base64url of:  member id │ replaces │ valid until │ authority │ proof │ peer addresses
+ *   q1-  base64url of:  member ID │ replaces │ valid until │ authority │ proof │ peer addresses
  *                       8 bytes   │ 8        │ 4, seconds  │ 16        │ 16    │ each: length, host:port
  *
- *   authority   the start of the SHA-256 of the authority's public key: nobody in between can pass for the cluster
- *   proof       the start of an HMAC-SHA-256 of all the rest, by a key that only the cluster's voters have
+ *   authority   a prefix of the SHA-256 of the CA's public key, so that no man in the middle can impersonate the cluster
+ *   proof       a prefix of an HMAC-SHA-256 of all other fields, with a key that only the cluster's voters have
  *
- * Nobody has to remember an invitation. Its member's id is new, so the list of members, those removed included, shows whether it was
- * used; and any voter can check the proof.
+ * Tokens are not stored. A token's member ID is new, so the member list, including removed members, shows whether it
+ * was used; and any voter can verify the proof.
  *
- * Observers take no place in that list, so an invitation lets any number of them in until it ends or a member uses it. One for
- * observers alone has the member id 0, and a proof by another key: a release that knows no observers takes it for forged, and does not
- * add a member 0.
+ * Observers are not in the member list, so a token admits any number of them until it expires or a member uses it. An
+ * observer-only token has the member ID 0 and a proof made with another key: a release without observers rejects it as
+ * forged instead of adding a member 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 import { timeText } from "../time-text.ts";
 
 export interface JoinToken {
-  /** The id that the new member will have; {@link FOR_OBSERVERS} if no member may come by it. */
+  /** The ID that the new member will have; {@link FOR_OBSERVERS} if the token admits only observers. */
   readonly memberId: bigint;
-  /** The id of a member that is down, and is removed when the new one has caught up; 0n: none. */
+  /** The ID of a failed member that is removed once the new member has caught up; 0n for none. */
   readonly replaces: bigint;
-  /** Milliseconds since 1970, in whole seconds. */
+  /** The expiry time, in milliseconds since 1970, rounded down to whole seconds. */
   readonly untilMs: number;
-  /** {@link fingerprintOf} the authority's public key. */
+  /** The {@link fingerprintOf} the CA's public key. */
   readonly authority: Buffer;
   /** `host:port` of members' peer ports, at least one. */
   readonly peers: readonly string[];
 }
 
-/** The text is no invitation, or not all of one. */
+/** The text is not a join token, or is truncated. */
 export class BadJoinToken extends Error {
   readonly kind = "BadJoinToken";
 }
@@ -42,18 +42,20 @@ const PROOF_BYTES = 16;
 const FINGERPRINT_AT = 8 + 8 + 4;
 const PROOF_AT = FINGERPRINT_AT + FINGERPRINT_BYTES;
 const PEERS_AT = PROOF_AT + PROOF_BYTES;
-/** More would only make the code longer: one that answers names the others. */
+/**
+ * The maximum number of peers in a token. More would only lengthen it: any member that responds can name the others.
+ */
 const PEERS_MAX = 3;
-/** Voters decide by their own clocks when invitations end. */
+/** The maximum clock skew of a joining machine. Voters check the expiry of join tokens by their own clocks. */
 const CLOCKS_APART_MS = 10 * 60_000;
 
-/** Identifies an authority by its public key, which stays when its certificate is renewed. */
+/** Returns the fingerprint of a CA's public key, which does not change when the CA certificate is renewed. */
 export function fingerprintOf(publicKey: KeyObject): Buffer {
   const bytes = publicKey.export({ type: "spki", format: "der" });
   return createHash("sha256").update(bytes).digest().subarray(0, FINGERPRINT_BYTES);
 }
 
-/** `secret`: the voters' key for proofs. Of `peers` the first three are named. */
+/** Encodes and signs a join token. `secret` is the voters' HMAC key. Only the first three `peers` are included. */
 export function encodeJoinToken({ memberId, replaces, untilMs, authority, peers }: JoinToken, secret: Buffer): string {
   const head = Buffer.alloc(FINGERPRINT_AT);
   head.writeBigUInt64BE(memberId, 0);
@@ -66,13 +68,13 @@ export function encodeJoinToken({ memberId, replaces, untilMs, authority, peers 
   return PREFIX + Buffer.concat([head, authority, proof, ...addresses]).toString("base64url");
 }
 
-/** The code in what people paste: blanks, line ends and quotes around and in it do not count, nor the command before it. */
+/** Extracts the join token from pasted text, ignoring whitespace, line breaks, quotes and a preceding command. */
 export function codeIn(text: string): string {
   const characters = text.replace(/[^\w-]/g, "");
   return characters.slice(Math.max(0, characters.indexOf(PREFIX)));
 }
 
-/** `text`: as {@link codeIn} takes it. Throws {@link BadJoinToken}. */
+/** Decodes a join token from any text that {@link codeIn} accepts. Throws {@link BadJoinToken}. */
 export function decodeJoinToken(text: string): JoinToken {
   const code = codeIn(text);
   if (!code.startsWith(PREFIX)) {
@@ -95,9 +97,9 @@ export function decodeJoinToken(text: string): JoinToken {
   };
 }
 
-/** Whether a voter of this cluster has made the code, and nobody has changed it. False for anything else. */
+/** Returns true only if a voter of this cluster has issued the token and it is unmodified. */
 export function isGenuine(code: string, secret: Buffer): boolean {
-  // Node reads other spellings of the same bytes, which decodeJoinToken() does not take.
+  // Node accepts other encodings of the same bytes, which decodeJoinToken() rejects.
   if (!/^q1-[\w-]+$/.test(code)) return false;
   const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
   if (bytes.length <= PEERS_AT) return false;
@@ -111,7 +113,9 @@ export function expiredText(untilMs: number): string {
   return `the join token expired at ${timeText(untilMs)}; create a new one`;
 }
 
-/** Why a machine whose clock says `theirsMs` is not let in, for people; null if it is near enough to the voter's `ownMs`. */
+/**
+ * Returns a message if a joining machine's clock (`theirsMs`) is too far from the voter's (`ownMs`); otherwise null.
+ */
 export function clockProblem(theirsMs: number, ownMs: number): string | null {
   if (Math.abs(theirsMs - ownMs) <= CLOCKS_APART_MS) return null;
   const minutes = Math.round(Math.abs(theirsMs - ownMs) / 60_000);

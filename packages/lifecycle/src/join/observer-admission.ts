@@ -1,11 +1,13 @@
 /**
- * The join service's answer to an observer (join-service.ts). It gets a certificate, and nothing changes in the cluster. It shows one of two things:
+ * Handles an observer's request to the join service (join-service.ts). The observer receives a certificate, and the
+ * cluster does not change. It authenticates in one of two ways:
  *
- *   a join token       of either kind, that has not expired, and that no member has used
- *   its certificate    by this CA, expired or not, with a signature by its key over the hosts that it asks for
+ *   a join token       for members or for observers, that has not expired and that no member has used
+ *   its certificate    issued by this CA, expired or not, with a signature by its key over the requested hosts
  *
- * The second is checked here, and not in a TLS handshake, so that it works after the machine was switched off for a year.
- * Replaying such a request gains nothing: the new certificate is for the observer's key, which only the observer has.
+ * The certificate is verified here instead of in the TLS handshake, so that renewal works after the machine was
+ * switched off for a year. Replaying such a request gains nothing: the new certificate is for the observer's key, which
+ * only the observer has.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
@@ -13,7 +15,7 @@ import type { Validity } from "../pki/renewal.ts";
 import type { ObserverAnswer, ObserverRequest } from "./join-service.ts";
 import { clockProblem, decodeJoinToken, expiredText, isGenuine, NOT_GENUINE } from "./join-token.ts";
 
-/** An observer's public key, and the validity of the certificate that it has; null if it has none. */
+/** An observer's public key, and the validity period of its current certificate (null if it has none). */
 export interface Subject {
   readonly key: KeyObject;
   readonly previous: Validity | null;
@@ -61,7 +63,7 @@ export function admitObserver(asked: ObserverRequest, admission: ObserverAdmissi
   }
 }
 
-/** The key to certify, or why the token is rejected. */
+/** Returns the key to certify, or the reason why the join token is rejected. */
 function subjectByToken(
   { code, publicKey }: { readonly code: string; readonly publicKey: string },
   nowMs: number,
@@ -69,7 +71,7 @@ function subjectByToken(
 ): Subject | string {
   if (!isGenuine(code, authority.joinTokenSecret)) return NOT_GENUINE;
   const { memberId, untilMs } = decodeJoinToken(code);
-  // People take a used token for worthless, and leave it in unit files and lists of processes.
+  // Reject used tokens: operators assume that they are worthless, and leave them in unit files and process listings.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
     return 'the join token was used by a member: "quorate cluster invite --observer" makes one for observers';
   if (clock.wallMs() > untilMs) return expiredText(untilMs);

@@ -19,7 +19,10 @@ import { codeIn, decodeJoinToken, peerOf } from "./join-token.ts";
 export interface StartFacts {
   readonly hasWal: boolean;
   readonly ca: CaFiles & {
-    /** The join token that the machine has redeemed or issued for itself; null if there is none, or the member votes by now. */
+    /**
+     * The stored join token that the machine has redeemed or issued for itself; null if there is none, or the member is
+     * already a voter.
+     */
     readonly invitation: string | null;
     /** A member has run in this data directory. */
     readonly hasRun: boolean;
@@ -31,9 +34,9 @@ export interface StartFacts {
 
 export type StartPlan =
   | { readonly kind: "resume" }
-  /** The member was first started with etcd's flags. */
+  /** Reject the start: the member was first started with etcd's flags. */
   | { readonly kind: "rejectOtherFlags" }
-  /** The token is from another cluster than the member's. */
+  /** Reject the start: the join token is from a different cluster than the member's. */
   | { readonly kind: "rejectForeignToken" }
   | { readonly kind: "rejectLostData" }
   /** `hasFallback`: if the token is rejected, the start resumes with the stored one. */
@@ -62,8 +65,9 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
   const stored = ca.invitation;
   if (token !== null) {
     if (stored === codeIn(token)) return { kind: "resume" };
-    // What an earlier attempt has left has no data yet. But a member with corrupt files may have issued itself a token and been
-    // interrupted, and then the token of --join is the used one of its first start.
+    // An earlier join attempt has left no data, so the new token wins. But a member with corrupt files may have issued
+    // itself a token and been interrupted; --join then still has the used token of its first start, so keep the stored
+    // one as a fallback.
     return { kind: "redeemToken", token, hasFallback: ca.hasKey && stored !== null };
   }
   // A CA certificate without its key shows that a cluster has admitted this machine.
@@ -86,8 +90,9 @@ export function planEntry(
 }
 
 /**
- * Whom a learner asks for its vote, as `host:port`, in this order. `named`: the peers of its join token, which a rescue or a restore may
- * have left out of the cluster since. They cannot rejoin while the learner takes the only place, so the voters come before them.
+ * Returns the peers (`host:port`) that a learner asks for promotion, in order. `named` are the peers in its join token,
+ * which a rescue or restore may since have excluded. Those cannot rejoin while this learner holds the only learner
+ * slot, so the current voters come first.
  */
 export function promotersOf(named: readonly string[], voters: readonly Pick<Member, "peerUrls">[]): string[] {
   const voting = voters.flatMap(({ peerUrls }) => peerUrls.map(peerOf));

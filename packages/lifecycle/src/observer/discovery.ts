@@ -1,5 +1,5 @@
 /**
- * One attempt of an observer without a WAL to find its cluster, and to learn what it can be there:
+ * One attempt by an observer without a WAL to find its cluster and determine its role there:
  *
  *   seeds ─▶ the member list ─┬─ a learner was added for it ─────────────────▶ that learner
  *                             ├─ a member serves observers ──────────────────▶ an observer, with a random id
@@ -18,7 +18,7 @@ import { isOwnLearner, type ObserverAddress } from "./learner.ts";
 
 type Unreachable = { readonly kind: "unreachable"; readonly message: string };
 
-/** Each call asks the first of `urls` that answers, and never rejects. */
+/** Requests to members. Each call uses the first of `urls` that responds, and never rejects. */
 export interface ObserverQueries {
   members(
     urls: readonly string[],
@@ -39,10 +39,10 @@ export interface Search {
   readonly config: ObserverAddress & { readonly electionTicks: number; readonly heartbeatMs: number };
   /** False in a cluster with its own CA, where an observer's certificate does not allow Raft messages. */
   readonly mayBeLearner: boolean;
-  /** Draws a random member id. */
+  /** Returns a random member ID. */
   readonly newId: () => bigint;
   readonly seeds: readonly string[];
-  /** The cluster to prefer where the seeds lead to several, hexadecimal; "" for none. */
+  /** The hexadecimal ID of the cluster to prefer if the seeds belong to several; "" for no preference. */
   readonly clusterId: string;
   readonly client: ObserverQueries;
   readonly deps: DiscoveryDeps;
@@ -52,7 +52,10 @@ export interface Search {
 
 const ANSWER_MS = 2000;
 
-/** Resolves with a text for people if it has to be tried again. Rejects with {@link BootstrapError}, or as `becomeLearner` does. */
+/**
+ * Resolves with the observer's identity, or with a human-readable reason to retry. Rejects with {@link BootstrapError},
+ * or as `becomeLearner` does.
+ */
 export async function observeCluster(search: Search): Promise<Bootstrap | string> {
   const { config, client, becomeLearner } = search;
   const list = await listOf(search);

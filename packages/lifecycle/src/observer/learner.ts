@@ -1,7 +1,8 @@
 /**
- * etcd sends its entries to members alone. So in a cluster of etcd an observer is a learner, which serves the whole API and never asks
- * for a vote. It becomes the learner that was added for its peer URL, or adds one through the members' client API. If it has been that
- * learner and has lost its data, the old one is removed first: a leader would take the empty WAL for lost entries.
+ * Joins an observer to an etcd cluster. etcd replicates only to members, so there the observer is a learner that serves
+ * the whole API and never requests promotion. It uses the learner that was added for its peer URL, or adds one through
+ * the members' client API. If it was that learner before and has lost its data, the old learner is removed first: the
+ * leader would treat the empty WAL as lost entries.
  *
  * Invariant: an observer removes no member but its own former learner.
  */
@@ -12,7 +13,10 @@ import { assert, type Log, throwIfBroken } from "@quorate/platform";
 import type { MemberList } from "../bootstrap/discovery-deps.ts";
 import { learnerAdvice } from "../bootstrap/operator-advice.ts";
 
-/** The cluster's members as clients change them. Calls reject with the member's refusal, or with why none was reached. */
+/**
+ * The membership calls of the client API. They reject with the member's error, or with the reason why no member was
+ * reachable.
+ */
 export interface MembersApi {
   addLearner(peerUrls: readonly string[]): Promise<{ readonly id: bigint; readonly members: readonly Member[] }>;
   remove(id: bigint): Promise<void>;
@@ -33,7 +37,10 @@ export interface LearnerConfig extends ObserverAddress {
 const WHY = "no member serves observers, so this one has to be a learner";
 const PEER_FLAGS = "give it --listen-peer-urls and --initial-advertise-peer-urls";
 
-/** Resolves with a text for people if it has to be tried again. Rejects with {@link BootstrapError}; nothing has changed then. */
+/**
+ * Resolves with the learner's identity, or with a human-readable reason to retry. Rejects with {@link BootstrapError},
+ * in which case nothing has changed.
+ */
 export async function joinAsLearner(
   config: LearnerConfig,
   { clusterId, members }: MemberList,
@@ -65,13 +72,16 @@ export async function joinAsLearner(
   } catch (error) {
     throwIfBroken(error);
     const { message } = error as Error;
-    // etcd refuses changes for five seconds after members have connected.
+    // etcd rejects membership changes for five seconds after members have connected.
     if (message.includes("unhealthy cluster")) return `${WHY}; waiting for the members to be connected for long enough`;
     return `${WHY}, and cannot add itself (${message}): ${learnerAdvice({ name, peerUrls }, others, former)}`;
   }
 }
 
-/** Whether `member` is a learner that was added for this observer, or that it was before it lost its data. */
+/**
+ * Returns true if the member is a learner that was added for this observer, or was this observer before it lost its
+ * data.
+ */
 export function isOwnLearner(own: ObserverAddress, { isLearner, name, peerUrls }: Member): boolean {
   return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
 }

@@ -1,13 +1,14 @@
 /**
- * An observer has only what the members have sent it. So when its files are corrupt, or of another history than its cluster's, it
- * quarantines them and resyncs with a new id, and no operator is needed. This file decides when another cluster has replaced its own,
- * which quarantined directories are deleted, and how long it pauses.
+ * An observer holds only data replicated from the members. So if its files are corrupt, or belong to another history
+ * than its cluster's, it quarantines them and resyncs under a new ID without an operator. This file decides when
+ * another cluster has replaced the observer's, which quarantined directories are deleted, and how long to back off.
  *
- * Files of another history may have writes that the cluster lacks, or be the only copy of a cluster whose voters have begun again empty.
+ * Files of another history may have writes that the cluster lacks, or be the only copy of a cluster whose voters have
+ * restarted empty.
  *
  * Invariants:
- *  - the largest intact directory is never deleted, so no number of empty starts displaces it;
- *  - corrupt files never displace intact ones.
+ * - the largest intact directory is never deleted, so no number of empty starts evicts it;
+ * - corrupt files never evict intact ones.
  */
 import { fanOut } from "@quorate/member";
 import { assert } from "@quorate/platform";
@@ -20,13 +21,16 @@ export interface Quarantined {
   sizeBytes(): number;
 }
 
-/** So many intact directories are kept for being the latest, the new one included. */
+/** The number of most recent intact directories to keep, including the new one. */
 const INTACT_KEPT = 3;
-/** Corruption so soon after the last is a sign of a bad disk. */
+/** Corruption that recurs within this time suggests a failing disk. */
 const REPEATED_WITHIN_MS = 5 * 60_000;
 const PAUSE_MS_MAX = 60_000;
 
-/** Which of the `earlier` directories, oldest first, are deleted when one with data is quarantined for this cause. */
+/**
+ * Returns the `earlier` quarantined directories (oldest first) to delete when a directory with data is quarantined for
+ * `cause`.
+ */
 export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: readonly T[]): T[] {
   const intact = cause === "damaged" ? [] : earlier.filter(({ isCorrupt }) => !isCorrupt);
   const sizes = intact.map((each) => each.sizeBytes());
@@ -41,17 +45,17 @@ export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: 
 }
 
 /**
- * The pause before a resync, in milliseconds; null for none. `sinceMs`: the time since the one before. With repeated corruption the
- * pause grows, which spares the disk and the members.
+ * Returns the delay before a resync, in milliseconds; null for none. `sinceMs` is the time since the previous resync.
+ * The delay grows with repeated corruption, to limit the load on the disk and the members.
  */
 export function resyncPauseMs(cause: ResyncCause, sinceMs: number): number | null {
   return cause === "damaged" && sinceMs < REPEATED_WITHIN_MS ? Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX) : null;
 }
 
 export interface ReplacementSearch {
-  /** Peer URLs of members, as far as the observer knows any. */
+  /** The members' peer URLs that the observer knows. */
   readonly seeds: readonly string[];
-  /** Those at which the observer is connected to a member. */
+  /** The peer URLs at which the observer is connected to a member. */
   readonly connected: readonly string[];
   /** Asks a member whether its cluster has replaced the observer's. Null if it has not, or does not answer. */
   supersession(
@@ -61,12 +65,16 @@ export interface ReplacementSearch {
   isOtherCaFound(): Promise<boolean>;
 }
 
-/** For an observer without a leader: the cluster that has replaced its own, with its id if that is known; null if none is found. */
+/**
+ * For an observer without a leader, finds the cluster that has replaced the observer's cluster, with its ID if known.
+ * Resolves with null if there is none.
+ */
 export async function findReplacement(
   search: ReplacementSearch,
 ): Promise<{ readonly clusterId: string | null; readonly why: string } | null> {
   const { seeds, connected } = search;
-  // A member that is connected is of the same cluster, and is spared hundreds of handshakes while it elects a leader.
+  // Skip connected members: they belong to the same cluster, and would face hundreds of handshakes during a leader
+  // election.
   const strangers = seeds.filter((url) => !connected.includes(url));
   const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
   if (news !== undefined) {

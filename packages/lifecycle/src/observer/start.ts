@@ -6,7 +6,7 @@
 import { assert } from "@quorate/platform";
 
 export interface ObserverCertificateFacts {
-  /** Whose valid certificate the directory has; null if it has none. */
+  /** The role in the directory's valid certificate; null if it has none. */
   readonly holder: "observer" | "member" | null;
   readonly hasWal: boolean;
   /** The directory is marked as an observer's. */
@@ -18,7 +18,7 @@ export interface ObserverCertificateFacts {
 }
 
 export type ObserverCertificateStep =
-  /** Refuse the start: the directory is a voter's, or nothing admits the observer. */
+  /** Reject the start: the directory belongs to a voter, or the observer has no credentials. */
   | "rejectVoterData"
   | "rejectWithoutToken"
   /** Get a certificate with the token of --join. With "resyncByToken", quarantine the data before that certificate is stored. */
@@ -35,7 +35,7 @@ export function planObserverCertificate(facts: ObserverCertificateFacts): Observ
     assert(!hasWal || holder === "observer" || isMarked, "only an observer's data is given up for a join token");
     return hasWal ? "resyncByToken" : "redeemToken";
   }
-  // Without data it takes a new certificate in any case: the cluster may have another CA by now.
+  // An observer without data always requests a new certificate, because the cluster may have a new CA.
   if (token === "none" && hasSecret && (holder === null || !hasWal)) return "askBySecret";
   return holder === null ? "rejectWithoutToken" : "renewIfDue";
 }
@@ -43,7 +43,7 @@ export function planObserverCertificate(facts: ObserverCertificateFacts): Observ
 export interface OpenedObserverFacts {
   /** The WAL was created for an observer. */
   readonly isObserver: boolean;
-  /** What the member list says of this member; undefined if it is not listed. */
+  /** True if the member list has this member as a learner; undefined if it is not listed. */
   readonly isLearner: boolean | undefined;
   /** The directory is marked as an observer's, or this process has just joined as one. */
   readonly isMarked: boolean;

@@ -1,4 +1,6 @@
-/** An observer that is started before its cluster waits for it, for as long as that takes, and says for what. */
+/**
+ * The retry loop of an observer that starts before its cluster: it waits indefinitely, and logs what it is waiting for.
+ */
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { Backoff, sleep } from "@quorate/platform";
 
@@ -6,14 +8,17 @@ export interface RetryDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Gets what is logged, for the service manager. */
+  /** Receives each logged message, to pass on to the service manager. */
   readonly tell: (text: string) => void;
 }
 
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 3000, factor: 1.2 });
 const REPEAT_MS = 30_000;
 
-/** Repeats `attempt` while it resolves with a text, which says for people why it has to. Rejects as it does. */
+/**
+ * Retries `attempt` with backoff while it resolves with a string, the human-readable reason to retry. Rejects if
+ * `attempt` rejects.
+ */
 export async function untilDone<T extends object>(
   attempt: () => Promise<T | string>,
   { clock, timers, log, tell }: RetryDeps,

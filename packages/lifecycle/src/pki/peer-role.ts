@@ -1,17 +1,17 @@
-/** Decides what a certificate of the cluster's own CA proves on the peer port. Only a voter gets the CA key. */
+/** Decides which role a certificate of the built-in CA proves on the peer port. Only a voter may fetch the CA key. */
 import { type Member, parseUrl } from "@quorate/membership";
 
 /** A certificate that the TLS handshake has verified. */
 export interface PeerCertificate {
-  /** It has the common name of observers. */
+  /** True if the certificate has the common name that is reserved for observers. */
   readonly isObserver: boolean;
   /** Whether it is valid for this IP address or DNS name. */
   isFor(host: string): boolean;
 }
 
 /**
- * An observer may have a voter's address, so only the name in its certificate tells it apart. A member certificate does not make a
- * voter: a machine has one before it is added, and may have been rejected since.
+ * Returns the peer's role. An observer may have a voter's address, so only the common name distinguishes it. A member
+ * certificate does not prove a voter: a machine receives one before it is added, and may have been rejected since.
  */
 export function peerRoleOf(
   shown: PeerCertificate,

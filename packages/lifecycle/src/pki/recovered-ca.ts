@@ -5,22 +5,25 @@
 
 /** The CA's files in one data directory. */
 export interface CaFiles {
-  /** The CA certificate is there. */
+  /** True if the CA certificate exists. */
   readonly exists: boolean;
   readonly hasKey: boolean;
-  /** Identifies the CA's public key. Is read only if the directory has the certificate or the key. */
+  /** The fingerprint of the CA's public key. Read only if the directory has the certificate or the key. */
   readonly fingerprint: Buffer;
 }
 
 export type CaSource<Files> =
   /** Copy the certificate and the key from these files. */
   | { readonly kind: "copy"; readonly from: Files }
-  /** A voter that is taken along sends the key once the new cluster runs. */
+  /** A voter that is carried over into the new cluster sends the key once that cluster runs. */
   | { readonly kind: "voter" }
   /** Create a CA, which no client trusts yet. */
   | { readonly kind: "create" };
 
-/** `own`: this machine's, without the key. `copies`: those of the copies that were read, the best first. */
+/**
+ * Chooses where the CA key comes from. `own` is this machine's CA files, which lack the key. `copies` are the CA files
+ * of the data copies that were read, best first.
+ */
 export function caSourceFor<Files extends CaFiles>(
   own: CaFiles,
   copies: readonly Files[],

@@ -11,13 +11,15 @@ import { assert } from "@quorate/platform";
 
 /** The start of every certificate's validity: the beginning of 1970, so that it does not depend on the issuing machine's clock. */
 export const ALWAYS_MS = 0;
-/** The last second of the year 9999, which in a certificate means that it does not expire (RFC 5280, section 4.1.2.5). */
+/**
+ * The last second of the year 9999, which in a certificate means that it does not expire (RFC 5280, section 4.1.2.5).
+ */
 export const NEVER_MS = 253_402_300_799_000;
 
 /** The lifetime of a member's or an observer's certificate. */
 export const LIFETIME_MS: number = 365 * 24 * 60 * 60 * 1000;
 
-/** In milliseconds since 1970. */
+/** A certificate's validity period, in milliseconds since 1970. */
 export interface Validity {
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
@@ -26,14 +28,18 @@ export interface Validity {
 export type RenewalReason = "missing" | "new address or name" | "issued by an earlier release" | "half of its lifetime";
 
 /**
- * Whether an earlier release has issued this certificate, a CA's or a leaf. It starts a day before the time of the issuing machine's clock,
- * which may have been ahead, and a leaf lacks the authority key identifier, which strict verifiers require.
+ * Returns true if an earlier release issued this CA or leaf certificate. Such a certificate is valid from one day
+ * before the issuer's clock, which may have been ahead, and a leaf lacks the authority key identifier that strict
+ * verifiers require.
  */
 export function isOfEarlierRelease({ notBeforeMs }: Pick<Validity, "notBeforeMs">): boolean {
   return notBeforeMs !== ALWAYS_MS;
 }
 
-/** Why a member or an observer needs a new certificate; null if it needs none. `current`: the one that it has, if any. */
+/**
+ * Returns why a member or observer needs a new certificate; null if it does not. `current` is its certificate, if it
+ * has one.
+ */
 export function renewalReason(
   current: (Validity & { readonly namesAllHosts: boolean }) | null,
   nowMs: number,
@@ -44,7 +50,7 @@ export function renewalReason(
   return current.notAfterMs - nowMs > LIFETIME_MS / 2 ? null : "half of its lifetime";
 }
 
-/** When the certificate expires that a member or an observer gets at `nowMs` in place of `previous`. */
+/** Returns the expiry time of a member's or observer's certificate that is issued at `nowMs` to replace `previous`. */
 export function nextExpiryMs(previous: Validity | null, nowMs: number): number {
   const previousMs = Math.min(previous?.notAfterMs ?? ALWAYS_MS, NEVER_MS);
   const expiryMs = Math.min(Math.max(nowMs + LIFETIME_MS, previousMs), NEVER_MS);
@@ -57,7 +63,10 @@ export interface RenewalFacts {
   readonly ca: Validity | null;
   /** An operator has asked for a new certificate. */
   readonly isRequested: boolean;
-  /** The {@link renewalReason} of the member's certificate. Is called only if it decides, so that a request replaces a corrupt one. */
+  /**
+   * Returns the {@link renewalReason} of the member's certificate. Called only when needed, so that an operator's
+   * request can replace a corrupt certificate.
+   */
   readonly reason: () => RenewalReason | null;
 }
 

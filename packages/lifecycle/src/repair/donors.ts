@@ -1,4 +1,7 @@
-/** Decides which members are asked for an intact database by a member whose own is corrupt, and for how long. */
+/**
+ * Decides from which members (donors) a member with a corrupt database requests an intact one, and how long it waits
+ * for them.
+ */
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 
 /** The peer URLs of each donor: the other members of the cached member list, or of --initial-cluster if there is no such list. */
@@ -8,7 +11,8 @@ export function donorsOf(
   ownUrls: readonly string[],
 ): (readonly string[])[] {
   const known = roster?.members.length ? roster.members.filter(({ id }) => id !== roster.memberId) : null;
-  // A member that was started with other URLs than the list has would wait for itself.
+  // Exclude this member's own URLs: if it was started with other URLs than the list has for it, it would wait for
+  // itself.
   return (known ?? initialCluster)
     .map(({ peerUrls }) => peerUrls)
     .filter((urls) => !urls.some((url) => ownUrls.includes(url)));
@@ -18,11 +22,17 @@ export interface RepairFacts {
   /** The member can serve in spite of the corruption. */
   readonly canRun: boolean;
   readonly forcesNewCluster: boolean;
-  /** --join-secret: the machine has to tell empty ones that a cluster exists, which it does while it waits for a join token. */
+  /**
+   * True with --join-secret. The machine must then tell machines without data that a cluster exists, which it does
+   * while it waits for a join token.
+   */
   readonly hasSecret: boolean;
 }
 
-/** Whether the member waits for as long as no donor answers at all, as it would wait for the others to elect a leader. */
+/**
+ * Returns true if the member waits indefinitely while no donor responds, as it would wait for the others to elect a
+ * leader.
+ */
 export function waitsForDonors({ canRun, forcesNewCluster, hasSecret }: RepairFacts): boolean {
   return !canRun && !forcesNewCluster && !hasSecret;
 }

@@ -1,6 +1,6 @@
 /**
- * The steps of the supervisor's action "rejoin". A member whose data is of no more use never keeps its id, because it may have forgotten a
- * vote, or an entry that it has acknowledged. It quarantines its files, and joins as a new member at the same address.
+ * Implements the supervisor's action "rejoin". A member whose data is unusable never keeps its ID, because it may have
+ * lost a vote or an acknowledged entry. It quarantines its files, and joins as a new member at the same address.
  *
  *   cause                  with the cluster's own CA                               with etcd's flags
  *   corrupt files          issues itself a join token, if the others have a leader  ┐ once the cluster awaits a new member
@@ -16,13 +16,24 @@ import type { RejoinCause } from "../supervisor/actions.ts";
 export interface ReadmissionHost {
   /** How the member was configured: by etcd's flags, with the cluster's own CA, or with that and --join-secret. */
   readonly mode: "flags" | "ca" | "secret";
-  /** With "flags": whether some member lists one of which {@link isAwaitedReplacement} is true. */
+  /**
+   * In the mode "flags": resolves with true if some member's list has an entry for which {@link isAwaitedReplacement}
+   * is true.
+   */
   isAwaited(): Promise<boolean>;
-  /** Resolves as `whenToRejoin` decides, and with "never" without the CA key. With "now" it has stored a join token. */
+  /**
+   * Resolves with the decision of `whenToRejoin`, or "never" without the CA key. On "now" it has stored a join token.
+   */
   issueToken(): Promise<"now" | "later" | "never">;
-  /** Whether --join has a token other than the one by which this member came, which a unit file keeps. */
+  /**
+   * Returns true if --join has a token other than the one with which this member joined, which may still be in a unit
+   * file.
+   */
   hasUnusedToken(): boolean;
-  /** Gets a certificate by the token of --join, or by the secret. Resolves with false if there is no token, or it is rejected. */
+  /**
+   * Obtains a certificate with the token of --join, or with the join secret. Resolves with false if there is no token,
+   * or it is rejected.
+   */
   redeemToken(): Promise<boolean>;
   /** Closes the member's files and ports, if they are open. May be called twice. */
   close(): Promise<void>;
@@ -35,7 +46,7 @@ export async function readmit(
   host: ReadmissionHost,
 ): Promise<"admitted" | "leaderless" | "declined"> {
   const { mode } = host;
-  // The wait for a join token needs the peer port, and ends only with a token.
+  // Close the member first: waiting for a join token needs the peer port, and lasts until a token arrives.
   if (mode === "secret") await host.close();
   const when = mode !== "flags" && cause === "damaged" ? await host.issueToken() : "never";
   if (when === "later" && mode === "ca" && !host.hasUnusedToken()) return "leaderless";

@@ -1,6 +1,6 @@
 /**
- * Decides when a member that serves with a corrupt database stops for a repair: after its backoff, and as soon as the answers of the
- * other members allow it (mayStopToMend in member/src/startup/database-repair.ts).
+ * Decides when a member that serves with a corrupt database stops for a repair: after its backoff, and as soon as the
+ * other members' responses allow it (mayStopToRepair in member/src/startup/database-repair.ts).
  */
 import { type DatabaseOffer, fanOut, type Member, mayStopToRepair } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";
@@ -9,15 +9,15 @@ import { readMarker } from "../directory/markers.ts";
 
 export interface RepairMonitorOptions {
   readonly member: Member;
-  /** Asks another member whether it could give a database that has applied the entry at `leastIndex`. Never rejects. */
+  /** Asks a peer whether it can donate a database that has applied the entry at `leastIndex`. Never rejects. */
   readonly askForOffer: (peer: Peer, leastIndex: number) => Promise<DatabaseOffer>;
-  /** The member should stop for a repair. May be called more than once. */
+  /** Called when the member should stop for a repair, possibly more than once. */
   readonly offered: () => void;
 }
 
 export class RepairMonitor {
   readonly #options: RepairMonitorOptions;
-  /** Monotonic time. */
+  /** The monotonic time before which no donor is queried. */
   #notBeforeMs = 0;
   #isAsking = false;
 
@@ -25,7 +25,7 @@ export class RepairMonitor {
     this.#options = options;
   }
 
-  /** No member is asked during this time. */
+  /** Suspends the requests to donors for `delayMs`. */
   backOff(delayMs: number): void {
     this.#notBeforeMs = this.#options.member.options.clock.monotonicMs() + delayMs;
   }
@@ -51,8 +51,8 @@ export class RepairMonitor {
 }
 
 /**
- * Tells an opened member of corruption that an earlier run has found, and that it might not come upon again for long. Returns the
- * marker's text; null if there is none. Throws the system's error.
+ * Restores an opened member's knowledge of corruption that an earlier run found, which it might not encounter again for
+ * a long time. Returns the marker file's text; null if there is none. Throws the system's error.
  */
 export function recallCorruption(member: Member, dataDirectory: string, disk: Disk): string | null {
   const text = readMarker(dataDirectory, "corrupt", disk);

@@ -1,12 +1,14 @@
-/** Maps the name of a member to its pod in a Kubernetes StatefulSet, and says what the member reads of that StatefulSet. */
+/**
+ * Maps a member's name to its pod in a Kubernetes StatefulSet, and defines what the member reads from that StatefulSet.
+ */
 
-/** A StatefulSet calls its pods SET-0, SET-1 and so on. */
+/** A pod of a StatefulSet, which names its pods SET-0, SET-1 and so on. */
 export interface Pod {
   readonly set: string;
   readonly ordinal: number;
 }
 
-/** Null if a StatefulSet calls no pod so. */
+/** Parses a pod name; null if it does not have the form SET-ORDINAL. */
 export function podOf(name: string): Pod | null {
   const [, set, ordinal] = /^(.+)-(0|[1-9]\d{0,8})$/.exec(name) ?? [];
   return set === undefined ? null : { set, ordinal: Number(ordinal) };
@@ -15,7 +17,7 @@ export function podOf(name: string): Pod | null {
 /** The pod's StatefulSet, as the Kubernetes API shows it. No call rejects. */
 export interface StatefulSetView {
   readonly name: string;
-  /** Null if Kubernetes does not answer. */
+  /** Returns the StatefulSet's replica count; null if Kubernetes does not respond. */
   replicas(): Promise<number | null>;
   /** The last call of {@link replicas} found no StatefulSet, or was denied access to it. */
   readonly isDenied: boolean;

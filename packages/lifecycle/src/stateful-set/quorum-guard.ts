@@ -23,7 +23,7 @@ import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./sto
 export interface QuorumGuardDeps {
   readonly member: Member;
   readonly client: {
-    /** Asks another voter for its {@link QuorumGuard.report}. Never rejects. */
+    /** Requests another voter's {@link QuorumGuard.report}. Never rejects. */
     stopState(voter: ClusterMember, limitMs: number): Promise<VoterState>;
   };
   readonly set: StatefulSetView;
@@ -32,11 +32,17 @@ export interface QuorumGuardDeps {
   readonly world: Pick<Platform, "clock" | "timers" | "random" | "log">;
 }
 
-/** Another voter has so many election timeouts to answer. */
+/** The timeout for another voter's response, in election timeouts. */
 const ANSWER_ELECTIONS = 2;
-/** A member that cannot read for so many election timeouts after the signal has no quorum to lose. An election takes up to two. */
+/**
+ * A member that completes no linearizable read within this many election timeouts after SIGTERM has no quorum to lose.
+ * An election takes up to two.
+ */
 const NO_QUORUM_ELECTIONS = 5;
-/** The same if it is connected to enough voters for a quorum, which may be slow to elect a leader or to catch up. */
+/**
+ * The limit instead of NO_QUORUM_ELECTIONS when a quorum of voters is connected, which may be slow to elect a leader or
+ * to catch up.
+ */
 const NO_LEADER_ELECTIONS = 60;
 const LOG_EVERY_MS = 60_000;
 
@@ -44,7 +50,7 @@ export class QuorumGuard {
   readonly #deps: QuorumGuardDeps;
   #state: "serving" | "waiting" | "stopping" = "serving";
   #signalledMs = 0;
-  /** A linearizable read has succeeded since the signal. */
+  /** True if a linearizable read has succeeded since SIGTERM. */
   #hadQuorum = false;
   #loggedMs: number | null = null;
 
@@ -83,13 +89,13 @@ export class QuorumGuard {
     return false;
   }
 
-  /** For /readyz: why the rollout must not go on to the pods of lower ordinals; null if it may. */
+  /** For /readyz: returns why the rolling update must not proceed to pods with lower ordinals; null if it may. */
   async rolloutProblem(): Promise<string | null> {
     const { pod } = this.#deps;
     const others = this.#otherVoters();
     const connected = others.filter((each) => this.#isConnected(each));
     const down = others.filter((each) => !connected.includes(each));
-    // If a connected voter stops, this member takes its place in the count.
+    // When a connected voter stops, this member counts toward the quorum in its place.
     if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
       return null;
     const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
@@ -100,14 +106,17 @@ export class QuorumGuard {
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
   }
 
-  /** Gives this member's state to `tell`, now or later, for another voter that asks. */
+  /** Passes this member's state to `tell`, synchronously or later, in response to another voter's request. */
   report(tell: (state: VoterState) => void): void {
     const { member } = this.#deps;
     if (this.#state === "stopping" || member.isStopping) tell("stopping");
     else this.#read((succeeded) => tell(succeeded ? this.#state : "down"));
   }
 
-  /** 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not answer. */
+  /**
+   * Returns the replica count: 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not
+   * respond.
+   */
   async #replicas(): Promise<number | null> {
     const { set } = this.#deps;
     if (await set.isBeingDeleted()) return 0;

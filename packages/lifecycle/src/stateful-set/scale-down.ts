@@ -24,7 +24,7 @@ interface ScaleDownDeps {
 }
 
 export interface LeaveClient {
-  /** Asks the member at `peerUrls` for {@link ScaleDown.removeLeaving}. Never rejects. */
+  /** Calls {@link ScaleDown.removeLeaving} on the member at `peerUrls`. Never rejects. */
   leave(
     peerUrls: readonly string[],
     id: bigint,
@@ -34,12 +34,12 @@ export interface LeaveClient {
 }
 
 const CHECK_EVERY_MS = 2000;
-/** Kubernetes kills a pod 30 seconds after it has told it to stop, unless it is told otherwise. */
+/** The time limit for leaving the cluster. By default Kubernetes kills a pod 30 seconds after SIGTERM. */
 const LEAVE_MS = 20_000;
 const RETRY_MS = 200;
 const ASK_ATTEMPTS = 3;
 const REQUEST_TIMEOUT_MS = 2000;
-/** A proposal that is lost in an election never has an outcome. */
+/** The timeout for a membership change: a proposal that is lost in an election never completes. */
 const CHANGE_MS = 5000;
 const STOPS = "the member that was asked stops";
 
@@ -64,7 +64,7 @@ export class ScaleDown {
   }
 
   start(intervals: Intervals): void {
-    // A missing permission is in the log long before it is needed.
+    // Query Kubernetes at startup, so that a missing permission is logged long before it matters.
     void this.#set.replicas();
     intervals.every(CHECK_EVERY_MS, () => void this.#removeGone());
   }
@@ -75,7 +75,7 @@ export class ScaleDown {
     const member = this.#member;
     const untilMs = clock.monotonicMs() + LEAVE_MS;
     let replicas: number | null = null;
-    // A voter that stays a member by mistake may take the majority with it.
+    // Retry: a voter that stops without leaving the cluster may cost it the quorum.
     for (let attempt = 0; replicas === null && attempt < ASK_ATTEMPTS; attempt++) {
       if (attempt > 0) await sleep(timers, RETRY_MS);
       replicas = await this.#set.replicas();
@@ -86,7 +86,8 @@ export class ScaleDown {
     let why = "";
     for (; clock.monotonicMs() < untilMs; await sleep(timers, RETRY_MS)) {
       const { membership } = member.state;
-      // A last voter needs this member's vote until the removal is on its disk, which only its answer shows.
+      // A sole remaining voter needs this member's vote until it has persisted the removal, which only its response
+      // confirms.
       const isFree = membership.isRemoved(member.id) && membership.voters().length > 1;
       const refusal = isFree ? null : await this.#askToLeave(replicas);
       if (refusal === null) return true;
@@ -104,7 +105,7 @@ export class ScaleDown {
     return this.#remove([id, ...this.#gone(replicas)]);
   }
 
-  /** Resolves with why this member has not left yet; null if it has. */
+  /** Requests this member's removal. Resolves with null once it is removed, or with the reason why it is not yet. */
   async #askToLeave(replicas: number): Promise<string | null> {
     const member = this.#member;
     const { membership } = member.state;
@@ -118,7 +119,7 @@ export class ScaleDown {
       });
       return "this member leads";
     }
-    // A member that was removed and has missed the answer knows no leader, but the others know that it has left.
+    // A removed member that missed the response knows no leader, but the other members can confirm its removal.
     const leader = others.find(({ id }) => id === member.consensus.leader);
     let why = "no member leads";
     for (const { peerUrls } of leader === undefined
@@ -133,7 +134,8 @@ export class ScaleDown {
 
   async #removeGone(): Promise<void> {
     const member = this.#member;
-    // One replica makes the most members surplus. If none of those is gone, Kubernetes need not be asked.
+    // Assume one replica, which makes the most members surplus. If none of those is down, Kubernetes need not be
+    // queried.
     if (this.#isChecking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
     this.#isChecking = true;
     const replicas = await this.#set.replicas();
@@ -151,13 +153,16 @@ export class ScaleDown {
     this.#isChecking = false;
   }
 
-  /** Resolves with why some of them are still members; null if none is, and a crash cannot make this member forget that. */
+  /**
+   * Removes the given members. Resolves with null once the removal is durable on this member, or with the reason why it
+   * is not.
+   */
   async #remove(toRemove: readonly string[]): Promise<string | null> {
     const member = this.#member;
     if (toRemove.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`))))
       return this.#untilFlushed();
     if (member.isStopping) return STOPS;
-    // Two removals that are each safe need not be so together.
+    // Two removals that are each safe may be unsafe together.
     if (this.#isChanging) return "another member is being removed";
     this.#isChanging = true;
     const why = await new Promise<string | null>((resolve) => {
@@ -171,14 +176,17 @@ export class ScaleDown {
     return why ?? this.#untilFlushed();
   }
 
-  /** Resolves with null when the database has everything that is applied, or with why it cannot be waited for. */
+  /**
+   * Resolves with null once all applied entries are flushed to the database, or with the reason why waiting is
+   * impossible.
+   */
   #untilFlushed(): Promise<string | null> {
     const member = this.#member;
     if (member.isStopping) return Promise.resolve(STOPS);
     return new Promise((resolve) => member.state.whenFlushed(() => resolve(null)));
   }
 
-  /** The ids of the surplus members that do not answer. */
+  /** Returns the IDs of the surplus members that are disconnected. */
   #gone(replicas: number): string[] {
     const members = this.#member.state.membership.members();
     return members
@@ -191,7 +199,7 @@ export class ScaleDown {
   }
 
   #isSurplus({ name, peerUrls }: ClusterMember, replicas: number): boolean {
-    // A member has no name until it has started, but a pod's address begins with it.
+    // A member has no name until it has started, but a pod's hostname begins with the pod's name.
     const pod = podOf(name || parseUrl(peerUrls[0]!).host.split(".")[0]!);
     return replicas > 0 && pod?.set === this.#set.name && pod.ordinal >= replicas;
   }

@@ -22,7 +22,10 @@ export function isQuorumWithout(others: readonly VoterState[]): boolean {
   return stayingCount > (others.length + 1) / 2;
 }
 
-/** `replicas`: of the StatefulSet; 0 if it is deleted, and null if Kubernetes does not answer. */
+/**
+ * Returns true if delaying the stop cannot preserve the quorum. `replicas` is the StatefulSet's replica count: 0 if it
+ * is deleted, and null if Kubernetes does not respond.
+ */
 export function isWaitingUseless(others: readonly VoterState[], replicas: number | null): boolean {
   const voterCount = others.length + 1;
   // Kubernetes also denies access when a token has expired, so the other pods have to confirm a shutdown.

@@ -1,9 +1,12 @@
-/** What the state machine (state-machine.ts) can ask for, and what it is told. supervisor.ts passes both between it and a host. */
+/**
+ * The actions that the state machine (state-machine.ts) can request, and the events that it receives. supervisor.ts
+ * passes both between the state machine and a host.
+ */
 import type { Inspection } from "../directory/inspect.ts";
 import type { Marker } from "../directory/layout.ts";
 import type { StagedKind } from "../directory/staging.ts";
 
-/** Why a member's files are of no more use. The quarantine directory is named after it. */
+/** Why a member's files are unusable; "damaged" means corrupt. The quarantine directory is named after the cause. */
 export type RejoinCause = "cloned" | "damaged" | "superseded" | "removed";
 /** "diverged": an observer's history differs from its cluster's. */
 export type ResyncCause = RejoinCause | "diverged";
@@ -17,11 +20,11 @@ export interface Resync {
 export type Action =
   /** Replace the member by the staged directory, unless that is a rescue and the old cluster has a quorum again. */
   | { readonly kind: "adopt"; readonly staged: StagedKind }
-  /** Convert etcd's files to ours in place. If that is refused, nothing has changed. */
+  /** Convert etcd's files to Quorate's format in place. If the conversion is rejected, nothing has changed. */
   | { readonly kind: "convert" }
   /** Complete an interrupted conversion, of either direction, or undo it if it was not committed. */
   | { readonly kind: "finishConversion" }
-  /** Take the steps of a repair that a crash has left. */
+  /** Complete a database repair that a crash has interrupted. */
   | { readonly kind: "finishRepair" }
   | { readonly kind: "open" }
   /** Run the opened member until it is interrupted. It does not stop for a repair during the first `repairDelayMs`. */
@@ -40,9 +43,15 @@ export type Action =
    * the start with that cluster's join token has failed; null if the directory holds the request, which is deleted in either case.
    */
   | { readonly kind: "switchCluster"; readonly error: Error | null }
-  /** Tell the other members that this one is diverged, or that its writes are merged. Declined if its cluster no longer has it as a member. */
+  /**
+   * Notify the other members that this member has diverged, or that its writes are merged. Declined if it has been
+   * removed from the cluster.
+   */
   | { readonly kind: "announce"; readonly isMerged: boolean }
-  /** Let this time pass, and answer probes meanwhile. `why`: a sentence for the log that says what the member waits for. */
+  /**
+   * Wait for `delayMs`, and respond to health probes meanwhile. `why` is a log message that says what the member waits
+   * for.
+   */
   | { readonly kind: "wait"; readonly delayMs: number; readonly why: string }
   /** Quarantine an observer's files, so that it starts empty. */
   | ({ readonly kind: "resync" } & Resync)
@@ -52,7 +61,7 @@ export type Action =
 
 /** Why the process should exit. The member may still be open. */
 export type Exit =
-  /** The supervisor was told to stop. */
+  /** The supervisor was asked to stop. */
   | { readonly kind: "stopped" }
   | { readonly kind: "removed" }
   | { readonly kind: "superseded"; readonly text: string }
@@ -60,49 +69,55 @@ export type Exit =
   | { readonly kind: "cannotRejoin"; readonly cause: RejoinCause; readonly error: Error }
   | { readonly kind: "failed"; readonly error: Error };
 
-/** What a member of a new cluster has told a member of the cluster that it replaces. */
+/** A notification from a member of a recovered cluster that it has replaced this member's cluster. */
 export interface Superseded {
   readonly kind: "superseded";
   readonly by: "rescue" | "restore";
-  /** Unix time. */
+  /** The Unix time (ms) of the rescue or restore. */
   readonly atMs: number;
-  /** The member that has told it. */
+  /** The peer URL of the member that sent the notification. */
   readonly peerUrl: string;
-  /** The new cluster, hexadecimal. */
+  /** The hexadecimal ID of the new cluster. */
   readonly clusterId: string;
   /** The id under which the new cluster expects this member, hexadecimal; null if it does not. */
   readonly memberId: string | null;
 }
 
-/** Why a running member cannot go on as it is. */
+/** Why a running member cannot continue. */
 export type Interruption =
-  /** A staged directory, or a request to switch clusters, waits in its data directory. */
+  /** A staged directory, or a request to switch clusters, is pending in the member's data directory. */
   | { readonly kind: "staged" }
-  /** Its database is corrupt, and another member offers an intact one. */
+  /** The member's database is corrupt, and another member offers an intact one. */
   | { readonly kind: "repairOffered" }
-  /** It cannot serve with its corrupt database. */
+  /** The member cannot serve with its corrupt database. */
   | { readonly kind: "halted"; readonly error: Error }
-  /** The leader counts on entries that this member has acknowledged, and its WAL lacks them. It has stopped all work. */
+  /** The member's WAL lacks entries that it has acknowledged to the leader. It has stopped all work. */
   | { readonly kind: "rolledBack" }
-  /** It holds committed entries that the leader lacks, and has stopped all work. `text`: the proof, as a sentence. */
+  /**
+   * The member holds committed entries that the leader lacks, and has stopped all work. `text` is the evidence, as a
+   * sentence.
+   */
   | { readonly kind: "diverged"; readonly text: string }
-  /** An observer's data is of no more use. */
+  /** An observer's data is unusable, so it must resync. */
   | ({ readonly kind: "obsolete" } & Resync)
   | { readonly kind: "removed" }
-  /** Its data directory is a copy of a member that runs elsewhere. `text` says where, as a sentence. */
+  /** The data directory is a clone of a member that runs elsewhere. `text` says where, as a sentence. */
   | { readonly kind: "duplicate"; readonly text: string }
-  /** A rival history of its lineage goes on in place of its own (identity/history.ts). `text` says which, as a sentence. */
+  /**
+   * A competing history of the same lineage has won over the member's own (identity/history.ts). `text` says which, as
+   * a sentence.
+   */
   | { readonly kind: "historyReplaced"; readonly text: string }
   | Superseded;
 
-/** How an action has ended. */
+/** The result of an action. */
 export type Outcome =
   | { readonly kind: "done" }
   /** A `repair`, `rejoin`, `switchCluster` or `announce` was not possible, and has changed nothing. */
   | { readonly kind: "declined" }
   /** A `rejoin` has changed nothing, and will be possible once the other members have a leader. */
   | { readonly kind: "leaderless" }
-  /** The action `serve` was interrupted. `hasServed`: the member had been opened to clients. */
+  /** The action `serve` was interrupted. `hasServed` is true if the member had begun to serve clients. */
   | { readonly kind: "interrupted"; readonly interruption: Interruption; readonly hasServed: boolean }
   | { readonly kind: "failed"; readonly error: Error };
 

@@ -1,9 +1,12 @@
-/** Decides which failures of a running member its supervisor can remedy. */
+/** Decides from which failures of a running member the supervisor can recover. */
 import { MemberHalted, ObserverCloned, ObserverDiverged } from "@quorate/member";
 import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { Interruption } from "./actions.ts";
 
-/** Null if the process has to exit at once. Otherwise the host cuts off the member's clients, because its state is not the cluster's. */
+/**
+ * Maps a member's failure to an interruption; null if the process must exit immediately. On an interruption the host
+ * disconnects the member's clients, because its state differs from the cluster's.
+ */
 export function interruptionOf(error: Error, isObserver: boolean): Interruption | null {
   if (error instanceof LogRollbackDetected) return { kind: "rolledBack" };
   if (error instanceof HistoryDiverged) return { kind: "diverged", text: error.message };

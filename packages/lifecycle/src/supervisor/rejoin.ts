@@ -1,17 +1,23 @@
-/** Decides whether a member whose files are of no use may issue a join token for itself, should wait for that, or needs an operator. */
+/**
+ * Decides whether a member with unusable files may issue a join token for itself, should wait until it can, or needs an
+ * operator.
+ */
 import { assert } from "@quorate/platform";
 
 export interface PeerView {
   readonly id: bigint;
   readonly isLearner: boolean;
-  /** It has answered, and has named a leader. */
+  /** True if the peer has responded and reported a leader. */
   readonly hasLeader: boolean;
 }
 
 /**
- * `members`: the member list that another member has sent, or else the last one that this member knew.
- * "never": the member was removed, or the other voters are no quorum without it, so that no wait would help. Or it `isElsewhere`, at
- * another URL than the list has: the machine may be a clone, which must not make itself a further voter.
+ * Returns when the member may rejoin. `members` is the member list from a peer, or else the last one that this member
+ * knew.
+ *
+ * "never" means that waiting cannot help: the member was removed, or the other voters have no quorum without it. It
+ * also applies if the member `isElsewhere`, at another URL than the list has: the machine may be a clone, which must
+ * not add itself as another voter.
  */
 export function whenToRejoin(
   memberId: bigint,

@@ -37,25 +37,31 @@ export type Admission = "flags" | "token" | "secret";
 
 export interface State {
   readonly admission: Admission;
-  /** The operator has allowed converting etcd's files, and this process has not converted any yet. */
+  /** True if the operator has allowed converting etcd's files, and this process has not converted any yet. */
   readonly mayConvert: boolean;
   /** The action under way; null before the first. */
   readonly action: Action | null;
-  /** Taken in order as long as each is done. After the last, the directory's contents decide. */
+  /**
+   * Actions to run next, in order, as long as each succeeds. After the last, the directory's contents decide the next
+   * action.
+   */
   readonly queued: readonly Action[];
-  /** The member holds its files. */
+  /** True while the member has its files open. */
   readonly isOpen: boolean;
-  /** The process has been told to stop. */
+  /** True once the process has been asked to stop. */
   readonly isStopping: boolean;
   /** The data directory did not exist when the process started, and no member has been opened since. */
   readonly isNewDirectory: boolean;
-  /** The last remedy since a member was open. Each is tried once, so a start cannot go round in circles. */
+  /** The last recovery attempted since a member was last open. Each kind is tried once, so that startup cannot loop. */
   readonly remedy: "none" | "repair" | "rejoin";
-  /** Why the member cannot run with its files, though they show no marker; null if nothing is known. */
+  /**
+   * The error that prevents the member from running on its files although they have no marker file; null if none is
+   * known.
+   */
   readonly corruption: Error | null;
-  /** Repairs in a row that were not possible. */
+  /** The number of consecutive repairs that were not possible. */
   readonly failedRepairCount: number;
-  /** Waits since a member was open. */
+  /** The number of waits since a member was last open. */
   readonly waitCount: number;
 }
 
@@ -63,7 +69,7 @@ export type Step = State & { readonly action: Action };
 
 /** How long a member serves before it stops for another repair. */
 const REPAIR_BACKOFF = new Backoff({ minMs: 5000, maxMs: 60 * 60_000 });
-/** The maximum is also how long a staged directory may go unnoticed. */
+/** The backoff between waits. Its maximum also bounds how long a staged directory may go unnoticed. */
 const WAIT_BACKOFF = new Backoff({ minMs: 250, maxMs: 4000 });
 const ROLLED_BACK = "this member's log lacks entries that it had confirmed, as an old copy does";
 const CLOSE: Action = { kind: "close" };
@@ -87,7 +93,7 @@ export function next(state: State, event: Event): Step {
   assert(state.action?.kind !== "exit", "nothing follows the exit");
   const step = decide(state, event);
   const { action } = step;
-  // A member that leaves its cluster while it stops must remember that.
+  // Marker files are written even during shutdown, so that a member that leaves its cluster then remembers it.
   if (step.isStopping && action.kind !== "mark") return exit(step, { kind: "stopped" });
   assertSafe(step, event.directory);
   if (event.directory.kind === "diverged" && (action.kind === "rejoin" || action.kind === "resync")) {
@@ -131,7 +137,7 @@ function afterDone(state: State, directory: Inspection): Step {
     }
     case "mark": {
       const { marker, text } = state.action;
-      // Without its marker, the member would be opened again.
+      // If the marker file could not be written, exit: the diverged member would otherwise be opened again.
       const isLost = marker === "diverged" && directory.kind !== "diverged" && directory.kind !== "staged";
       return isLost
         ? exit(state, { kind: "failed", error: new Error(`${text}. Keep its data directory`) })
@@ -209,21 +215,26 @@ function afterLeaderless(state: State): Step {
   return wait(state, why);
 }
 
-/** Afterwards the directory's contents decide again: a rescue or a restore may have staged a directory. */
+/**
+ * Waits with backoff. The directory is inspected again afterwards, because a rescue or restore may have staged a
+ * directory.
+ */
 function wait(state: State, why: string): Step {
   const waitCount = state.waitCount + 1;
   return take({ ...state, waitCount }, { kind: "wait", delayMs: WAIT_BACKOFF.delayMs(waitCount), why });
 }
 
-/** Decides by the contents of the directory. The member is closed. */
+/** Chooses the next action from the contents of the data directory. The member is closed. */
 function start(state: State, directory: Inspection): Step {
   if (directory.kind === "conversionUnfinished") return take(state, { kind: "finishConversion" });
-  // Without the operator's consent, opening the member refuses the directory and says how to give it.
+  // Without the operator's consent, opening the member rejects etcd's directory and explains how to allow the
+  // conversion.
   if (directory.kind === "etcd" && state.mayConvert) return take(state, { kind: "convert" });
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
   if (directory.kind === "diverged") return take(state, { kind: "announce", isMerged: directory.isMerged });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
-  // A removed member that cannot rejoin is opened. It hears of its removal again, and exits with advice that fits its cluster.
+  // A removed member that cannot rejoin is opened anyway. It learns of its removal again, and exits with advice that
+  // fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
   if (directory.kind === "rolledBack") {
     const text = `${ROLLED_BACK} (only if all members were put back, delete ${directory.markerPath})`;
@@ -267,7 +278,7 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
     case "removed":
       return leftOut(state, { kind: "removed" }, hasServed);
     case "duplicate":
-      // No marker bars the directory: the operator may stop the original in its favour.
+      // Write no marker file: the operator may stop the original member and run this copy instead.
       return take(
         state,
         CLOSE,
@@ -297,7 +308,10 @@ function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { i
   return leftOut(state, { kind: "superseded", text }, hasServed);
 }
 
-/** A member that hears it before it has served may have been started in order to rejoin. */
+/**
+ * Handles a removed or superseded member. If it has not served yet, it may have been started in order to rejoin, so
+ * that is tried before it exits.
+ */
 function leftOut(state: State, reason: Extract<Exit, { kind: "removed" | "superseded" }>, hasServed: boolean): Step {
   const mark: Action = { kind: "mark", marker: reason.kind, text: reason.kind === "superseded" ? reason.text : "" };
   const rejoin: Action[] = hasServed ? [] : [{ kind: "rejoin", cause: reason.kind, error: null }];
@@ -316,7 +330,8 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
     if (wasRemoved && (directory.kind === "member" || state.admission === "secret")) {
       return giveUpFiles(state, directory, "removed", null);
     }
-    // A machine whose join token is rejected keeps no key and no token, with which a later start would try again.
+    // If its join token is rejected, a new machine deletes its key and token, so that a later start does not retry with
+    // them.
     const isRejected = state.admission === "token" && state.isNewDirectory && directory.kind === "empty";
     return isRejected ? take(state, { kind: "discard" }, { kind: "exit", exit: failed }) : exit(state, failed);
   }

@@ -1,17 +1,20 @@
-/** Runs the state machine for one process: it has a host carry out each action, and reports the outcome back. */
+/** Runs the state machine for one process: passes each action to a host, and feeds the outcome back. */
 import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { inspect } from "../directory/inspect.ts";
 import type { MemberPaths } from "../directory/layout.ts";
 import type { Action, Exit, Outcome } from "./actions.ts";
 import { type Admission, initialState, next, type State } from "./state-machine.ts";
 
-/** The process around a member, real or simulated. */
+/** The process that hosts a member, real or simulated. */
 export interface Host {
   readonly disk: Disk;
   readonly paths: MemberPaths;
-  /** Whether a data directory of etcd is converted in place. Default: false, and it is refused. */
+  /** True to convert an etcd data directory in place. Default: false, which rejects such a directory. */
   readonly importsEtcd?: boolean;
-  /** Carries out one action; the next is not asked for before it has settled. A rejection counts as the outcome "failed". */
+  /**
+   * Performs one action. The next action is not requested before this one has settled. A rejection counts as the
+   * outcome "failed".
+   */
   perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome>;
 }
 
@@ -42,7 +45,7 @@ export class Supervisor {
     }
   }
 
-  /** No member is opened after this call. The action under way is not interrupted. */
+  /** Requests a stop: no member is opened after this call. The action in progress is not interrupted. */
   stop(): void {
     this.#state = { ...this.#state, isStopping: true };
   }
