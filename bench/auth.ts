@@ -1,7 +1,7 @@
 /**
- * What does auth cost? Puts and single-key reads of a user with a simple token and one permission, in percent of the same
- * server's without auth; and the longest that one of 500 puts a second takes while 1,000 log-ins arrive at once, ten of
- * each of a hundred users, whose passwords have not been seen before.
+ * Measures the cost of authentication: put and single-key read throughput for a user with a simple token and one
+ * permission, as a percentage of the same server without auth. Also measures the maximum put latency at 500 puts per
+ * second during a burst of 1,000 logins: ten each for a hundred users whose passwords have not been verified before.
  */
 import { PermissionType } from "@quorate/api";
 import {
@@ -19,7 +19,7 @@ import { OpenLoop } from "./load/open-loop.ts";
 import { ALL_KEYS, type Call, KEYS, NO_FIELDS, randomKey, randomPut, rangeCall } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 
-/** Off, on, off, on, ...: the disk changes its mind within seconds. */
+/** How often auth is switched off and on. The measurements alternate because disk latency drifts within seconds. */
 const TURNS = 3;
 const USERS = 100;
 const LOGINS = 1000;
@@ -76,7 +76,7 @@ async function measureLogins({ port }: MeasuredServer): Promise<Measurement> {
     warmupMs: 0,
     measureMs: 1,
     total: LOGINS,
-    // An etcd that is asked for more than it can check in time refuses some.
+    // etcd rejects some logins when it cannot verify them in time.
     toleratesFailures: true,
     next: () => {
       const user = n++ % USERS;
@@ -94,7 +94,7 @@ function longestOf(load: OpenLoop): number {
   return load.acknowledged.reduce((most, { begunMs, atMs }) => Math.max(most, atMs - begunMs), 0);
 }
 
-/** All that it takes to have the user "bench" read and write the bench's keys, once root switches auth on. */
+/** Sets up the user "bench" with read and write permission on the benchmark's keys, for when root enables auth. */
 async function setUp(port: number): Promise<void> {
   const perm = { permType: PermissionType.READWRITE, ...ALL_KEYS };
   for (const name of ["root", "bench"]) {

@@ -1,10 +1,9 @@
 /**
- * How does one writer fare where processors are scarce: in a member's first seconds, at a new leader, and beside six
- * processes that only compute? Puts, and transactions that create a key as Kubernetes does.
+ * Measures a single writer's latency when CPU is scarce: in a member's first seconds, on a new leader, and alongside
+ * six CPU-bound processes. The writes are puts, and transactions that create a key as Kubernetes does.
  *
- * The servers take turns, each on a fresh directory. The client has written for some seconds before anything is measured,
- * so that what is compiled meanwhile is the server's code alone. One command, about five minutes; BENCH_ROUNDS=1
- * makes it a third.
+ * The servers run interleaved, each on a fresh directory. The client warms up for some seconds first, so that only the
+ * server's code is JIT-compiled during the measurement. Takes about five minutes; a third of that with BENCH_ROUNDS=1.
  */
 import { spawn } from "node:child_process";
 import { CompareResult } from "@quorate/api";
@@ -22,16 +21,18 @@ const CLIENT_WARMUP_MS = 3000;
 const LEADER_UPTIME_MS = 2000;
 const LOOPS = 6;
 const LOOPS_WARMUP_MS = 6000;
-/** Seconds of processor time after which a loop ends by itself, should nobody be left to end it. */
+/** The CPU seconds after which a busy loop exits on its own, in case the benchmark dies without killing it. */
 const LOOP_LIFETIME_S = 300;
-/** Turns are short, so that a busy neighbour on the machine slows all servers alike. */
+/**
+ * The length of each server's measurement interval. It is short, so that a noisy neighbor slows all servers equally.
+ */
 const TURN_MS = 1000;
 const TURNS = 10;
-/** Each connection writes to a range of keys of its own; this far apart they begin. */
+/** The distance between the key ranges of the connections, each of which writes to its own range. */
 const KEYS_APART = 1_000_000;
 
 type WriteKind = (typeof WRITES)[number];
-/** What the writer saw, by stretches of time. */
+/** The writer's results for each server, one per measurement interval. */
 type Seen = ByServer<LoadResult[]>;
 
 await warmClient();
@@ -54,7 +55,7 @@ function started(kind: ServerKind, write: WriteKind): Promise<LoadResult[]> {
   return withServer(kind, ({ port }) => writeFor(port, write, SECONDS, SECOND_MS));
 }
 
-/** The writer is at the new leader as soon as that answers. */
+/** Measures writes on a new leader, starting as soon as it responds. */
 function succeeded(kind: ServerKind): Promise<LoadResult[]> {
   return MeasuredCluster.with(kind, async (cluster) => {
     const old = await cluster.leader();
@@ -66,7 +67,10 @@ function succeeded(kind: ServerKind): Promise<LoadResult[]> {
   });
 }
 
-/** All servers run all the time and are written to in turn: a server without a client costs next to nothing. */
+/**
+ * Measures writes alongside busy loops. All servers keep running and are written to in turn; an idle server uses almost
+ * no CPU.
+ */
 async function besideLoops(write: WriteKind): Promise<Seen> {
   const servers: MeasuredServer[] = [];
   for (const kind of KINDS) servers.push(await MeasuredServer.start(kind));
@@ -104,19 +108,19 @@ async function writeFor(
   }
 }
 
-/** One client that writes as a small cluster's API server does, one call at a time, and no key twice. */
+/** Opens a client that writes like a small cluster's API server: one request at a time, and no key twice. */
 function writerTo(port: number, write: WriteKind, firstKey = 0): Promise<ClosedLoop> {
   let n = firstKey;
   const next = () => {
     const key = keyOf(n);
     const value = noiseOf(n++, 256);
-    // That no change of a key has been seen says that it is not there.
+    // A mod revision of 0 means that the key does not exist.
     return write === "put" ? putCall(key, value) : txnCall(key, value, CompareResult.EQUAL, 0);
   };
   return ClosedLoop.open({ port, connections: 1, inFlight: 1, next });
 }
 
-/** Writes for so many stretches of so long, one after the other without a pause. */
+/** Writes for `stretches` consecutive intervals of `stretchMs` each, and returns one result per interval. */
 async function writeOn(writer: ClosedLoop, stretches: number, stretchMs: number): Promise<LoadResult[]> {
   const seen: LoadResult[] = [];
   writer.begin();

@@ -1,7 +1,7 @@
 /**
- * What does a call cost the program that makes it? Our client, npm's etcd3 and etcd's own Go client, with 100 calls in flight on one
- * connection, on either server. The figure is calls for each second of the client's processor time, all its threads included. And
- * how many events a second does a `for await` loop take?
+ * Measures the client-side cost of a request for our client, npm's etcd3 and etcd's Go client, with 100 requests in
+ * flight on one connection, against either server. The result is requests per second of the client's CPU time, over all
+ * its threads. Also measures how many watch events per second a `for await` loop consumes.
  */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ function loadOf(client: ClientName, port: number, work: ClientWork): ClientLoad 
 async function ask({ kind, port }: MeasuredServer): Promise<void> {
   await preload(port, EVENTS);
   for (const work of WORKS) {
-    // etcd replays its history at some 10,000 events a second, whoever asks.
+    // etcd replays its history at only about 10,000 events per second, with any client.
     if (work === "watch" && kind === "etcd") continue;
     const seen: Record<ClientName, ClientLoad[]> = { quorate: [], etcd3: [], go: [] };
     for (let round = 0; round < ROUNDS; round++) {

@@ -1,11 +1,11 @@
 /**
- * How long does a member need until it is where the leader is? Three members, and a follower that
+ * Measures how long a follower in a three-member cluster takes to catch up with the leader, from the start of its
+ * process until it has the leader's revision. The follower either
  *
- *  - has lost its data and was removed and added anew, with BENCH_CLUSTER_KEYS (1,000,000) keys of 256 B in the cluster;
- *  - was away for BENCH_AWAY_SECONDS (60) while BENCH_PUTS_PER_SECOND (5,000) went on, and go on: the same number for both
- *    servers, because otherwise the faster one would have more to catch up with.
- *
- * From the start of its process until its revision is the leader's.
+ * - has lost its data and was removed and re-added, with BENCH_CLUSTER_KEYS (1,000,000) keys of 256 B in the cluster;
+ *   or
+ * - was down for BENCH_AWAY_SECONDS (60) under a continuing load of BENCH_PUTS_PER_SECOND (5,000). The rate is the same
+ *   for both servers, because the faster one would otherwise have more to catch up on.
  */
 import { preload, sleep } from "./load/closed-loop.ts";
 import { compare, type Measurement, roundsOr } from "./load/compare.ts";
@@ -38,7 +38,7 @@ await compare({ name: away, least: 1, aim: 2, better: "lower", rounds: ROUNDS },
       await member.stop();
       load.forget();
       await sleep(AWAY_SECONDS * 1000);
-      // A server that cannot keep the rate up has less to catch up with, and the row would flatter it.
+      // A server that cannot sustain the rate has less to catch up on, which would skew the result in its favor.
       const rate = load.acknowledged.length / AWAY_SECONDS;
       if (rate < 0.9 * PUTS_PER_SECOND)
         throw new Error(`${cluster.kind} took only ${Math.round(rate)} puts/s; set BENCH_PUTS_PER_SECOND`);

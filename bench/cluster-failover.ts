@@ -1,11 +1,11 @@
 /**
- * How long is nothing acknowledged when the leader goes? Three members, default timings, 200 puts a second at each of the
- * members that stay.
+ * Measures failover time: how long no write is acknowledged after the leader is lost. Three members, default timings,
+ * 200 puts per second on each remaining member.
  *
- * Killed (SIGKILL): from the signal to the first answer to a put that was begun after it. Stopped (SIGTERM): the leader
- * may hand over before it goes, so what counts is the longest time without an answer from the signal to half a second
- * after its end. Every round is a new cluster, whose leader goes BENCH_FAILOVERS times (5); the member that went comes
- * back each time.
+ * Killed (SIGKILL): from the signal to the first response to a put sent after it. Stopped (SIGTERM): the leader may
+ * transfer leadership first, so the result is the longest gap between responses, from the signal until half a second
+ * after the exit. Each round uses a new cluster with BENCH_FAILOVERS (5) failovers; the old leader is restarted after
+ * each.
  */
 import { sleep } from "./load/closed-loop.ts";
 import { interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
@@ -15,7 +15,7 @@ import { MeasuredCluster } from "./load/servers.ts";
 const FAILOVERS = Number(process.env.BENCH_FAILOVERS ?? 5);
 const ROUNDS = roundsOr(3);
 const PUTS_PER_SECOND = 200;
-/** After this time all connections are open and every member has heard from its leader. */
+/** After this time all connections are open and every member knows the leader. */
 const SETTLE_MS = 1500;
 const AFTERMATH_MS = 500;
 const PATIENCE_MS = 30_000;
@@ -33,7 +33,7 @@ for (const signal of ["SIGKILL", "SIGTERM"] as const) {
   await row(`three members: ${what}, worst of ${FAILOVERS}`, 1, aim, (all) => Math.max(...all), " ms");
 }
 
-/** Milliseconds of each failover. */
+/** Returns the duration of each failover, in milliseconds. */
 async function measure(cluster: MeasuredCluster, signal: Signal): Promise<number[]> {
   const times: number[] = [];
   for (let i = 0; i < FAILOVERS; i++) times.push(await failover(cluster, signal));
@@ -77,7 +77,7 @@ async function longestGap(load: OpenLoop, signalledMs: number, ended: Promise<un
   await ended;
   await sleep(AFTERMATH_MS);
   const endedMs = performance.now();
-  // Until somebody leads again there may be no answer at all.
+  // There may be no response at all until a new leader is elected.
   await untilWritten(load, endedMs);
   let lastMs = signalledMs;
   let longestMs = 0;

@@ -1,11 +1,11 @@
 /**
- * How much memory does each of three members take at most under a load like Kubernetes'? TLS to clients and between the members, 2,000
- * pods of 12 kB and 1,000 node leases. For BENCH_MEMORY_SECONDS (40), 200 pods and 100 leases are updated in a second, over all members,
- * and the store is compacted every ten seconds. Each member serves one API server, which watches pods and leases with their previous
- * values, and lists all pods in pages of 500 every five seconds.
+ * Measures the peak memory of each of three members under a Kubernetes-like load: client and peer TLS, 2,000 pods of 12
+ * kB and 1,000 node leases. For BENCH_MEMORY_SECONDS (40), 200 pods and 100 leases are updated per second across all
+ * members, and the store is compacted every ten seconds. Each member serves one API server, which watches pods and
+ * leases with previous values, and lists all pods in pages of 500 every five seconds.
  *
- * The rates are the same for every server, because a faster one would otherwise have more to keep. The figure is the system's own record
- * of the process's highest resident memory.
+ * The rates are the same for every server, because a faster one would otherwise store more. The result is the process's
+ * peak RSS as recorded by the kernel.
  */
 import { RangeRequest, RangeResponse, WatchRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -28,7 +28,10 @@ const LEASES_PER_SECOND = 100;
 const COMPACT_EVERY_MS = 10_000;
 const LIST_EVERY_MS = 5000;
 const PAGE_PODS = 500;
-/** A server that does less of the writes or of the events than this share would be flattered. */
+/**
+ * The minimum fraction of the writes and events that a server must complete. Doing less would skew the result in its
+ * favor.
+ */
 const SHARE_DONE_MIN = 0.9;
 const MEGABYTE = 1e6;
 
@@ -43,7 +46,7 @@ for (const [i, which] of ["highest", "middle", "lowest"].entries()) {
   );
 }
 
-/** The members' peaks in bytes, the highest first. */
+/** Returns each member's peak RSS in bytes, highest first. */
 async function measure(cluster: MeasuredCluster): Promise<number[]> {
   const { members, kind } = cluster;
   const leader = await cluster.leader();
@@ -74,7 +77,7 @@ async function measure(cluster: MeasuredCluster): Promise<number[]> {
   }
 }
 
-/** `bytes`: how much the watches have got so far. */
+/** Starts an API server's watches. `bytes` returns how much they have received so far. */
 async function watch({ port }: MeasuredServer): Promise<{ connection: LoadConnection; bytes(): number }> {
   let bytes = 0;
   const data = (_streamId: number, _buffer: Buffer, start: number, end: number): void => {

@@ -1,7 +1,7 @@
 /**
- * How many puts a second do three members take, and how long does one take? 256-byte values, random keys out of 100,000,
- * durable on a quorum, default timings; at the leader, and dealt out over all members, who pass them on. All members, and
- * the generator, share this machine's cores.
+ * Measures put throughput and latency of a three-member cluster: 256-byte values, random keys out of 100,000, durable
+ * on a quorum, default timings. The puts go either to the leader, or to all members, which forward them. The members
+ * and the load generator share this machine's cores.
  */
 import { closedLoop } from "./load/closed-loop.ts";
 import { compare } from "./load/compare.ts";
@@ -21,7 +21,7 @@ for (const shape of SHAPES) {
   await compare({ name: `three members: ${shape.name}`, least, aim, better: "higher" }, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
       const port = shape.isSpread ? cluster.members.map((member) => member.port) : (await cluster.leader()).port;
-      // A server that has run for a while: compiled code is what is measured, of both.
+      // Warm up both servers, so that JIT-compiled code is measured.
       await closedLoop({ port, connections: 10, inFlight: 50, warmupMs: 0, measureMs: HEAT_MS, next });
       return measureThroughput(shape, port, cluster);
     }),

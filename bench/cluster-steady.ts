@@ -1,8 +1,8 @@
 /**
- * Does the leader stay the leader under full load? Three members, default timings, 10 connections x 100 puts in flight at
- * the leader for BENCH_STEADY_MINUTES (10), one server after the other: only a long time without a break shows a missed
- * heartbeat. The value is minutes per term, so that no election at all is a number too; each election beyond the first is
- * seconds without a write.
+ * Measures leader stability under full load: three members, default timings, 10 connections x 100 puts in flight on the
+ * leader for BENCH_STEADY_MINUTES (10). The servers run one after the other, because only a long uninterrupted run
+ * reveals a missed heartbeat. The result is minutes per Raft term, so that a run without elections has a value too.
+ * Each election after the first blocks writes for seconds.
  */
 import { closedLoop, sleep } from "./load/closed-loop.ts";
 import { compare, type Measurement } from "./load/compare.ts";
@@ -26,7 +26,7 @@ async function measure(cluster: MeasuredCluster): Promise<Measurement> {
     inFlight: 100,
     warmupMs: 0,
     measureMs: MINUTES * 60_000,
-    // An election fails what was under way: that is the answer sought, not a mistake.
+    // An election fails the requests in flight, which is what this benchmark measures.
     toleratesFailures: true,
     meanwhile: () => compactUntil(leader, endMs),
     next: randomPut,
@@ -39,14 +39,14 @@ async function measure(cluster: MeasuredCluster): Promise<Measurement> {
   return { value: MINUTES / (1 + elections), unit: " min", p50Ms, p99Ms, elections, failures, perSecond };
 }
 
-/** Compacts again and again, as a cluster in use does; without it the run would end at the quota. */
+/** Compacts periodically, as a production cluster does. Otherwise the run would hit the storage quota. */
 async function compactUntil(leader: MeasuredServer, endMs: number): Promise<void> {
   for (;;) {
     const leftMs = endMs - performance.now();
     await sleep(Math.max(0, Math.min(COMPACT_EVERY_MS, leftMs)));
     if (leftMs <= COMPACT_EVERY_MS) return;
     const { revision } = (await leader.status()).header!;
-    // An election may come in between; the next one will do.
+    // A compaction may fail during an election; the next one makes up for it.
     await callOnce(leader.port, compactionCall(revision)).catch(() => {});
   }
 }

@@ -1,9 +1,10 @@
 /**
- * How fast are reads of what no cache of the process has? One member with BENCH_COLD_KEYS (1,000,000) keys of 256 random bytes, started
- * again before each measurement; the system's page cache has its files. Single keys, and a tenth of all keys in one range.
+ * Measures reads that miss every in-process cache: single keys, and a range over a tenth of all keys. One member with
+ * BENCH_COLD_KEYS (1,000,000) keys of 256 random bytes is restarted before each measurement; its files are in the OS
+ * page cache.
  *
- * The last tenth of the keys was written in their order, and the others in a random one. So there is a range whose records lie side by
- * side, and one whose records lie all over the store.
+ * The last tenth of the keys is written in key order and the rest in random order, so one range has adjacent records
+ * and the other has records scattered over the store.
  */
 import { randomBytes } from "node:crypto";
 import { RangeRequest, TxnRequest } from "@quorate/api/messages";
@@ -19,7 +20,7 @@ const KEYS = Number(process.env.BENCH_COLD_KEYS ?? 1_000_000);
 const RANGE_KEYS = KEYS / 10;
 const VALUE_BYTES = 256;
 const WRITTEN_TOGETHER = 10;
-/** What a member puts off until it serves would be measured with the range. */
+/** The wait after a start, so that a member's deferred startup work is not measured with the range. */
 const AFTER_START_MS = 1500;
 
 interface Seen extends ColdReads {
@@ -56,7 +57,7 @@ async function fill({ port }: MeasuredServer): Promise<void> {
     });
     return { path: PATHS.txn, message: TxnRequest.encode({ success }) };
   };
-  // One connection keeps the order.
+  // A single connection preserves the write order.
   await countedLoop({ port, connections: 1, inFlight: 200, total: KEYS / WRITTEN_TOGETHER, next });
 }
 

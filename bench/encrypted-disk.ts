@@ -1,6 +1,6 @@
 /**
- * How much disk do values take that do not compress, such as Kubernetes' objects with encryption at rest? One member, BENCH_PODS (30,000)
- * random values of a pod's size, each written once, then a compaction and a defragmentation.
+ * Measures the disk usage of incompressible values, such as Kubernetes objects with encryption at rest. One member,
+ * BENCH_PODS (30,000) random values of a pod's size, each written once, then a compaction and a defragmentation.
  */
 import { randomBytes } from "node:crypto";
 import { countedLoop } from "./load/closed-loop.ts";

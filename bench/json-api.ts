@@ -1,6 +1,7 @@
 /**
- * How many requests a second over the JSON API, and do a thousand watches over it slow gRPC? 100 connections over HTTP/1.1, one
- * request in flight on each. h2load makes the load, because a generator in Node would take as much of the machine as the server.
+ * Measures the throughput of the JSON API, and whether a thousand JSON watches slow down gRPC. 100 HTTP/1.1 connections
+ * with one request in flight each. h2load generates the load, because a generator in Node would use as much CPU as the
+ * server.
  */
 import { execFile } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";

@@ -1,7 +1,7 @@
 /**
- * What does a store of many gigabytes cost? One member is filled with pods of 12 kB up to each of the sizes in BENCH_STORE_GB (5,10): how
- * fast that goes, the disk and the memory it takes then, its start, and reads of pods that it has not read since. The system's page cache
- * has the files if the machine has the memory. Resident memory counts the mapped pages of files too, which the system can take back.
+ * Measures a multi-gigabyte store. One member is filled with 12 kB pods up to each size in BENCH_STORE_GB (5,10).
+ * Reports the fill rate, disk and memory usage, startup time, and cold reads after the restart. The files are in the OS
+ * page cache if the machine has enough memory. RSS includes memory-mapped file pages, which the OS can reclaim.
  */
 import type { LoadResult } from "./load/closed-loop.ts";
 import { type ColdReads, readCold } from "./load/cold-read-loop.ts";
@@ -17,7 +17,7 @@ const GIGABYTES = (process.env.BENCH_STORE_GB ?? "5,10")
   .sort((a, b) => a - b);
 const GIGABYTE = 1e9;
 const MEGABYTE = 1e6;
-/** Leaves room for what a B+tree adds to the pods. */
+/** The storage quota, with headroom for B+tree overhead. */
 const QUOTA_BYTES = Math.ceil(2 * GIGABYTES.at(-1)! + 1) * GIGABYTE;
 
 interface Seen extends ColdReads {
@@ -25,7 +25,7 @@ interface Seen extends ColdReads {
   readonly diskBytes: number;
   readonly loadedRssBytes: number;
   readonly readyMs: number;
-  /** After the start and the reads. */
+  /** The memory usage after the restart and the reads. */
   readonly memory: ReturnType<MeasuredServer["memory"]>;
 }
 

@@ -1,4 +1,4 @@
-/** How many lease keep-alives a second? 10,000 leases, 10 streams with 100 renewals in flight on each. */
+/** Measures lease keep-alive throughput: 10,000 leases, 10 streams with 100 renewals in flight on each. */
 import { LeaseGrantRequest, LeaseKeepAliveRequest } from "@quorate/api/messages";
 import { closedLoop, sleep } from "./load/closed-loop.ts";
 import { compare, type Measurement } from "./load/compare.ts";
@@ -72,7 +72,7 @@ function renewalOf(n: number): Uint8Array {
   return LeaseKeepAliveRequest.encode({ ID: idOf(n) });
 }
 
-/** An id of 0 would ask for one that the server picks. */
+/** Returns the ID of lease `n`. Never 0, which would make the server choose an ID. */
 function idOf(n: number): bigint {
   return BigInt(1 + n);
 }

@@ -1,14 +1,14 @@
 /**
- * How long does one request keep everybody else waiting? A server is filled, one client asks for one large thing, and
- * others ask for small ones, one after the other, all the while.
+ * Measures how long one expensive request blocks other clients. A server is filled, one client sends one large request,
+ * and other clients send small requests back to back throughout.
  *
- *     node bench/loop-hold.ts quorate|etcd|before OPERATION [KEYS]        1,000,000 keys unless said
- *     node bench/loop-hold.ts                                      the question of bench/run.ts: a delete, on both servers
+ *     node bench/loop-hold.ts quorate|etcd|before OPERATION [KEYS]        default: 1,000,000 keys
+ *     node bench/loop-hold.ts                                      the benchmark of bench/run.ts: a delete, on both servers
  *
- * Prints how long the operation took and the longest wait of each of the others: a serializable read, which needs nothing
- * but the server's attention; a linearizable one, which may have to wait for the operation to be applied; and a put, which
- * must. `QUORATE` names another build than this checkout's `dist/quorate.js`. With `BENCH_FILLED`, a directory, filled
- * databases are kept there and used again: filling ten million keys takes longer than everything else.
+ * Prints the operation's duration and the maximum latency of each other client: a serializable read, which needs only
+ * the event loop; a linearizable read, which may have to wait until the operation is applied; and a put, which must.
+ * `QUORATE` names a build other than this checkout's `dist/quorate.js`. `BENCH_FILLED` names a directory in which
+ * filled databases are cached, because writing ten million keys takes longer than everything else.
  */
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
@@ -38,7 +38,7 @@ const LEASE = 42n;
 const VALUE_BYTES = 32;
 /** etcd's default limit is 128 operations. */
 const PUTS_PER_TXN = 100;
-/** The other clients go on for this time after the operation, because the work that it leaves behind can hold them up too. */
+/** How long the other clients continue after the operation, because its deferred work can block them too. */
 const AFTERMATH_MS = 2000;
 
 interface Operation {
@@ -49,7 +49,7 @@ interface Operation {
   readonly isLeased?: boolean;
   /** How often each key is put before the operation. Default: 1. */
   readonly revisions?: number;
-  /** How many ranges a process of its own watches. Default: none. */
+  /** The number of ranges that a separate process watches. Default: none. */
   readonly watchedRanges?: number;
   readonly isDeletedBefore?: boolean;
 }
@@ -66,7 +66,7 @@ const OPERATIONS: Record<string, Operation> = {
     message: () => PutRequest.encode({ key: keyOf(0), value: ALL_KEYS.key }),
     watchedRanges: 100_000,
   },
-  /** All keys are deleted, and that revision compacted while a watch is being told of it. */
+  /** All keys are deleted, and that revision is compacted while its events are being sent to a watch. */
   "compact-watched": {
     path: PATHS.compact,
     message: (_, revision) => CompactionRequest.encode({ revision, physical: true }),
@@ -84,7 +84,7 @@ const OPERATIONS: Record<string, Operation> = {
   defragment: { path: PATHS.defragment, message: () => NO_FIELDS },
   hash: { path: PATHS.hashKv, message: () => NO_FIELDS },
   "hash-tables": { path: PATHS.hash, message: () => NO_FIELDS },
-  /** Descending by the revision of the last change; ten of them. */
+  /** A range sorted by mod revision in descending order, with a limit of ten. */
   sorted: {
     path: PATHS.range,
     message: () =>
@@ -93,7 +93,7 @@ const OPERATIONS: Record<string, Operation> = {
   count: { path: PATHS.range, message: () => RangeRequest.encode({ ...ALL_KEYS, countOnly: true }) },
 };
 
-/** A client that makes one small request after the other on a connection of its own, and remembers its longest wait. */
+/** A client that sends small requests back to back on its own connection, and tracks its maximum latency. */
 class OneByOne implements StreamSink {
   readonly name: string;
   /** How many requests were answered. */
@@ -129,7 +129,7 @@ class OneByOne implements StreamSink {
   data(): void {}
 
   ended(_streamId: number, hadData: boolean): void {
-    // An error is an answer too, but a long wait that ends in one must not be taken for a short one.
+    // Print failures: a request that fails after a long wait must not be mistaken for a fast one.
     if (!hadData) console.log(`  a ${this.name} failed after ${Math.round(performance.now() - this.#startedMs)} ms`);
     this.#longestMs = Math.max(this.#longestMs, performance.now() - this.#startedMs);
     this.count++;

@@ -1,7 +1,7 @@
 /**
- * How many of Kubernetes' node leases are renewed in a second, and how long do the unluckiest renewals wait? One member, BENCH_LEASES
- * (1,000,000) leases of 300 bytes, which take turns as their nodes would; with 1,000 in flight and with 100, ten seconds each. These
- * leases are keys; those of etcd's API are asked about in lease.ts.
+ * Measures the throughput and tail latency of Kubernetes node lease renewals. One member, BENCH_LEASES (1,000,000)
+ * leases of 300 bytes, renewed round-robin; with 1,000 and with 100 in flight, ten seconds each. These leases are keys;
+ * lease.ts measures the leases of etcd's API.
  */
 import { closedLoop, type LoadResult } from "./load/closed-loop.ts";
 import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
@@ -13,7 +13,7 @@ import { shuffled } from "./load/shuffle.ts";
 const COUNT = Number(process.env.BENCH_LEASES ?? 1_000_000);
 const CREATED_TOGETHER = 10;
 const WARMUP_MS = 2000;
-/** The long waits come with the database's commits, of which this sees ten. */
+/** The measurement time. It spans ten database commits, which cause the tail latency. */
 const MEASURE_MS = Number(process.env.BENCH_MEASURE_MS ?? 10_000);
 
 interface Seen {

@@ -1,6 +1,7 @@
 /**
- * What do observers give, and what do they cost? Three members, their observers and the load share this machine's cores. etcd has
- * no observers, so its followers serve the watchers and reads, and its learners stand in where more processes are asked for.
+ * Measures the benefits and costs of observers (read replicas). Three members, their observers and the load generator
+ * share this machine's cores. etcd has no observers, so its followers serve the watches and reads, and learners are
+ * used where more processes are needed.
  *
  *   node bench/observers.ts [fan-out] [idle-watchers] [leader] [join] [reads]      default: all
  */
@@ -16,18 +17,21 @@ import { WatcherPool, type WatcherPoolOptions } from "./load/watcher-pool.ts";
 const ROUNDS = roundsOr(1);
 const WATCHERS = 100_000;
 const WATCHED = Buffer.from("bench/watched");
-/** The last is what a process with 20,000 descriptors can open. */
+/** The connection counts to measure. The last is what a process with 20,000 file descriptors can open. */
 const CONNECTIONS = (process.env.BENCH_CONNECTIONS ?? "100,1000,19000").split(",").map(Number);
-/** Puts are made for so long, and at least so many. The first third of them is not counted. */
+/** The minimum duration and number of puts in a fan-out measurement. The first third of the puts is the warm-up. */
 const FAN_OUT = { ms: 3000, puts: 9 };
 /** The load is the same as in cluster-put.ts. */
 const PUTS = { connections: 10, inFlight: 100, next: randomPut };
-/** Puts before anything is measured. Compiling takes so many, however many processes share the cores. */
+/** The number of warm-up puts. JIT compilation depends on the count, however many processes share the cores. */
 const HEAT_PUTS = { etcd: 5000, before: 120_000, quorate: 120_000 };
 const SPELL_MS = 1200;
-/** The load runs so long before each spell, so that the spell does not pay for collecting watchers that have gone. */
+/**
+ * How long the load runs before each measurement interval, so that the interval excludes garbage collection of closed
+ * watchers.
+ */
 const SETTLE_MS = 700;
-/** How often each kind of idle watchers comes and goes. etcd takes long over them. */
+/** How many times each kind of idle watchers is created and closed. That is slow on etcd. */
 const VISITS = { etcd: 2, before: 5, quorate: 5 };
 const OBSERVER_COUNTS = [0, 2, 8];
 const JOIN_KEYS = Number(process.env.BENCH_CLUSTER_KEYS ?? 1_000_000);
@@ -53,7 +57,10 @@ for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys
   console.log(`observers: ${name} took ${Math.round((performance.now() - startedMs) / 1000)} s`);
 }
 
-/** One put at the leader to all watchers of its key, until the last event has been read. CPU is the two servers', per event. */
+/**
+ * Measures the time from one put on the leader until the last watcher of the key has read its event. CPU time is per
+ * event, for the two servers with watchers.
+ */
 async function fanOut(): Promise<void> {
   const seen = await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
@@ -96,8 +103,9 @@ async function timePuts(watcherPool: WatcherPool, leader: MeasuredServer, reader
 }
 
 /**
- * Puts at the leader while watchers wait for other keys, in percent of the spells before and after them, in which the same cluster has
- * no watchers. The different keys and prefixes lie between the keys that are put. CPU is the two servers', per put.
+ * Measures put throughput on the leader while idle watchers watch other keys, as a percentage of the intervals before
+ * and after, in which the same cluster has no watchers. The watched keys and prefixes are interleaved with the written
+ * keys. CPU time is per put, for the two servers with watchers.
  */
 async function idleWatchers(): Promise<void> {
   const shapes = [
@@ -143,7 +151,10 @@ async function idleWatchers(): Promise<void> {
   }
 }
 
-/** A letter stands for the last digit of a key that is put, so that none matches. Every other watcher has a prefix. */
+/**
+ * Returns a key next to a written key, with a letter as its last digit so that no put matches it. Every second watcher
+ * watches a prefix.
+ */
 function besidePutKey(watcher: number): ReturnType<WatcherPoolOptions["keysOf"]> {
   const endingIn = (letter: number): Buffer =>
     Buffer.concat([keyOf(watcher).subarray(0, -1), Buffer.of(0x61 + letter)]);
@@ -151,7 +162,10 @@ function besidePutKey(watcher: number): ReturnType<WatcherPoolOptions["keysOf"]>
   return digit % 2 === 0 ? { key: endingIn(digit) } : { key: endingIn(digit), rangeEnd: endingIn(digit + 1) };
 }
 
-/** The leader's own processor time for a put, which says what observers would cost it if they had machines of their own. */
+/**
+ * Measures the leader's CPU time per put, which shows what observers would cost the leader if they ran on separate
+ * machines.
+ */
 async function leaderCost(): Promise<void> {
   const flags = [`--max-learners=${Math.max(...OBSERVER_COUNTS)}`];
   for (const count of OBSERVER_COUNTS) {
@@ -168,7 +182,10 @@ async function leaderCost(): Promise<void> {
   }
 }
 
-/** From the start of a process without data until it has answered a linearizable read. For etcd it is a member that was added anew. */
+/**
+ * Measures the time from the start of a process without data until it has served a linearizable read. For etcd this is
+ * a newly added member.
+ */
 async function join(): Promise<void> {
   const seen = await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
@@ -192,7 +209,7 @@ async function join(): Promise<void> {
   await rowsOf(seen)(name, 1, 2, (figures) => figures, " ms");
 }
 
-/** Puts the keys in an order that jumps about, from which an index is harder to build than from their own. */
+/** Writes the keys in scattered order, from which an index is harder to build than from sorted order. */
 async function fill(port: number): Promise<void> {
   let n = 0;
   const put = () => ({ requestPut: { key: keyOf((++n * 611_953) % JOIN_KEYS), value: noiseOf(n, 256) } });
@@ -220,7 +237,10 @@ async function untilLastKeyIsRead(server: MeasuredServer): Promise<void> {
   throw new Error(`${server.kind} ${server.name} does not serve: ${server.exitReason}`);
 }
 
-/** One client's linearizable reads: as they are, and with all peer ports at a known distance, which makes round trips countable. */
+/**
+ * Measures one client's linearizable reads, directly and with a known latency added to all peer ports, which reveals
+ * the number of round trips.
+ */
 async function reads(): Promise<void> {
   for (const peerRoundTripMs of [0, ROUND_TRIP_MS]) {
     const seen = await interleaved(ROUNDS, (kind) =>
@@ -249,7 +269,7 @@ async function reads(): Promise<void> {
   }
 }
 
-/** Two new observers that serve, or etcd's followers. */
+/** Returns two servers to read from: new observers that are ready, or etcd's followers. */
 async function twoReaders(cluster: MeasuredCluster): Promise<MeasuredServer[]> {
   const leader = await cluster.leader();
   if (cluster.kind === "etcd") return cluster.members.filter((member) => member !== leader);
@@ -266,7 +286,7 @@ function audienceAt(
   return { ports: readers.map(({ port }) => port), connections, watchers: WATCHERS, keysOf };
 }
 
-/** Waits, five seconds at most, until the servers are done with what came before, such as forgetting watchers. */
+/** Waits up to five seconds for the servers to finish earlier work, such as cleaning up closed watchers. */
 async function untilQuiet(servers: readonly MeasuredServer[]): Promise<void> {
   for (let look = 0; look < 50; look++) {
     const before = cpuSecondsOf(servers);

@@ -1,9 +1,10 @@
 /**
- * How many updates of Kubernetes' pods a second, alone and while compactions run, and how much disk do the pods take afterwards? One
- * member, BENCH_PODS (30,000) pods of 12 kB, 10 connections x 10, each update to a random pod.
+ * Measures the update throughput for Kubernetes pods, with and without concurrent compactions, and the disk usage
+ * afterwards. One member, BENCH_PODS (30,000) pods of 12 kB, 10 connections x 10, each update to a random pod.
  *
- * Every server gets four updates for each pod, so that all have the same to compact before their disks are measured. Then the updates go
- * on for ten seconds, with a compaction every second, or when the one before is done.
+ * Every server gets four updates per pod, so that all have the same amount to compact before their disk usage is
+ * measured. Then the updates continue for ten seconds, with a compaction every second, or as soon as the previous one
+ * has finished.
  */
 import { SeededRandom } from "@quorate/platform/simulated";
 import { ClosedLoop, countedLoop, type LoadResult, type LoopOptions, sleep } from "./load/closed-loop.ts";
@@ -19,7 +20,7 @@ import { type MeasuredServer, withServer } from "./load/servers.ts";
 const COUNT = Number(process.env.BENCH_PODS ?? 30_000);
 const UPDATES_PER_POD = 4;
 const COMPACT_EVERY_MS = 1000;
-/** By then the first compaction that has something to remove is asked for. */
+/** The warm-up lasts until the first compaction that has something to remove is requested. */
 const WARMUP_MS = 2 * COMPACT_EVERY_MS;
 const COMPACTING_MS = 10_000;
 const MEGABYTE = 1e6;

@@ -1,6 +1,6 @@
 /**
- * How many puts a second, and how long does one take? 256-byte values, random keys out of 100,000, durable, one member,
- * with many calls on few connections, with one call on each of many connections, with a single client, and over TLS.
+ * Measures put throughput and latency on one member: 256-byte values, random keys out of 100,000, durable. The variants
+ * are many calls on few connections, one call on each of many connections, a single client, and TLS.
  */
 import { randomPut as next } from "./load/requests.ts";
 import { compareThroughput, type Shape } from "./load/throughput.ts";

@@ -1,4 +1,4 @@
-/** How long does a range of 100,000 keys of 256 B take, until its first byte and until its end? */
+/** Measures a range read of 100,000 keys of 256 B: the time to the first byte and to the last. */
 import { RangeRequest } from "@quorate/api/messages";
 import { preload } from "./load/closed-loop.ts";
 import { interleaved, ROUNDS, rowsOf } from "./load/compare.ts";
@@ -17,7 +17,7 @@ const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)
 await row("range of 100k keys, wall", 2, 5, (each) => each.wallMs, " ms");
 await row("range of 100k keys, first byte", 10, 50, (each) => each.firstByteMs, " ms");
 
-/** The best of a few on a warm server: the first also fills caches. */
+/** Returns the best of several runs, since the first also warms the caches. */
 async function measure({ port }: MeasuredServer): Promise<Times> {
   await preload(port, KEYS);
   const all: Times[] = [];

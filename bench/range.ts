@@ -1,4 +1,4 @@
-/** How many single-key reads a second, linearizable and serializable? 100,000 keys of 256 B, 10 connections x 100. */
+/** Measures single-key read throughput, linearizable and serializable: 100,000 keys of 256 B, 10 connections x 100. */
 import { randomKey, rangeCall } from "./load/requests.ts";
 import { compareThroughput } from "./load/throughput.ts";
 

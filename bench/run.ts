@@ -1,14 +1,15 @@
 /**
- * `npm run bench`: asks every question (or those named as arguments) and records the answers in RESULTS.md with the
- * commit, the machine, the versions and the disk's flush time, without which no figure here means anything. Each run's table is also
- * added to a page in the folder `out`, with the time that each question took; if a question fails, only there.
+ * `npm run bench`: runs every benchmark (or those named as arguments) and records the results in RESULTS.md, with the
+ * commit, the machine, the versions and the disk's fsync latency, without which the results are meaningless. Each run's
+ * table is also appended to a page in the directory `out`, with each benchmark's duration; if a benchmark fails, the
+ * table goes only there.
  *
- *   ETCD=/path/to/etcd               the etcd to measure beside; `none`: no etcd
- *   BEFORE=/path/to/dist/quorate.js  another build of Quorate, which takes its turns too and gets a column
- *   BENCH_ROUNDS=1                   so many rounds of every question, instead of each one's own number
+ *   ETCD=/path/to/etcd               the etcd to compare with; `none`: no etcd
+ *   BEFORE=/path/to/dist/quorate.js  another build of Quorate to measure, in a column of its own
+ *   BENCH_ROUNDS=1                   the number of rounds for every benchmark, instead of its default
  *   BENCH_DIR=/path                  a directory on the disk to be measured
  *
- * `large-store` writes 10 GB to each server, and is asked only by name.
+ * `large-store` writes 10 GB to each server, and runs only if it is named.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import {
@@ -61,7 +62,7 @@ const TABLES = join(OUT, "tables.md");
 const RESULTS = join(import.meta.dirname, "RESULTS.md");
 
 const asked = process.argv.length > 2 ? process.argv.slice(2) : BENCHMARKS;
-// A server that is not there shows before anything is measured.
+// Fail early if a server binary is missing.
 const heading = circumstances();
 mkdirSync(OUT, { recursive: true });
 writeFileSync(ANSWERS, "");
@@ -89,7 +90,10 @@ function ask(benchmark: string): { readonly isAnswered: boolean; readonly text: 
   return { isAnswered: status === 0, text };
 }
 
-/** Replaces the first table, or the question's own if it was asked alone and has one, and keeps the rest of the page. */
+/**
+ * Replaces the first table of RESULTS.md, or the benchmark's own table if it ran alone and has one. The rest of the
+ * page is kept.
+ */
 function writeResults(figures: string): void {
   const before = readFileSync(RESULTS, "utf8");
   const own = `<!-- figures of ${asked.join(" ")}: written by bench/run.ts -->`;

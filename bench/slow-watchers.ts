@@ -1,7 +1,7 @@
 /**
- * What does a watch cost whose client has stopped reading? 1,200 watches of a range, all on one connection or each on its
- * own, read the answer to their creation and nothing more, while 100 MB of events pass. The figure is the resident memory that
- * the server has more than after the same writes without any watch, for each of them.
+ * Measures the memory cost of a watch whose client has stopped reading. 1,200 range watches, all on one connection or
+ * each on its own, read their creation response and nothing more, while 100 MB of events are written. The result is the
+ * server's additional RSS per watch, compared with the same writes without watches.
  */
 import { type ClientHttp2Session, connect } from "node:http2";
 import { WatchRequest } from "@quorate/api/messages";
@@ -47,7 +47,7 @@ async function residentBytes(server: MeasuredServer, connections: number): Promi
   }
 }
 
-/** A watch whose first answer was read, and whose stream gives no window back from then on. */
+/** Creates a watch and reads its first response. The stream then grants no more flow-control window. */
 function created(session: ClientHttp2Session): Promise<void> {
   const stream = session.request({
     ":method": "POST",

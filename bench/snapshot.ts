@@ -1,6 +1,7 @@
 /**
- * What does `etcdctl snapshot save` of a million keys of 256 B cost the member: how long it takes, how much memory it grows
- * by, and how long puts wait meanwhile, against the same puts in quiet? 10 connections x 10. BENCH_SNAPSHOT_KEYS: fewer keys.
+ * Measures what `etcdctl snapshot save` of a million 256 B keys costs the member: its duration, the memory growth, and
+ * the put latency during it compared with no snapshot. 10 connections x 10. BENCH_SNAPSHOT_KEYS sets a smaller key
+ * count.
  */
 import { closedLoop, preload, sleep } from "./load/closed-loop.ts";
 import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
@@ -9,7 +10,7 @@ import { NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 
 const KEYS = Number(process.env.BENCH_SNAPSHOT_KEYS ?? 1_000_000);
-/** What loading leaves to be tidied up. */
+/** The wait for the background cleanup that follows loading the keys. */
 const SETTLE_MS = 12_000;
 const QUIET_MS = 4000;
 const SAMPLE_MS = 20;
@@ -61,7 +62,7 @@ async function putP99(port: number, meanwhile: () => Promise<void>): Promise<num
   return (await closedLoop(load)).p99Ms;
 }
 
-/** Reads a snapshot as fast as it comes and throws it away. Throws if it is less than its keys. */
+/** Downloads a snapshot at full speed and discards it. Throws if it is too small to contain the keys. */
 async function takeSnapshot(port: number): Promise<void> {
   let bytes = 0;
   await receive(port, { path: PATHS.snapshot, message: NO_FIELDS }, (_, start, end) => {

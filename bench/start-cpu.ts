@@ -1,13 +1,13 @@
 /**
- * How much processor time does a start take, until the first answer and in the seconds after it? That is what a start costs where
- * several members share their processors, or begin at once. Two rows are about a directory with little in it, one about a new member.
+ * Measures the CPU time of a start, until the first response and in the seconds after it. This matters where several
+ * members share CPUs or start together. Two rows measure a nearly empty data directory, and one a new member.
  */
 import { sleep } from "./load/closed-loop.ts";
 import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { KINDS, MeasuredServer, type ServerKind } from "./load/servers.ts";
 
 const ROUNDS = roundsOr(15);
-/** By then what was put off until clients are served has been done. */
+/** The time after the start by which deferred startup work has finished. */
 const AFTERWARDS_MS = 5000;
 
 interface Seen {
@@ -16,7 +16,7 @@ interface Seen {
   readonly laterMs: number;
 }
 
-// The first start after an installation keeps compiled code for the later ones.
+// Discard one run: the first start after an installation fills the compile cache for later starts.
 for (const kind of KINDS) if (kind !== "etcd") await measure(kind);
 const row = rowsOf(await interleaved(ROUNDS, measure));
 await row("CPU of a first start", 0.2, 0.4, (each) => each.firstMs, " ms");

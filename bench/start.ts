@@ -1,13 +1,15 @@
 /**
- * How long from starting the process to its first answer, and how much memory does it take: empty, and with a million
- * keys of 256 B? The page cache is warm, as after an upgrade.
+ * Measures the time from process start to the first response, and the memory usage: with an empty store, and with a
+ * million keys of 256 B. The page cache is warm, as after an upgrade.
  */
 import { preload, sleep } from "./load/closed-loop.ts";
 import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
 import { MeasuredServer, type ServerKind } from "./load/servers.ts";
 
 const MILLION = 1_000_000;
-/** Idle means idle: a member that has written nothing for ten seconds gives up what only writing needs. */
+/**
+ * The wait before idle memory is measured. A member releases its write-only resources after ten seconds without writes.
+ */
 const SETTLE_MS = 15_000;
 const MEGABYTE = 1e6;
 

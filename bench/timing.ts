@@ -1,11 +1,11 @@
-/** Times small operations of one thread, for the questions that packages ask of their own code, and prints what they cost. */
+/** Times small single-threaded operations and prints their cost, for the microbenchmarks in the packages. */
 
-/** Results end here, because the engine drops work whose result nobody uses. */
+/** A sink for results, so that V8 does not optimize the measured work away. */
 let used = 0;
 
 /**
- * Nanoseconds that `run` takes, which is called with 0, 1, 2, … `count` times: the median of fifty batches, and the tenth percentile,
- * which other work on the machine disturbs least.
+ * Returns the nanoseconds per call of `run`, which is called `count` times with 0, 1, 2, …: the median of fifty
+ * batches, and the tenth percentile, which other load on the machine affects least.
  */
 export function timesOf(
   count: number,

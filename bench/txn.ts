@@ -1,6 +1,6 @@
 /**
- * How many transactions a second? One compare; half of them succeed and put 256 B, the other half fail and read.
- * 10 connections x 100, random keys out of 100,000.
+ * Measures transaction throughput. Each has one comparison; half succeed and put 256 B, and half fail and read. 10
+ * connections x 100, random keys out of 100,000.
  */
 import { CompareResult } from "@quorate/api";
 import { randomKey, randomValue, txnCall } from "./load/requests.ts";

@@ -1,6 +1,6 @@
 /**
- * How long does the unluckiest put wait while the store is compacted, and while its database is defragmented? 10
- * connections x 10, 150,000 keys of two revisions each, half of which the compaction removes.
+ * Measures the maximum put latency during a compaction and during a defragmentation. 10 connections x 10, and 150,000
+ * keys with two revisions each, half of which the compaction removes.
  */
 import { closedLoop, type LoadResult, preload, sleep } from "./load/closed-loop.ts";
 import { type Figures, interleaved, roundsOr, rowsOf } from "./load/compare.ts";
@@ -28,11 +28,11 @@ async function measure({ port }: MeasuredServer): Promise<Seen> {
   return { compact, defragment };
 }
 
-/** Puts while one call of another kind is carried out, and at least two seconds. */
+/** Measures puts while `call` runs, and for at least two seconds. */
 function during(port: number, call: Call): Promise<LoadResult> {
   const meanwhile = async () => {
     await callOnce(port, call);
-    // Puts that waited for the end of it are answered after it.
+    // Include the puts that were blocked until the call completed.
     await sleep(500);
   };
   const next = scatteredPuts(KEYS);

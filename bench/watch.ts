@@ -1,6 +1,6 @@
 /**
- * One put to 10,000 watchers of its key: how long until the last of them has its event? On shared streams (100 streams of
- * 100 watchers) and with a stream for each (100 connections of 100 streams).
+ * Measures watch fan-out: the time from one put until the last of 10,000 watchers of its key has the event. The
+ * watchers either share streams (100 streams of 100 watchers), or have one each (100 connections of 100 streams).
  */
 import { WatchRequest } from "@quorate/api/messages";
 import { compare, type Measurement } from "./load/compare.ts";
@@ -10,7 +10,7 @@ import { type MeasuredServer, withServer } from "./load/servers.ts";
 
 const KEY = Buffer.from("bench/watched");
 const WATCHERS = 10_000;
-/** Not counted: both servers, and this generator, are measured warm. */
+/** The number of unmeasured puts that warm up both servers and this load generator. */
 const WARMUP_PUTS = 30;
 const PUTS = 31;
 const SHAPES = [
@@ -18,7 +18,7 @@ const SHAPES = [
   { name: "one put to 10k watchers, own streams", connections: 100, streams: 100, watchers: 1, least: 5, aim: 12 },
 ];
 
-/** Counts messages over all streams and tells when a number of them has come. */
+/** Counts the messages on all streams, and signals when a given count is reached. */
 class Counter {
   #messages = 0;
   #target = 0;
@@ -70,7 +70,7 @@ async function measure(server: MeasuredServer, shape: (typeof SHAPES)[number]): 
       }
       connection.flush();
     }
-    await counter.reach(WATCHERS); // each creation is answered
+    await counter.reach(WATCHERS); // Each watch creation gets one response.
 
     const writer = await LoadConnection.open(server.port, { data: () => {}, ended: () => {} });
     connections.push(writer);

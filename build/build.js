@@ -1,13 +1,15 @@
 /**
- * `npm run build`: compiles the command and the module `quorate` into dist/, one file per entry and shared chunks, and the
- * client into dist/client/, which is a package of its own as well. What runs in earnest is this, because stripping types at
- * start costs a process 20 MB and half a second of a busy core (docs/decisions/0004). Tools, and tests that are run alone, run
- * the sources as they are.
+ * `npm run build`: compiles the command and the module `quorate` into dist/, as one file per entry point plus shared
+ * chunks, and the client into dist/client/, which is also a package of its own. Production runs this output, because
+ * stripping types at startup costs a process 20 MB and half a second of CPU time (decision 0004). Tools, and tests that
+ * are run individually, run the sources directly.
  *
- * Nothing is compiled if nothing has changed (compiled-from.js). With `--to-run`, as `npm start` builds, there are no client and no
- * type declarations, and files of earlier builds stay: a member that runs from them loads some only when it needs them.
+ * Nothing is compiled if nothing has changed (compiled-from.js). With `--to-run`, which `npm start` uses, the client
+ * and the type declarations are skipped, and files of earlier builds are kept, because a member that runs from them
+ * loads some lazily.
  *
- * This file is JavaScript because every supported Node has to run it: `npm install` of a git URL and `npm start` build.
+ * This file is JavaScript because every supported Node version must run it: `npm install` of a git URL and `npm start`
+ * both build.
  */
 import { createHash } from "node:crypto";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -32,7 +34,7 @@ const USUAL_OPTIONS = {
   bundle: true,
   platform: "node",
   target: "node20",
-  // Names stay, so that a stack trace says where it happened.
+  // Identifiers are not minified, so that stack traces stay readable.
   minifySyntax: true,
   minifyWhitespace: true,
   legalComments: "none",
@@ -41,15 +43,16 @@ const USUAL_OPTIONS = {
 };
 
 /**
- * `quorate ctl` and the server have a file of their own each. In files that they shared, each would load parts of the other as well.
- * They are no ES modules: V8's code of a script can be kept, with the functions that were called (src/compile-cache.ts).
+ * Bundles `quorate ctl` or the server into a file of its own. With shared chunks, each would load parts of the other.
+ * The bundles are scripts, not ES modules, because V8 can cache a script's compiled code, including the functions that
+ * were called (src/compile-cache.ts).
  */
 async function buildApart(name, entry, plugins, define) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     plugins,
     entryPoints: { [name]: join(ROOT, entry) },
-    // Kept code belongs to one text, and is found by the file's name.
+    // The compile cache is valid for one source text and is looked up by file name, so the name includes a hash.
     entryNames: "[name]-[hash]",
     outExtension: { ".js": ".cjs" },
     format: "cjs",
@@ -63,14 +66,14 @@ async function buildApart(name, entry, plugins, define) {
     },
   });
   const [{ path, text }] = outputFiles;
-  // A script cannot import by itself.
+  // A script cannot use dynamic import() directly, so it calls one that is passed in.
   const contents = Buffer.from(text.replaceAll(/\bimport\(/g, "here.import("));
   return { path, contents };
 }
 
 /**
- * The code for S3 with the parts of the AWS SDK that it uses, in one file that nothing loads until a bucket is opened. `plugin` makes the
- * other files import it.
+ * Bundles the S3 code and the parts of the AWS SDK that it uses into one file, which is loaded only when a bucket is
+ * opened. The returned `plugin` makes the other bundles import that file.
  */
 async function buildS3() {
   const { outputFiles, metafile } = await build({
@@ -79,10 +82,10 @@ async function buildS3() {
     entryPoints: { s3: join(ROOT, "packages/server/src/backups/s3-destination.ts") },
     entryNames: "[name]-[hash]",
     format: "esm",
-    // Unused code can be left out of the SDK's ES modules only.
+    // Tree shaking works only on the SDK's ES modules.
     mainFields: ["module", "main"],
     conditions: ["module"],
-    // Users see none of its stack traces, and the names are a third of its size.
+    // Users never see this bundle's stack traces, and identifiers are a third of its size.
     minifyIdentifiers: true,
     metafile: true,
   });
@@ -100,8 +103,8 @@ const WORKERS = {
 };
 
 /**
- * The workers with all that they import, for a member whose installation is gone, and the hash by which a member finds the workers of
- * its own build (server/src/system/worker-scripts.ts).
+ * Builds an archive of the workers and all their imports, for a member whose installation has been removed, and the
+ * hash by which a member finds the workers of its own build (server/src/system/worker-scripts.ts).
  */
 async function buildWorkerArchive(s3) {
   const { outputFiles } = await build({
@@ -120,7 +123,10 @@ async function buildWorkerArchive(s3) {
   return { hash, archive: { path: join(DIST, `workers-${hash}.json.gz`), contents: gzipSync(json) } };
 }
 
-/** The workers under the names that this build starts. The plain names stay for a member of an earlier release that is still running. */
+/**
+ * Returns the workers under the hashed names that this build uses. The unhashed names are kept for a member of an
+ * earlier release that is still running.
+ */
 function hashedWorkers(outputFiles, hash) {
   return Object.keys(WORKERS).map((name) => ({
     path: join(DIST, `${name}-${hash}.js`),
@@ -128,7 +134,7 @@ function hashedWorkers(outputFiles, hash) {
   }));
 }
 
-/** In the other files these stand for what is apart. */
+/** The stubs that replace the separately bundled programs in the other bundles. */
 const APART = {
   name: "apart",
   setup({ onResolve }) {
@@ -140,8 +146,8 @@ const APART = {
 };
 
 /**
- * The first lines of the command: for a shell, which starts Node and tells it what would get lost (head.sh). For Node
- * they are a comment.
+ * The launcher at the top of the command: shell code that starts Node and passes on state that would otherwise be lost
+ * (head.sh). Node parses it as a comment.
  */
 const HEAD = `#!/bin/sh
 ":" /*
@@ -173,7 +179,7 @@ async function compiled() {
     plugins: [APART, s3.plugin],
     define: { ...define, CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
   });
-  // For Jest, which has tests call require() and cannot load an ES module that way.
+  // A CommonJS build for Jest, whose tests call require() and cannot load an ES module that way.
   const { outputFiles: forRequire } = await build({
     ...USUAL_OPTIONS,
     entryPoints: { testing: join(ROOT, "packages/library/src/testing.ts") },
@@ -206,7 +212,7 @@ async function client() {
   return [...(await clientFiles())].map(([name, contents]) => [join("client", name), contents]);
 }
 
-/** Replaces what differs, each file in one step: members may be starting from here at this moment. */
+/** Writes the changed files to dist/, each atomically, because members may be starting from that directory. */
 function place(files) {
   mkdirSync(DIST, { recursive: true });
   for (const [name, contents] of files) {

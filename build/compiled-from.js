@@ -1,6 +1,7 @@
 /**
- * Whether dist/ was compiled from the sources as they are now: whoever needs it, be it `npm start`, `npm run quorate -- ...` or
- * `npm pack`, compiles only what has changed. The file dist/compiled-from stands for the size and time of every file on both sides.
+ * Tracks whether dist/ is up to date with the sources, so that `npm start`, `npm run quorate -- ...` and `npm pack`
+ * compile only after a change. The file dist/compiled-from is a fingerprint of the size and modification time of every
+ * source and output file.
  */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -10,7 +11,10 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const NOTE = "compiled-from";
 
-/** To be asked before the sources are read: what changes meanwhile is compiled next time. */
+/**
+ * Returns the current state of the sources. Call it before reading them, so that a change during the build triggers the
+ * next build.
+ */
 export function sourcesNow() {
   return ["package.json", "package-lock.json"]
     .map((name) => state(join(ROOT, name)))
@@ -18,8 +22,8 @@ export function sourcesNow() {
 }
 
 /**
- * `sources` are what dist/ was compiled from, and `isWhole` says whether with all that is published. A user who may not write there
- * compiles each time.
+ * Records that dist/ was compiled from `sources`. `isWhole` is true if the build included everything that is published.
+ * A user without write permission there compiles every time.
  */
 export function remember(sources, { isWhole }) {
   try {
@@ -29,7 +33,10 @@ export function remember(sources, { isWhole }) {
   }
 }
 
-/** `isWhole`: with all that is published, not only what runs. */
+/**
+ * Returns true if dist/ is up to date. With `isWhole` it must have everything that is published, not only what is
+ * needed to run.
+ */
 export function isCompiled({ isWhole }) {
   try {
     const [, kind, compiled] = /^(.*) (\w+)$/.exec(readFileSync(join(ROOT, "dist", NOTE), "utf8")) ?? [];

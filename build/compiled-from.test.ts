@@ -8,7 +8,7 @@ import { pathToFileURL } from "node:url";
 const root = mkdtempSync(join(tmpdir(), "quorate-compiled-"));
 after(() => rmSync(root, { recursive: true }));
 
-test("sources are compiled again when they or what was compiled have changed, and for a package if that was not all", async () => {
+test("the build reruns when the sources or the output have changed, and for packaging after a partial build", async () => {
   const script = join(root, "build/compiled-from.js");
   cpSync(join(import.meta.dirname, "compiled-from.js"), script);
   for (const name of ["dist", "packages"]) mkdirSync(join(root, name));

@@ -1,7 +1,7 @@
 /**
- * The type declarations that are published: of the package `quorate`, from packages/library, and of the client, from
- * packages/client. They come without the rest of the repository, so they may name nothing of it. What does is marked `@internal`,
- * and left out.
+ * Generates the published type declarations: of the package `quorate`, from packages/library, and of the client, from
+ * packages/client. They ship without the rest of the repository, so they must not refer to it. Declarations that do are
+ * marked `@internal`, and are left out.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const PACKAGES = join(ROOT, "packages");
 const TSC = join(ROOT, "node_modules/typescript/bin/tsc");
-/** A file that a statement names, not the example of a comment. */
+/** Matches a relative path in an import or export statement, but not in an example inside a comment. */
 const IMPORTED = /(?<=^(?:import|export) .*\bfrom )"(\.[^"]+)\.ts"/gm;
 const CLIENT_ENTRIES = {
   index: "client/src/index.d.ts",
@@ -33,10 +33,10 @@ export function declarations() {
     files.set(name, published(name, text, ".js"));
   }
   files.set(DISPOSABLE, DISPOSABLE_TEXT);
-  // Whoever calls require() gets the same; this file names no other.
+  // CommonJS users get the same declarations; this file imports no other.
   files.set("testing.d.cts", files.get("testing.d.ts"));
 
-  // The client's classes are in CommonJS, and `import` passes them on (packages/client/build.js).
+  // The client's classes are in CommonJS, and the ES module entry re-exports them (packages/client/build.js).
   for (const [path, text] of neededDeclarations(emitted, Object.values(CLIENT_ENTRIES))) {
     const name = inClient(path).replace(/\.ts$/, ".cts");
     files.set(`client/${name}`, published(name, text, ".cjs"));
@@ -51,24 +51,30 @@ export function declarations() {
   return files;
 }
 
-/** Where the client's package has a file: what is beside the client has a folder of its own there. */
+/** Returns a file's path in the client's package, where files from other packages get a directory of their own. */
 function inClient(path) {
   return path.replace("client/src/", "").replace("etcd3-api/src/", "etcd3/");
 }
 
-/** The file `name` of a package, with the names of compiled files in place of the sources'. */
+/** Returns a declaration file with its imports rewritten from source file names to compiled file names. */
 function published(name, text, ending) {
   const path = posix.relative(posix.dirname(name), DISPOSABLE);
   const reference = text.includes("[Symbol.asyncDispose]") ? `/// <reference path="${path}" />\n` : "";
   return Buffer.from(reference + text.replaceAll(IMPORTED, (_, path) => `"${path}${ending}"`));
 }
 
-/** What a class implements for its own package may be marked `@internal`. Its members say what it can do. */
+/**
+ * Removes `implements` clauses, because the interfaces may be marked `@internal`. A class's members still describe it
+ * fully.
+ */
 function withoutInterfaces(text) {
   return text.replaceAll(/^(export declare (?:abstract )?class .*?) implements .* \{$/gm, "$1 {");
 }
 
-/** What tsc declares of each source file, by the file alone (`isolatedDeclarations`); by the path inside packages/. */
+/**
+ * Returns tsc's declarations for each source file, emitted file by file (`isolatedDeclarations`), keyed by the path
+ * inside packages/.
+ */
 function emit(directories) {
   const output = mkdtempSync(join(tmpdir(), "quorate-types-"));
   try {
@@ -109,11 +115,11 @@ const LISTED = /^(?:import|export) (?:type )?\{([^}]*)\} from "([^"]+)";$/m;
 const ALL = /^export \* from "([^"]+)";$/m;
 
 /**
- * Leaves out what users cannot reach. tsc declares every export of every file, and most exports are for other files of the repository.
- * Kept is what the entries export, and what that names, file by file.
+ * Removes the declarations that users cannot reach. tsc declares every export of every file, and most exports are
+ * internal to the repository. Only the entry points' exports, and what they refer to transitively, are kept.
  *
- * `emitted` is the text of each declaration file by its path, such as "client/src/index.d.ts"; `entries` are the paths of those that
- * users import. Gives the texts that are left, by path. Throws if they name a package: users do not have it.
+ * `emitted` has the text of each declaration file by path, such as "client/src/index.d.ts"; `entries` are the paths
+ * that users import. Returns the remaining texts by path. Throws if they import a package, which users would not have.
  */
 function neededDeclarations(emitted, entries) {
   const files = new Map();
@@ -128,7 +134,10 @@ function neededDeclarations(emitted, entries) {
       );
     return files.get(path);
   };
-  /** Keeps what the file declares, imports or passes on by this name, and what that names in turn. Whether there is such a name. */
+  /**
+   * Keeps what the file declares, imports or re-exports as `name`, and everything that it refers to. Returns true if
+   * the name exists.
+   */
   const keep = (path, name) => {
     const found = statementsIn(path).filter(({ names }) => names.has(name));
     for (const { text, names, from, kept } of found) {

@@ -1,4 +1,4 @@
-/** Text beyond ASCII means in the compiled package what it means in the sources. */
+/** Tests that non-ASCII text means the same in the compiled package as in the sources. */
 import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -24,7 +24,7 @@ describe("the compiled package", () => {
     }
   });
 
-  it("has only files of UTF-8", () => {
+  it("has only valid UTF-8 files", () => {
     assert.ok(files.has("quorate.js"));
     assert.deepEqual(
       [...files].filter(([, bytes]) => !isUtf8(bytes)).map(([name]) => name),
@@ -46,7 +46,7 @@ describe("the compiled package", () => {
   });
 
   for (const duration of ["1µs", "1μs"]) {
-    it(`takes ${duration} (U+${duration.codePointAt(1)!.toString(16)}) as a duration, in the member and in ctl`, () => {
+    it(`accepts ${duration} (U+${duration.codePointAt(1)!.toString(16)}) as a duration, in the member and in ctl`, () => {
       const run = (...args: string[]) => spawnSync(NODE, [join(DIST, "quorate.js"), ...args], { encoding: "utf8" });
       const member = run("serve", "--print-config", `--warning-unary-request-duration=${duration}`);
       assert.match(member.stdout, /^warning-unary-request-duration: 1000 /m, member.stderr);

@@ -1,8 +1,8 @@
 /**
- * Installs what a script of this repository needs, if it is not there: `node build/install.js` everything that
- * developers use, with `--omit=dev` (as `npm start` has it) only what a member runs on and is compiled with, and with
- * `--types` TypeScript besides, which makes the type declarations of the package.
- * Nothing is asked of a registry when nothing changed. It is JavaScript because nothing may be installed yet.
+ * Installs missing dependencies for this repository's scripts. `node build/install.js` installs everything that
+ * developers use; with `--omit=dev` (as in `npm start`) only what is needed to compile and run a member; and with
+ * `--types` also TypeScript, which generates the package's type declarations. No registry is contacted if nothing has
+ * changed. This file is JavaScript because nothing may be installed yet.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
@@ -10,8 +10,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
-// A script may not change package-lock.json, whichever npm runs it. The last three are for flags of the npm that runs this
-// script, which reach its children: `npm install --global .`, `npm pack --dry-run --json`.
+// A script must not change package-lock.json, whichever npm runs it. The last three flags override flags that the
+// parent npm passes to its children: `npm install --global .`, `npm pack --dry-run --json`.
 const NPM_FLAGS = [
   "--no-save",
   "--no-audit",
@@ -21,26 +21,32 @@ const NPM_FLAGS = [
   "--no-dry-run",
   "--no-json",
 ];
-/** Set for the npm that runs here, whose own scripts come here again. */
+/**
+ * The environment variable that prevents recursion: the npm started here runs lifecycle scripts that call this file
+ * again.
+ */
 const IS_UNDER_WAY = "QUORATE_INSTALLING";
 const PURPOSES = { all: "development", types: "the package", none: "a member" };
 const TYPESCRIPT = "node_modules/typescript";
 
-/** `tools`: which of the developers' there have to be, "all", "types" or "none". Ends the process if npm cannot install them. */
+/**
+ * Installs missing dependencies. `tools` selects the development dependencies: "all", "types" or "none". Exits the
+ * process if npm fails.
+ */
 export function install({ tools }) {
   if (process.env[IS_UNDER_WAY] !== undefined) return;
   const { packages } = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
   const isNeeded = ([path, { dev }]) => dev !== true || tools === "all" || (tools === "types" && path === TYPESCRIPT);
   if (Object.entries(packages).filter(isNeeded).every(isInstalled)) return;
-  // Whoever has the developers' tools keeps them. TypeScript alone is no sign of them.
+  // Keep the development tools if they are installed. TypeScript alone does not indicate that.
   const isForDevelopers = tools === "all" || existsSync(join(ROOT, "node_modules/@biomejs/biome"));
   process.stderr.write(`Installing what ${PURPOSES[tools]} needs, once ...\n`);
   const args = ["install", ...NPM_FLAGS, ...(isForDevelopers ? [] : ["--omit=dev"])];
-  // As a package for production it is not left out with the other tools, which are ten times as large.
+  // As a production dependency, TypeScript is not omitted with the other tools, which are ten times as large.
   if (!isForDevelopers && tools === "types") args.push("--save-prod", `typescript@${packages[TYPESCRIPT].version}`);
   const { npm_execpath: npm } = process.env;
   const [program, first] = npm?.endsWith(".js") ? [process.execPath, [npm]] : ["npm", []];
-  // Standard output belongs to the script that asked, such as `npm pack --json`.
+  // Keep npm off standard output, which belongs to the calling script, such as `npm pack --json`.
   const { status, error } = spawnSync(program, [...first, ...args], {
     cwd: ROOT,
     env: { ...process.env, [IS_UNDER_WAY]: "1" },
@@ -53,7 +59,10 @@ export function install({ tools }) {
   process.exit(1);
 }
 
-/** An optional package may be missing: most are for other machines. */
+/**
+ * Returns true if a lock file entry is installed. An optional package may be missing, because most are for other
+ * platforms.
+ */
 function isInstalled([path, { devOptional, link, optional, version }]) {
   if (optional === true || devOptional === true || !path.includes("node_modules/")) return true;
   if (link === true) return existsSync(join(ROOT, path));

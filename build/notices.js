@@ -1,12 +1,18 @@
-/** Collects the licences of the npm packages whose code is compiled into dist/, which ask that their text goes with every copy. */
+/**
+ * Collects the licenses of the npm packages that are bundled into dist/, which require their text to accompany every
+ * copy.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const LICENCE_FILE = /^(licen[cs]e|notice|copyrightnotice)(\.(md|txt))?$/i;
-/** Some packages of the AWS SDK have no licence file. Its repository has one for all, which this package has too. */
+/**
+ * The package whose license is used for AWS SDK packages without a license file. The SDK's repository has one license
+ * for all.
+ */
 const AWS_SDK = "@aws-sdk/client-s3";
 
-/** The folders of the packages that have code in an output of esbuild's `metafile`. */
+/** Returns the directories of the packages that have code in an output of esbuild's `metafile`. */
 export function packagesIn(metafile) {
   const inputs = Object.values(metafile.outputs).flatMap((output) => Object.entries(output.inputs));
   const paths = inputs.filter(([, { bytesInOutput }]) => bytesInOutput > 0).map(([path]) => path);
@@ -27,7 +33,10 @@ export function notices(root, folders) {
   return ["The files in this folder contain code of these packages, under these licences.\n", ...sections].join("\n");
 }
 
-/** Without indentation, which is all that differs between many copies of one licence. */
+/**
+ * Returns a package's license text without indentation, which is the only difference between many copies of one
+ * license.
+ */
 function licenceIn(folder) {
   const names = readdirSync(folder).filter((name) => LICENCE_FILE.test(name));
   const texts = names.sort().map((name) => readFileSync(join(folder, name), "utf8"));

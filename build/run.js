@@ -1,6 +1,7 @@
 /**
- * `npm start` and `npm run quorate -- ...`: the command `quorate` of a checkout, installed and compiled when that is due.
- * The command runs in this very process, so that a signal to npm reaches a member, which then stops in order.
+ * `npm start` and `npm run quorate -- ...`: runs a checkout's `quorate` command, after installing and compiling if
+ * necessary. The command runs in this process, so that a signal to npm reaches the member, which then shuts down
+ * gracefully.
  */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -9,7 +10,7 @@ import { install } from "./install.js";
 
 install({ tools: "none" });
 if (!isCompiled({ isWhole: false })) {
-  // In a process of its own, whose memory is gone when the member runs.
+  // Build in a child process, so that the build's memory is freed before the member runs.
   const build = fileURLToPath(new URL("build.js", import.meta.url));
   const { status } = spawnSync(process.execPath, [build, "--to-run"], { stdio: ["ignore", "inherit", "inherit"] });
   if (status !== 0) process.exit(1);

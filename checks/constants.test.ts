@@ -8,7 +8,7 @@ function advices(text: string, path = "packages/raft/src/a.ts"): string[] {
 }
 
 describe("the rule for constants", () => {
-  it("wants numbers, strings and arithmetic on them in UPPER_SNAKE_CASE", () => {
+  it("requires UPPER_SNAKE_CASE for numbers, strings and arithmetic on them", () => {
     const text = [
       "const KIB = 1024;",
       "export const maxBytes: number = 8 * KIB - 0x10;",
@@ -24,14 +24,14 @@ describe("the rule for constants", () => {
     ]);
   });
 
-  it("leaves results of calls and local constants alone", () => {
+  it("ignores call results and local constants", () => {
     assert.deepEqual(
       advices("const size = measure(2);\nfunction f() {\n  const two = 2;\n  const all = [2];\n}\n"),
       [],
     );
   });
 
-  it("wants tables of source files in UPPER_SNAKE_CASE, but not objects with functions", () => {
+  it("requires UPPER_SNAKE_CASE for lookup tables in source files, but not for objects with functions", () => {
     const text = [
       "const names = [1];",
       "const sizes: ReadonlyMap<string, number> = measureAll();",
@@ -50,13 +50,13 @@ describe("the rule for constants", () => {
     assert.deepEqual(advices(text, "packages/raft/src/a.test.ts"), []);
   });
 
-  it("refuses module-level state, except in tests", () => {
+  it("rejects module-level state, except in tests", () => {
     const advice = "count is module-level state: keep it in an object that a function or class makes";
     assert.deepEqual(advices("let count = 0;"), [`packages/raft/src/a.ts:1: ${advice}`]);
     assert.deepEqual(advices("let count = 0;", "packages/raft/src/a.test.ts"), []);
   });
 
-  it("wants an owner for maps and sets, or a comment that names the process", () => {
+  it("rejects module-level maps and sets, unless a comment says why they are process-wide", () => {
     const text = [
       "const kept = new Map<string, Map<string, number>>();",
       "const NONE: ReadonlyMap<string, string> = new Map();",
@@ -73,7 +73,7 @@ describe("the rule for constants", () => {
     ]);
   });
 
-  it("refuses null cast to never", () => {
+  it("rejects null cast to never", () => {
     assert.equal(advices(["f(null as", "never);"].join(" ")).length, 1);
   });
 });

@@ -13,10 +13,10 @@ import { type Finding, findingAt, isTestFile, type Repository } from "./reposito
 
 const CONSTANT = /^(?:export )?const (\w+)(?:: [^=;]+)? =\s+([^;]+);/gm;
 const STATE = /^(?:export )?let (\w+)/gm;
-/** An empty collection whose type does not say that it stays empty. */
+/** Matches an empty collection whose type is not read-only. */
 const COLLECTION =
   /^(?:export )?const (\w+)(?:: (?:Weak)?(?:Map|Set)\b[^=]*)? = new (?:Weak)?(?:Map|Set)(?:<.*>)?\(\);/gm;
-/** A constant in camelCase with its type. Its value follows. */
+/** Matches a camelCase constant and its type, up to the start of its value. */
 const CAMEL_CASE = /^(?:export )?const ([a-z]\w*)(?:: ((?:[^=\n]|=>)+))? =\s+/gm;
 const TABLE_TYPE = /^(?:Readonly(?:Map|Set|Array|<Record)\b|readonly )/;
 const TABLE = /^(?:\[|new (?:Map|Set|\w+Array)\b(?!(?:<.*>)?\(\)))/;

@@ -9,7 +9,7 @@ import { type Finding, findingAt, isTestFile, type Repository } from "./reposito
 const PAGE = "docs/internals/failure-catalog.md";
 
 const ID = /\b[A-Z][A-Z0-9]?-\d{2}\b/g;
-/** A mark goes to the end of its line, and may say in brackets what part of the test is meant. */
+/** Matches a `covers:` tag to the end of its line, where it may name the relevant part of the test in parentheses. */
 const MARK = /\bcovers: (?=[A-Z][A-Z0-9]?-\d{2}\b).*/g;
 /** Tests also use ids as keys of their data. */
 const KEY = /"[A-Z][A-Z0-9]?-\d{2}"/g;
@@ -34,7 +34,7 @@ export function* references(repository: Repository): Generator<Finding> {
         'write the fact instead of "§"; for a public document, also name its "section"',
       );
     }
-    // The simulator's mutants are named after the rows, and a test of their own holds them to the page.
+    // The simulator's mutants are named after the rows, and a separate test checks them against the catalog.
     if (path === PAGE || path.startsWith("packages/sim/mutants/")) continue;
     const allowed = isTestFile(path) ? [...text.matchAll(MARK), ...text.matchAll(KEY)] : [];
     for (const { index, 0: id } of text.matchAll(ID)) {

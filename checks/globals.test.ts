@@ -1,4 +1,7 @@
-/** Rooms get clocks, timers, randomness and connections through their constructors; biome.json denies the globals. */
+/**
+ * Packages receive clocks, timers, randomness and connections through their constructors; biome.json denies the
+ * globals.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -28,7 +31,7 @@ function deniedLines(path: string, lines: readonly string[]): number[] {
   }
 }
 
-it("a room below the server reaches no clock, timer, randomness or connection by a global", () => {
+it("a package below the server cannot use a global for clocks, timers, randomness or connections", () => {
   const lines = [
     "export const now = Date.now();",
     "export const sameNow = global.Date.now();",

@@ -4,7 +4,7 @@ import type { Repository } from "./repository.ts";
 export interface Import {
   /** Where the import begins in the file. */
   readonly index: number;
-  /** A computed name may be that of any of Node's modules: `node:*`. */
+  /** The module specifier. A computed specifier could be any Node module, so it is `node:*`. */
   readonly from: string;
   /** The names in `import { … }`, or undefined if the import takes the whole module. */
   readonly names: readonly string[] | undefined;

@@ -22,13 +22,13 @@ describe("the order of the server's directories", () => {
     assert.equal(advices("storage/legacy-format/b.ts", 'import "../../process/a.ts";').length, 1);
   });
 
-  it("rejects the way around through an entry point", () => {
+  it("rejects an indirect import through an entry point", () => {
     for (const from of ["../index.ts", "@quorate/server", "@quorate/server/offline-tools"]) {
       assert.deepEqual(advices("peers/b.ts", `import "${from}";`), [`peers must not import ${from}`]);
     }
   });
 
-  it("wants a new directory in the order, and leaves tests and entry points alone", () => {
+  it("requires a new directory to be listed, and ignores tests and entry points", () => {
     assert.deepEqual(advices("utils/a.ts", ""), ["add the directory utils to the order in checks/layers.ts"]);
     for (const path of ["system/a.test.ts", "system/testing/a.ts", "testing/a.ts", "index.ts"]) {
       assert.deepEqual(advices(path, 'import "../process/a.ts";'), []);

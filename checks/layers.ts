@@ -1,8 +1,9 @@
 /**
- * Holds the directories of packages/server/src to one order, so that they have no import cycles: a file imports only from its own
- * directory and from those that come earlier in {@link SERVER_LAYERS}. Imports of types and dynamic imports count too.
+ * Enforces a layer order on the directories of packages/server/src, so that they have no import cycles: a file imports
+ * only from its own directory and from those earlier in {@link SERVER_LAYERS}. Type imports and dynamic imports count
+ * too.
  *
- * Tests and their helpers may import anything, and so may the entry points that lie directly in src/.
+ * Tests and their helpers may import anything, and so may the entry points directly in src/.
  */
 import { posix } from "node:path";
 import { importsOf } from "./imports.ts";
@@ -10,7 +11,7 @@ import { type Finding, findingAt, isTestFile, type Repository } from "./reposito
 
 const ROOT = "packages/server/src";
 
-/** From the bottom up. */
+/** The directories of the server, lowest layer first. */
 export const SERVER_LAYERS: readonly string[] = [
   "system",
   "config",

@@ -7,8 +7,8 @@ function advices(path: string, text: string): string[] {
   return found(rooms, { [path]: text }).map((line) => line.replace(/:[^:]*$/, ""));
 }
 
-describe("the table of rooms", () => {
-  it("lets a room import only what its row names", () => {
+describe("the table of allowed imports", () => {
+  it("lets a package import only what its row lists", () => {
     const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/server/offline-tools";\n';
     const path = "packages/raft/src/a.ts";
     assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/server/offline`]);
@@ -25,26 +25,26 @@ describe("the table of rooms", () => {
     ]);
   });
 
-  it("takes a computed name for that of any module", () => {
+  it("treats a computed specifier as an import of any module", () => {
     const path = "packages/member/src/a.ts";
     for (const text of ["import(`node:fs`);", "import(name);"]) assert.equal(advices(path, text).length, 1, text);
     assert.deepEqual(advices("packages/server/src/a.ts", "import(name);"), []);
   });
 
-  it("has rows for some files of a room, and leaves tests alone", () => {
+  it("supports rows for part of a package, and ignores tests", () => {
     const text = 'import { Worker } from "node:worker_threads";';
     assert.deepEqual(advices("packages/client/src/machine/clock.ts", text), []);
     assert.deepEqual(advices("packages/mvcc/src/backend/storage.test.ts", text), []);
     assert.equal(advices("packages/mvcc/src/backend/storage.ts", text).length, 1);
   });
 
-  it("keeps what tests share out of the product, but not out of the simulator", () => {
+  it("forbids test helpers in production code, but not in the simulator", () => {
     const text = 'import { SimulatedMachine } from "@quorate/member/testing";\nimport "./testing/a.ts";';
     assert.equal(advices("packages/member/src/a.ts", text).length, 2);
     assert.deepEqual(advices("packages/sim/src/a.ts", text.split("\n")[0]!), []);
   });
 
-  it("wants other rooms imported by name, as the table knows them", () => {
+  it("requires other packages to be imported by package name", () => {
     const path = "packages/platform/src/a.ts";
     assert.deepEqual(advices(path, 'import { Timers } from "./clock.ts";\nimport "../src/clock.ts";'), []);
     assert.deepEqual(advices(path, 'import manifest from "../../../package.json" with { type: "json" };'), []);
@@ -53,7 +53,7 @@ describe("the table of rooms", () => {
     ]);
   });
 
-  it("allows nothing to a room without a row", () => {
+  it("allows no imports in a package without a row", () => {
     assert.equal(advices("packages/console/src/a.ts", 'import "@quorate/platform";').length, 1);
   });
 });

@@ -1,7 +1,8 @@
 /**
- * Says what each room in packages/ may import: other rooms, npm packages and Node's modules. Rooms depend downward only
- * (ARCHITECTURE.md). Below the server they compute from what they are given; files, sockets, clocks, threads and randomness reach
- * them through their constructors, as the interfaces of packages/platform. biome.json denies the globals that would bypass this.
+ * Defines what each package in packages/ may import: other packages, npm packages and Node's modules. Packages depend
+ * only on lower ones (ARCHITECTURE.md). Packages below the server do no I/O of their own: files, sockets, clocks,
+ * threads and randomness are injected through their constructors, as the interfaces of packages/platform. biome.json
+ * denies the globals that would bypass this.
  *
  * Tests and their helpers may import anything.
  */
@@ -10,10 +11,10 @@ import { type Import, importsOf, packageOf } from "./imports.ts";
 import { type Finding, findingAt, isTestFile, type Repository } from "./repository.ts";
 
 /**
- * From the bottom up. `node:x` is one of Node's modules, `node:x{y,z}` only its exports y and z, and `node:*` any of them. A row for the
- * beginning of a path holds instead of the room's for the files that it fits.
+ * The allowed imports, lowest package first. `node:x` is a Node module, `node:x{y,z}` only its exports y and z, and
+ * `node:*` any Node module. A row for a path prefix overrides the package's row for the matching files.
  *
- * Hashing, compressing and joining paths are computations like any other, so rooms may import them from Node.
+ * Hashing, compression and path manipulation are pure computations, so packages may import them from Node.
  */
 const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   platform: "node:buffer{isUtf8}",
@@ -30,7 +31,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   membership: "platform node:crypto{createHash}",
   rpc: "platform protobuf node:stream{Duplex} node:zlib{gunzipSync}",
   certificates: "node:crypto node:net{isIP}",
-  // It opens no connection: it makes the handshake on sockets that it is given.
+  // This code opens no connection: it runs the TLS handshake on sockets that are passed in.
   "certificates/src/machine": "node:*",
   gateway:
     "platform protobuf api rpc node:buffer{isUtf8} node:crypto{createHash} node:crypto{createHmac} node:stream{Duplex}",
@@ -43,7 +44,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform api membership health member node:net{isIP} node:crypto{createHash,createHmac,createPublicKey,KeyObject,timingSafeEqual}",
   server:
     "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member lifecycle bcryptjs jose koffi yaml node:*",
-  // The AWS SDK is compiled into one file with these, and into no other.
+  // The AWS SDK is bundled with these files only.
   "server/src/backups/s3-":
     "platform @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   console: "health preact uplot",
@@ -67,7 +68,7 @@ export function* rooms(repository: Repository): Generator<Finding> {
       const { from, index } = imported;
       const isFile = from.startsWith(".");
       const target = isFile ? posix.join(posix.dirname(path), from) : "";
-      // What tests share may import anything, so it would be a way around this table.
+      // Test helpers may import anything, so importing them would bypass this table.
       if (packageName !== "sim" && from.split("/").includes("testing")) {
         const advice = `${path} must not import ${from}: it is for tests alone`;
         yield findingAt(path, repository.text(path) ?? "", index, advice);

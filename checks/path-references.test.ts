@@ -13,7 +13,7 @@ function advices(path: string, text: string): string[] {
   return found(names, { ...files, [path]: text }).map((line) => line.replace(/^\S+ /, ""));
 }
 
-describe("the rule for names in docs and comments", () => {
+describe("the rule for paths in docs and comments", () => {
   it("accepts shortened paths", () => {
     const text =
       "`kv.ts`, `kv/kv.ts`, `server/kv/kv.ts`, `packages/server/src/kv/`, server/kv, packaging/Dockerfile, decision 0004";
@@ -21,7 +21,7 @@ describe("the rule for names in docs and comments", () => {
     assert.deepEqual(advices("packages/server/src/a.ts", `// ${text} and ./kv/kv.ts`), []);
   });
 
-  it("refuses files, folders and decisions that do not exist", () => {
+  it("rejects files, directories and decisions that do not exist", () => {
     assert.deepEqual(advices("README.md", "`kv/range.ts`, `server/src/gone/`, server/gone, decision 0005"), [
       "there is no file kv/range.ts: correct the name",
       "there is no directory or file server/src/gone: correct the name",
@@ -31,12 +31,12 @@ describe("the rule for names in docs and comments", () => {
     assert.deepEqual(advices("packages/server/src/a.ts", "// ./kv.ts"), ["there is no file ./kv.ts: correct the name"]);
   });
 
-  it("does not read code, patterns, addresses and names in other languages", () => {
+  it("ignores code, glob patterns, URLs and file names of other languages", () => {
     assert.deepEqual(advices("packages/server/src/a.ts", 'open("gone.json");'), []);
     assert.deepEqual(advices("README.md", "`*.test.ts`, https://example.org/gone.md, `server.go`, /debug/pprof/"), []);
   });
 
-  it("wants a row for each folder in a table of folders", () => {
+  it("requires a row for each directory in a table of directories", () => {
     const table = "| directory of `server/src` | is for |\n| --- | --- |\n| **calls** | |\n";
     assert.deepEqual(advices("README.md", `${table}| \`kv\` | keys and \`values\` |\n`), []);
     assert.deepEqual(advices("README.md", `${table}| \`watch\`, \`lease\` | events |\n`), [
@@ -46,7 +46,7 @@ describe("the rule for names in docs and comments", () => {
     ]);
   });
 
-  it("follows links, to headings too", () => {
+  it("checks links, including their heading anchors", () => {
     const there =
       "[a](docs/internals/decisions/0004-compiled.md#compiled-for-running) [b](docs/) [c](https://example.org/)";
     assert.deepEqual(advices("README.md", there), []);

@@ -1,36 +1,36 @@
 /**
- * Checks that what docs and comments point to exists: files (`kv.ts`, `raft/src/codec.ts`), folders (`member/src/consensus`),
- * decisions ("decision 0004"), and in Markdown also relative links and the headings they lead to.
+ * Checks that everything which docs and comments refer to exists: files (`kv.ts`, `raft/src/codec.ts`), directories
+ * (`member/src/consensus`), decisions ("decision 0004"), and in Markdown also relative links and their heading anchors.
  *
- * A path may be shortened: its first folders and `src/` can be left out. Only file names in .ts, .md and .json are checked,
- * because others in the text are mostly etcd's or the reader's.
+ * A path may omit its leading directories and `src/`. Only .ts, .md and .json file names are checked, because other
+ * files in the text are mostly etcd's or the reader's.
  *
- * A table whose first column is headed "folder of `server/src`" has a row for every folder there, and for no other.
+ * A table whose first column is headed "directory of `server/src`" must have exactly one row for each directory there.
  */
 import { posix } from "node:path";
 import { type Finding, findingAt, type Repository } from "./repository.ts";
 
-/** Files that are not in the repository and that texts may name all the same. */
+/** Files that docs and comments may name although they are not in the repository. */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "cluster.json", // `quorate cluster up` writes it.
-  "control.json", // The same, while it runs.
+  "control.json", // `quorate cluster up` writes it while it runs.
   "unmerged.json", // A member writes it into its data directory.
-  "dismissed.json", // Likewise.
+  "dismissed.json", // A member writes it into its data directory.
   "member/roster.json", // A member writes it into its data directory.
   "roster.json",
   "observer.json", // An observer writes it into its data directory.
-  "app.json", // What a reader of the manual stores.
+  "app.json", // An example file in the manual.
 ]);
 
-// Neither matches inside a longer word, a pattern (`*.ts`), an address (`https://…/x.md`) or a link, which is checked as such.
-// A folder's name in quotation marks is data.
+// Neither pattern matches inside a longer word, a glob (`*.ts`), a URL (`https://…/x.md`) or a link, which is checked
+// separately. A directory name in quotation marks is treated as data.
 const FILE = /(?<![\w*/.<>{}$…:-]|\]\()(?:[\w@.-]+\/)*[\w-][\w.-]*\.(?:ts|md|json)\b/g;
 const DIRECTORY = /(?<![\w*/.<>{}$…:@"-]|\]\()([\w-]+)(?:\/[\w-]+)+(?![\w-]|[/.][\w*<{-]|\/?[*<{]|\]\()/g;
-/** What a data directory holds has the name of a room: `member/wal`, `member/db`. */
+/** Paths in a data directory, such as `member/wal` and `member/db`, which look like paths in the package `member`. */
 const DATA =
   /^member\/(?:aside|damaged|db|diverged|forgetful|identity|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
 const DECISION = /\bdecisions?[ /](\d{4})\b/g;
-/** A table that lists the folders of a folder, down to its last row. */
+/** Matches a whole Markdown table that lists the subdirectories of a directory. */
 const DIRECTORY_TABLE = /^\| directory of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;
 const LINK = /\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g;
 
@@ -87,7 +87,10 @@ export function* names(repository: Repository): Generator<Finding> {
   }
 }
 
-/** The repository's files and folders, by path and by the shorter names that texts use. */
+/**
+ * An index of the repository's files and directories, by full path and by the shortened paths that docs and comments
+ * use.
+ */
 class PathIndex {
   readonly #paths: Set<string> = new Set();
   readonly #names: Set<string> = new Set();
@@ -107,24 +110,24 @@ class PathIndex {
     }
   }
 
-  /** Whether there is a file or folder at exactly this path. */
+  /** Returns true if a file or directory has exactly this path. */
   has(path: string): boolean {
     return this.#paths.has(path);
   }
 
-  /** Whether the path of some file or folder ends in `name`; a folder's name ends in a slash. */
+  /** Returns true if the path of some file or directory ends in `name`. A directory's name ends in a slash. */
   isNamed(name: string): boolean {
     return this.#names.has(name) || this.#names.has(withoutSrc(name));
   }
 
-  /** The names of the folders in `directory`, whose path may leave out `packages/`. */
+  /** Returns the names of the subdirectories of `directory`, whose path may omit `packages/`. */
   directoriesIn(directory: string): ReadonlySet<string> {
     const start = this.has(directory) ? `${directory}/` : `packages/${directory}/`;
     const inside = [...this.#paths].filter((path) => path.startsWith(start)).map((path) => path.slice(start.length));
     return new Set(inside.filter((path) => path.includes("/")).map((path) => path.slice(0, path.indexOf("/"))));
   }
 
-  /** Whether `name` is a folder at the top of the repository or in packages/. */
+  /** Returns true if `name` is a top-level directory of the repository, or a package. */
   isTopLevelName(name: string): boolean {
     return this.#topLevelNames.has(name);
   }

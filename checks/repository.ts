@@ -4,10 +4,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type SourceText, sourceText } from "./source-text.ts";
 
-/** One thing to mend. */
+/** One violation of a rule. */
 export interface Finding {
   readonly path: string;
-  /** Counted from 1. */
+  /** The one-based line number. */
   readonly line: number;
   /** What is wrong and what to do about it, in one line. */
   readonly advice: string;
@@ -15,7 +15,7 @@ export interface Finding {
 
 export type Rule = (repository: Repository) => Iterable<Finding>;
 
-/** Rules read the text of these files; of all others they only know that they exist. */
+/** The files whose contents the rules read. Of all other files, only the paths are known. */
 const READ = /\.(tsx?|js|md|json)$/;
 
 export class Repository {
@@ -63,12 +63,12 @@ export class Repository {
   }
 }
 
-/** A finding about what stands at `index` in the text of the file at `path`. */
+/** Returns a finding for offset `index` in the text of the file at `path`. */
 export function findingAt(path: string, text: string, index: number, advice: string): Finding {
   return { path, line: text.slice(0, index).split("\n").length, advice };
 }
 
-/** Whether a TypeScript file serves only tests and measurements. */
+/** Returns true if a TypeScript file is used only by tests and benchmarks. */
 export function isTestFile(path: string): boolean {
   return /\.test\.ts$|(^|\/)(testing|tests|bench|scenarios|conformance|interop)\//.test(path);
 }

@@ -1,6 +1,7 @@
 /**
- * Checks the repository by rules that neither Biome nor the compiler knows (`npm run check:house`). Each rule is a file in this
- * folder, with its test beside it. Prints what to mend as `path:line: advice` and exits with 1 if there is anything.
+ * Checks the repository against rules that neither Biome nor the compiler enforces (`npm run check:repo`). Each rule is
+ * a file in this directory, next to its test. Prints each violation as `path:line: advice`, and exits with 1 if there
+ * is any.
  *
  *   node checks/run.ts [RULE…]     runs the named rules; without a name, all
  */

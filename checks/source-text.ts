@@ -1,9 +1,9 @@
 /**
- * Splits a TypeScript file into its code and its comments, so that a rule can read one without the other. In each, spaces stand
- * for what belongs to the other: an index or a line number in either is the same place in the file.
+ * Splits a TypeScript file into its code and its comments, so that a rule can read one without the other. In each part,
+ * spaces replace the other part, so offsets and line numbers match the original file.
  *
- * Biome formats the sources, so a few patterns do instead of a parser. One limit: comment signs in a template literal inside
- * another's `${}` count as a comment.
+ * Biome formats the sources, so a few regular expressions suffice instead of a parser. One limitation: comment
+ * delimiters in a template literal nested in another's `${}` count as a comment.
  */
 export interface SourceText {
   readonly code: string;
@@ -13,11 +13,11 @@ export interface SourceText {
 const TOKENS: RegExp = new RegExp(
   [
     String.raw`(?<comment>\/\/[^\n]*|\/\*[^]*?\*\/)`,
-    // Strings and templates, which may contain comment signs.
+    // Strings and template literals, which may contain comment delimiters.
     String.raw`"(?:\\.|[^"\\\n])*"`,
     String.raw`'(?:\\.|[^'\\\n])*'`,
     "`(?:\\\\[^]|[^`\\\\])*`",
-    // Regular expressions, which may too. After an operand the slash is a division.
+    // Regular expressions, which may also contain comment delimiters. After an operand, a slash is a division.
     String.raw`(?<=[(,=:[!&|?{};>]\s*|\breturn )\/(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n[])+\/`,
   ].join("|"),
   "g",

@@ -1,4 +1,4 @@
-/** What a rule finds in a repository made of the given files, as `path:line: advice`. */
+/** Runs a rule on a repository made of the given files, and returns its findings as `path:line: advice`. */
 import { Repository, type Rule } from "./repository.ts";
 
 export function found(rule: Rule, files: Readonly<Record<string, string>>): string[] {

@@ -13,7 +13,7 @@ import { sleep } from "./closed-loop.ts";
 export type ClientWork = "put" | "get" | "watch";
 
 export interface ClientLoad {
-  /** Calls that were answered, or events that arrived. */
+  /** The number of completed requests or received events. */
   readonly count: number;
   readonly cpuSeconds: number;
   readonly seconds: number;
@@ -24,7 +24,10 @@ export const EVENTS = 200_000;
 const KEY = "bench/client";
 const WATCHED = "bench/key/";
 const VALUE_BYTES = 256;
-/** The engine compiles the hot code after so many calls, which a slow server may not answer within the longest warm-up. */
+/**
+ * The number of requests after which V8 has JIT-compiled the hot code. A slow server may not complete that many within
+ * the longest warm-up.
+ */
 const WARMUP_CALLS = 40_000;
 const WARMUP_MOST_MS = 15_000;
 const MEASURE_MS = 4000;
@@ -64,7 +67,7 @@ function etcd3Client(port: number): Client {
   };
 }
 
-/** Counts from the end of the warm-up on. */
+/** Measures the work done after the warm-up. */
 class Meter {
   #count = 0;
   #startedMs = performance.now();
@@ -111,7 +114,7 @@ async function callsOf(call: () => Promise<unknown>): Promise<ClientLoad> {
   return load;
 }
 
-/** The first fifth of the events warms up. */
+/** Measures the watch event rate. The first fifth of the events is the warm-up. */
 async function eventsOf(client: Client): Promise<ClientLoad> {
   const meter = new Meter();
   let events = 0;

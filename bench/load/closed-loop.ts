@@ -1,22 +1,23 @@
 /**
- * The closed loop: so many connections, so many unary calls in flight on each; an answer starts the next call. A failed call
- * ends the run, because a figure with errors in it means nothing, unless failures are what is measured.
+ * A closed-loop load generator: a fixed number of connections, each with a fixed number of unary calls in flight; each
+ * response starts the next call. Unless failures are tolerated, a failed call aborts the run, because a result that
+ * includes errors is meaningless.
  */
 import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
 import { type Call, keyOf, noiseOf, putCall } from "./requests.ts";
 
 export interface LoopOptions {
-  /** With several ports, the connections go to them in turn. */
+  /** The server port. Several ports are assigned to the connections round-robin. */
   readonly port: number | readonly number[];
   readonly connections: number;
   readonly inFlight: number;
   /** Default false. */
   readonly isTls?: boolean;
-  /** Presented with every call. Default: none. */
+  /** The auth token sent with every call. Default: none. */
   readonly token?: string | null;
-  /** Calls that fail are counted instead of ending the run; default false. */
+  /** If true, failed calls are counted instead of aborting the run. Default: false. */
   readonly toleratesFailures?: boolean;
-  /** Stop after so many calls. Default: no limit. */
+  /** The number of calls after which the loop stops. Default: no limit. */
   readonly total?: number;
   /** The next request; called once per call. The message is copied before return. */
   next(): Call;
@@ -25,9 +26,9 @@ export interface LoopOptions {
 export interface ClosedLoopOptions extends LoopOptions {
   readonly warmupMs: number;
   readonly measureMs: number;
-  /** Called when measuring starts; measuring goes on until this has resolved too. */
+  /** Called when the measurement starts. The measurement lasts at least until this resolves. */
   readonly meanwhile?: () => Promise<void>;
-  /** Whose processor time is measured. Default: nobody's. */
+  /** The server whose CPU time is measured. Default: none. */
   readonly server?: { cpuSeconds(): number };
 }
 
@@ -37,13 +38,16 @@ export interface LoadResult {
   readonly p99Ms: number;
   readonly p999Ms: number;
   readonly longestMs: number;
-  /** The processor time of the server for each call; 0 if it was not asked for. */
+  /** The server's CPU time per call, in microseconds; 0 if it was not measured. */
   readonly cpuMicrosPerCall: number;
   /** How many calls have failed so far; 0 unless failures are tolerated. */
   readonly failures: number;
 }
 
-/** Warms up, measures and ends; with a `total`, the warm-up begins after the last call. Throws if a call fails. */
+/**
+ * Warms up, measures and closes the loop. With a `total`, the warm-up begins after the last call. Throws if a call
+ * fails.
+ */
 export async function closedLoop(options: ClosedLoopOptions): Promise<LoadResult> {
   const { warmupMs, measureMs, meanwhile, server } = options;
   const loop = await ClosedLoop.open(options);
@@ -74,11 +78,11 @@ export async function countedLoop(
   }
 }
 
-/** The loop by itself, for questions that measure several times on the same connections. */
+/** A reusable closed loop, for benchmarks that measure several times on the same connections. */
 export class ClosedLoop {
   readonly options: LoopOptions;
   readonly #workers: Worker[] = [];
-  /** Where the times of calls go; null while nothing is measured. */
+  /** The histogram that records call latencies; null outside a measurement. */
   #histogram: LatencyHistogram | null = null;
   #isResting = true;
   #failure: Error | null = null;
@@ -129,7 +133,10 @@ export class ClosedLoop {
     };
   }
 
-  /** Begins no more calls, until {@link begin}, and waits for the answers, five seconds at most. Throws if a call has failed. */
+  /**
+   * Pauses the loop until {@link begin}, and waits up to five seconds for outstanding responses. Throws if a call has
+   * failed.
+   */
   async rest(): Promise<void> {
     this.#isResting = true;
     const endMs = performance.now() + REST_LIMIT_MS;
@@ -212,7 +219,7 @@ const REST_LIMIT_MS = 5000;
 const BUCKETS = 1024;
 const LOG_WIDTH = Math.log(1.02);
 
-/** Latencies in buckets 2 % wide from 1 µs to minutes: what percentiles are read from. */
+/** A latency histogram with buckets 2 % wide, from 1 µs to minutes, for computing percentiles. */
 class LatencyHistogram {
   readonly #counts = new Float64Array(BUCKETS);
   #total = 0;
@@ -233,7 +240,7 @@ class LatencyHistogram {
     if (ms > this.#longestMs) this.#longestMs = ms;
   }
 
-  /** Milliseconds below which `share` (0 to 1) of the samples lie. */
+  /** Returns the latency at quantile `share` (0 to 1), in milliseconds. */
   quantileMs(share: number): number {
     let seen = 0;
     for (let i = 0; i < BUCKETS; i++) {
@@ -244,7 +251,7 @@ class LatencyHistogram {
   }
 }
 
-/** Fills a server with keys 0 to count-1 in ascending order, 256-byte values, as fast as it takes them. */
+/** Writes keys 0 to count-1 in ascending order with 256-byte values, as fast as the server accepts them. */
 export async function preload(port: number, count: number): Promise<void> {
   let n = 0;
   const next = (): Call => putCall(keyOf(n), noiseOf(n++, 256));

@@ -6,21 +6,21 @@ import { shuffled } from "./shuffle.ts";
 
 export interface ColdReads {
   readonly oneClient: LoadResult;
-  /** 10 connections x 10. */
+  /** The result with 10 connections x 10 reads in flight. */
   readonly many: LoadResult;
 }
 
 const WARMUP_MS = 1500;
 const ONE_CLIENT_READS = 10_000;
 const MANY_READS = 200_000;
-/** No more of the keys are read, so that a cache of their neighbours has little to offer. */
+/** The maximum fraction of the keys that is read, so that caching adjacent keys helps little. */
 const SHARE_READ_MAX = 0.25;
 
-/** `read` makes the call for one of `count` keys. The server has just started. */
+/** Measures cold reads on a server that has just started. `read` builds the request for one of `count` keys. */
 export async function readCold(server: MeasuredServer, count: number, read: (n: number) => Call): Promise<ColdReads> {
   const { port } = server;
   const order = shuffled(count, 2);
-  // Compiled code is what is measured. One key is enough for that, and is not read again.
+  // Warm up the JIT on a single key, which is not read again.
   await closedLoop({
     port,
     connections: 10,

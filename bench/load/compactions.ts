@@ -1,4 +1,7 @@
-/** Compactions as Kubernetes asks for them, only more often: each one up to the revision that the store had at the one before. */
+/**
+ * Periodic compactions like Kubernetes', but more frequent: each compacts up to the store's revision at the time of the
+ * previous one.
+ */
 import { RangeResponse } from "@quorate/api/messages";
 import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
@@ -6,8 +9,8 @@ import { compactionCall, rangeCall } from "./requests.ts";
 import type { MeasuredServer } from "./servers.ts";
 
 /**
- * Asks for one every `everyMs`, or when the one before is done, until `endMs` on the clock of `performance.now()`. Resolves when the last is
- * done. Throws if one fails.
+ * Compacts every `everyMs`, or as soon as the previous compaction has finished, until `endMs` on the
+ * `performance.now()` clock. Resolves when the last one has finished. Throws if one fails.
  */
 export async function compactRepeatedly(server: MeasuredServer, everyMs: number, endMs: number): Promise<void> {
   let revision = await revisionOf(server);
@@ -22,7 +25,7 @@ export async function compactRepeatedly(server: MeasuredServer, everyMs: number,
   }
 }
 
-/** The store's revision, however long a busy member takes to tell it. */
+/** Returns the store's revision, with a long timeout for a busy member. */
 export async function revisionOf({ port, isTls }: MeasuredServer): Promise<number> {
   return RangeResponse.decode(await callOnce(port, rangeCall(Buffer.from("bench/none"), true), { isTls })).header!
     .revision;

@@ -1,6 +1,6 @@
 /**
- * One question put to the servers in turn, A B A B ..., and the answer as ratios of medians. Neighbours on a machine
- * can move a single run by a factor of two; only interleaving survives that.
+ * Runs one benchmark on the servers interleaved, A B A B ..., and reports ratios of medians. Noisy neighbors can change
+ * a single run by a factor of two, and only interleaving cancels that out.
  */
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { KINDS, type ServerKind } from "./servers.ts";
 
 export interface Benchmark {
   readonly name: string;
-  /** The ratio to etcd that Quorate has to keep, and the one it is meant to reach. */
+  /** The minimum ratio to etcd that Quorate must keep, and its target ratio. */
   readonly least: number;
   readonly aim: number;
   /** Whether a higher or a lower value is the better one; the ratio printed is always "how many times better". */
@@ -28,7 +28,7 @@ export interface Measurement {
   readonly [extra: string]: number | string | undefined;
 }
 
-/** What a row takes out of a measurement that it shares with others. */
+/** The values that one result row extracts from a measurement shared with other rows. */
 export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall">;
 
 /** How many times better Quorate is than another server: by the medians, and in the lowest and the highest round. */
@@ -51,7 +51,7 @@ export const OTHERS: readonly ServerKind[] = KINDS.filter((kind) => kind !== "qu
 export const ROUNDS: number = roundsOr(5);
 const OUT = join(import.meta.dirname, "../out");
 
-/** BENCH_ROUNDS, else what is `usual` for a question. */
+/** Returns the number of rounds: BENCH_ROUNDS if it is set, else the benchmark's `usual` number. */
 export function roundsOr(usual: number): number {
   const rounds = Number(process.env.BENCH_ROUNDS ?? usual);
   if (!Number.isInteger(rounds) || rounds < 1) throw new Error("BENCH_ROUNDS must be a whole number from 1 on");
@@ -68,7 +68,7 @@ export async function compare(
   appendFileSync(join(OUT, "answers.jsonl"), `${JSON.stringify(answer)}\n`);
 }
 
-/** What several rows have in common, measured on the servers in turn. */
+/** Runs a measurement on the servers interleaved, for use by several result rows. */
 export async function interleaved<Seen>(
   rounds: number,
   measure: (kind: ServerKind) => Promise<Seen>,
@@ -78,7 +78,10 @@ export async function interleaved<Seen>(
   return seen;
 }
 
-/** Rows out of measurements that they share: the figure that `value` takes from each, alone or with its percentiles. */
+/**
+ * Returns a function that records result rows from shared measurements. Its `value` extracts each row's figure, with or
+ * without percentiles.
+ */
 export function rowsOf<Seen>(seen: ByServer<Seen>, better: Benchmark["better"] = "lower") {
   return async (
     name: string,
@@ -95,7 +98,7 @@ export function rowsOf<Seen>(seen: ByServer<Seen>, better: Benchmark["better"] =
   };
 }
 
-/** The calls a second of a load, with its percentiles and what a call costs the server. */
+/** Returns a load's throughput, with its latency percentiles and the server's CPU time per call. */
 export function rateOf({ perSecond, p50Ms, p99Ms, cpuMicrosPerCall }: LoadResult): Figures {
   return { value: perSecond, p50Ms, p99Ms, cpuMicrosPerCall };
 }
@@ -119,7 +122,7 @@ function medianOf(measurements: readonly Measurement[], field: keyof Figures): n
   return median(measurements.map((each) => each[field] ?? Number.NaN));
 }
 
-/** The medians of one server's rounds, in words. */
+/** Formats the medians of one server's rounds as a table cell. */
 export function cellOf(measurements: readonly Measurement[]): string {
   const of = (field: keyof Figures): string => figure(medianOf(measurements, field));
   const { unit, p50Ms, longestMs, cpuMicrosPerCall } = measurements[0]!;

@@ -1,21 +1,26 @@
 /**
- * A client connection that makes as much gRPC load as one JavaScript thread can: what it sends is prepared bytes, what
- * it reads of an answer is where it ends and, if asked, its messages. Used alike against every server measured. A call by
- * our own client takes about twice the processor time, which the servers measured would lack.
+ * A minimal gRPC client connection that generates as much load as one JavaScript thread can. It sends pre-encoded
+ * bytes, and parses only the end of each response and, on request, its messages. It is used for every measured server.
+ * Our own client would use about twice the CPU time, which it would take from the servers.
  *
- * Headers are sent as grpc-go sends them: literal with indexing the first time, seven index bytes afterwards. An answer
- * without a message counts as an error, because an error is what gRPC sends without one.
+ * Headers are encoded as grpc-go does: as literals with indexing the first time, and as seven index bytes afterwards. A
+ * response without a message counts as an error, because that is how gRPC sends errors.
  */
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { Call } from "./requests.ts";
 
 export interface StreamSink {
-  /** One DATA frame's payload, borrowed until return: [1-byte flag, 4-byte length, message] pieced as it came. */
+  /**
+   * Receives one DATA frame's payload, borrowed until return. Messages ([1-byte flag, 4-byte length, message]) may span
+   * frames.
+   */
   data(streamId: number, buffer: Buffer, start: number, end: number): void;
   /** The server ended the stream; `hadData` is false for a call that failed. */
   ended(streamId: number, hadData: boolean): void;
-  /** The connection has broken or was closed by the server. Without it a break ends the run. Called at most once. */
+  /**
+   * Called at most once, when the connection fails or the server closes it. Without this callback, that aborts the run.
+   */
   lost?(error: Error | null): void;
 }
 
@@ -31,7 +36,10 @@ const TOP_UP_BYTES = 2 ** 24;
 const INITIAL_PEER_WINDOW_BYTES = 65535;
 /** From this size on, a write is not copied first. */
 const COPIED_BYTES_MAX = 8192;
-/** All connections without TLS read into this. Node would make a buffer for each read, which costs as much as the read. */
+/**
+ * The shared read buffer of all non-TLS connections. Node would otherwise allocate a buffer per read, which costs as
+ * much as the read.
+ */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
 export class LoadConnection {
@@ -50,7 +58,7 @@ export class LoadConnection {
   readonly #token: string | null;
   readonly #blocks = new Map<string, Buffer>();
   #blocksTableSize = -1;
-  /** What the server still lets us send on the whole connection. */
+  /** The remaining connection-level flow-control window, in bytes. */
   #peerWindow = INITIAL_PEER_WINDOW_BYTES;
   #blocked: { at: number; frame: Buffer }[] = [];
 
@@ -75,8 +83,8 @@ export class LoadConnection {
   }
 
   /**
-   * With TLS the server's certificate is not checked: it was made for this run. `token`: what every call presents as who
-   * it is from, sent as etcd's client does.
+   * Opens a connection. With TLS the server's certificate is not verified, because it was generated for this run.
+   * `token` is the auth token, sent with every call as etcd's client does.
    */
   static open(port: number, sink: StreamSink, isTls = false, token: string | null = null): Promise<LoadConnection> {
     const to = { port, host: "127.0.0.1" };
@@ -138,12 +146,12 @@ export class LoadConnection {
       return;
     }
     this.#socket.write(bytes);
-    // The socket keeps the buffer if the system has not taken all of it at once.
+    // The socket retains the buffer if the kernel has not accepted all of it, so allocate a new one.
     if (this.#socket.writableLength > 0) this.#out = Buffer.allocUnsafe(this.#out.length);
   }
 
   close(): void {
-    // What breaks from now on is nobody's business.
+    // Ignore any errors after the close.
     this.#isLost = true;
     this.#socket.destroy();
   }
@@ -171,7 +179,10 @@ export class LoadConnection {
     this.flush();
   }
 
-  /** Adds to the torn frame what `buffer` has of it, and reads it if it is whole. Returns how many bytes that took. */
+  /**
+   * Appends bytes from `buffer` to a partially received frame, and parses the frame once it is complete. Returns the
+   * number of bytes consumed.
+   */
   #completeFrame(buffer: Buffer): number {
     let torn = this.#torn!;
     let at = 0;
@@ -221,7 +232,7 @@ export class LoadConnection {
         }
         break;
       case FRAME_GOAWAY:
-        // Code 0 is a server that stops in peace.
+        // Error code 0 (NO_ERROR) is a graceful shutdown.
         if (buffer.readUInt32BE(start + 4) === 0) break;
         throw new Error(
           `the server sent GOAWAY ${buffer.readUInt32BE(start + 4)}: ${buffer.toString("utf8", start + 8, start + length)}`,
@@ -270,7 +281,7 @@ export class LoadConnection {
     }
     const block = Buffer.concat(parts);
     if (this.#dynamicTable.length === tableSize) {
-      // Every header is an index now, and stays the same one until another path is inserted.
+      // All headers are indexed at this point. The indexes stay valid until another path is inserted into the table.
       if (this.#blocksTableSize !== tableSize) this.#blocks.clear();
       this.#blocksTableSize = tableSize;
       this.#blocks.set(path, block);
@@ -304,7 +315,7 @@ export class LoadConnection {
   }
 }
 
-/** The length of the payload of the frame that begins there. */
+/** Returns the payload length of the HTTP/2 frame that starts at `at`. */
 function lengthAt(buffer: Buffer, at: number): number {
   return (buffer[at]! << 16) | (buffer[at + 1]! << 8) | buffer[at + 2]!;
 }
@@ -320,7 +331,7 @@ function headersOf(path: string, token: string | null): [string, string][] {
   ];
 }
 
-/** Lets calls judge their answers ({@link Call.accepts}), for the streams of one connection. */
+/** Validates the responses on one connection's streams with each call's {@link Call.accepts}. */
 export class Verdicts {
   readonly #awaited = new Map<number, NonNullable<Call["accepts"]>>();
   readonly #refused = new Set<number>();
@@ -336,14 +347,14 @@ export class Verdicts {
     if (!accepts(buffer, start, end)) this.#refused.add(streamId);
   }
 
-  /** Whether the call that has ended has succeeded. */
+  /** Returns true if the completed call has succeeded. */
   ended(streamId: number, hadData: boolean): boolean {
     if (!hadData) this.#awaited.delete(streamId);
     return !this.#refused.delete(streamId) && hadData;
   }
 }
 
-/** Puts gRPC messages of one stream together from DATA frames and counts them; hands each out if asked. */
+/** Reassembles and counts one stream's gRPC messages from DATA frames, and optionally passes each to a callback. */
 export class MessageReader {
   count = 0;
   #rest: Buffer | null = null;
@@ -375,7 +386,10 @@ export class MessageReader {
   }
 }
 
-/** What a question asks beside the load may take long, but a figure beside work that was not done means nothing. */
+/**
+ * The timeout of a one-off call. Such a call may be slow under load, but the result is meaningless if it never
+ * completes.
+ */
 const ANSWER_LIMIT_MS = 600_000;
 
 export interface OnceOptions {
@@ -385,9 +399,9 @@ export interface OnceOptions {
 }
 
 /**
- * One call on a connection of its own. `take` gets the payloads of the answer's DATA frames, borrowed until return. Resolves
- * at the answer's end with the time at which the call was sent. Throws if there is no answer, if the connection breaks, or
- * after `limitMs`.
+ * Makes one call on a new connection. `take` receives the payloads of the response's DATA frames, borrowed until
+ * return. Resolves when the response is complete, with the time at which the call was sent. Throws if there is no
+ * response, if the connection fails, or after `limitMs`.
  */
 export async function receive(
   port: number,
@@ -417,7 +431,7 @@ export async function receive(
   }
 }
 
-/** The message that answers one call on a connection of its own. Throws as {@link receive} does. */
+/** Makes one call on a new connection, and returns the response message. Throws as {@link receive} does. */
 export async function callOnce(port: number, call: Call, options?: OnceOptions): Promise<Buffer> {
   const frames: Buffer[] = [];
   await receive(port, call, (buffer, start, end) => frames.push(Buffer.from(buffer.subarray(start, end))), options);

@@ -1,26 +1,26 @@
-/** How much of the disk a member takes: the blocks allocated to its whole data directory, log included. */
+/** Measures a member's disk usage: the blocks allocated to its whole data directory, including the WAL. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "./closed-loop.ts";
 import type { MeasuredServer } from "./servers.ts";
 
-/** A member that has written nothing for ten seconds gives up what only writing needs. */
+/** The wait for an idle member, which releases its write-only resources after ten seconds without writes. */
 const IDLE_MS = 12_000;
-/** etcd removes old files of its log so often, counted from its start. */
+/** The interval at which etcd purges old WAL files, counted from its start. */
 const ETCD_PURGE_MS = 30_000;
-/** etcd begins to count a little after its process has started. */
+/** etcd's purge timer starts slightly after its process. */
 const ETCD_PURGE_DELAY_MS = 1500;
 const STEADY_MS = 2000;
 const STEADY_LIMIT_MS = 60_000;
 
-/** Bytes, after the server has had the time to remove what it removes by itself when writes have ended. */
+/** Returns the disk usage in bytes, after waiting for the cleanup that the server does once writes have stopped. */
 export async function idleDiskBytes(server: MeasuredServer): Promise<number> {
   const untilPurgeMs = ETCD_PURGE_MS - (server.uptimeMs % ETCD_PURGE_MS) + ETCD_PURGE_DELAY_MS;
   await sleep(server.kind === "etcd" ? untilPurgeMs : IDLE_MS - STEADY_MS);
   return steadyDiskBytes(server);
 }
 
-/** Bytes, as soon as they are the same after two seconds, or after a minute. */
+/** Returns the disk usage in bytes, once it has been unchanged for two seconds, or after a minute. */
 export async function steadyDiskBytes({ place }: MeasuredServer): Promise<number> {
   const endMs = performance.now() + STEADY_LIMIT_MS;
   let bytes = allocatedBytes(place.dataDirectory);

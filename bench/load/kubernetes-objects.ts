@@ -1,9 +1,9 @@
 /**
- * Objects as Kubernetes' API server writes them: each write is a transaction that puts the object if its key has the revision that the
- * writer knows, and reads it otherwise.
+ * Generates writes like those of Kubernetes' API server: each is a transaction that puts the object if its key has the
+ * expected mod revision, and reads it otherwise.
  *
- * Encoding 12 kB of JSON for each call would take the processor from the server. So a transaction is encoded once for each
- * {@link Form}, with blanks, and a call fills in those: what an object's number and version say, the same in every run.
+ * Encoding 12 kB of JSON per call would take CPU from the server. So a transaction is encoded once per {@link Form},
+ * with placeholders, which each call fills in deterministically from the object's number and version.
  */
 import { CompareResult } from "@quorate/api";
 import { TxnRequest } from "@quorate/api/messages";
@@ -11,22 +11,22 @@ import { countedLoop, type LoadResult } from "./closed-loop.ts";
 import { type Call, PATHS, rangeCall, txnCall } from "./requests.ts";
 import type { MeasuredServer } from "./servers.ts";
 
-/** A place of fixed width in a key or a value. */
+/** A fixed-width placeholder in a key or value. */
 export interface Blank {
-  /** What stands for it in a {@link Form}; as wide as what is filled in. */
+  /** The marker text of this placeholder in a {@link Form}, as wide as the text that replaces it. */
   readonly mark: string;
   fill(bytes: Buffer, at: number, n: number, version: number): void;
 }
 
-/** A key and a value with the marks of blanks in them. */
+/** A template: a key and a value that contain placeholder markers. */
 export interface Form {
   readonly key: string;
   readonly value: string;
 }
 
-/** Object `n` has the form `n % forms.length`. */
+/** A kind of Kubernetes object. Object `n` uses the template `n % forms.length`. */
 export interface Resource {
-  /** All keys begin with it. It ends with a slash. */
+  /** The prefix of all its keys, ending in a slash. */
   readonly prefix: string;
   readonly forms: readonly Form[];
   readonly blanks: readonly Blank[];
@@ -36,14 +36,14 @@ export interface Resource {
 const REVISION_BYTES_MAX = 5;
 const IN_FLIGHT = -1;
 
-/** So many objects of one resource in one store. */
+/** A fixed number of objects of one resource in one store. */
 export class Objects {
   readonly count: number;
   readonly #resource: Resource;
   /** The revision of each object's last change; 0 before its creation, {@link IN_FLIGHT} while it is written. */
   readonly #revisions: Float64Array;
   readonly #versions: Uint32Array;
-  /** By form and by the length of the revision. */
+  /** The pre-encoded transactions, by template and by the varint length of the revision. */
   readonly #transactions: (Template | undefined)[];
   readonly #keys: readonly Template[];
   #created = 0;
@@ -57,14 +57,17 @@ export class Objects {
     this.#keys = resource.forms.map(({ key }) => new Template(Buffer.from(key), resource.blanks));
   }
 
-  /** Creates those below `end` that are not there yet, in the order of their numbers, with 10 connections x 10. */
+  /** Creates the missing objects numbered below `end`, in order, with 10 connections x 10 calls in flight. */
   create(server: MeasuredServer, end: number = this.count): Promise<LoadResult> {
     const { port, isTls } = server;
     const next = (): Call => this.#write(this.#created++);
     return countedLoop({ port, isTls, server, connections: 10, inFlight: 10, total: end - this.#created, next });
   }
 
-  /** Creates all, `together` in one transaction, which is quicker. They have to be a multiple of it. */
+  /**
+   * Creates all objects faster, with `together` objects per transaction. The object count must be a multiple of
+   * `together`.
+   */
   async createInBatches({ port, isTls }: MeasuredServer, together: number): Promise<void> {
     const values = this.#resource.forms.map(({ value }) => new Template(Buffer.from(value), this.#resource.blanks));
     const next = (): Call => {
@@ -132,7 +135,7 @@ export class Objects {
   }
 }
 
-/** Bytes whose blanks are filled in again and again. */
+/** A reusable buffer whose placeholders are overwritten for each call. */
 class Template {
   readonly #bytes: Buffer;
   readonly #places: { readonly blank: Blank; readonly first: number; readonly others: readonly number[] }[] = [];
@@ -146,7 +149,7 @@ class Template {
     }
   }
 
-  /** Borrowed until the next call. */
+  /** Returns the buffer filled in for object `n` at `version`. It is borrowed until the next call. */
   filled(n: number, version: number): Buffer {
     const bytes = this.#bytes;
     for (const { blank, first, others } of this.#places) {

@@ -1,8 +1,11 @@
-/** Puts a port at a distance: what goes to it or comes from it through the proxy arrives a known time later. */
+/** A TCP proxy that adds a fixed latency in both directions. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
-/** Returns the proxy's port. It keeps no process alive, and its connections end with either side's. */
+/**
+ * Starts a proxy for `port` and returns the proxy's port. It does not keep the process alive, and closes a connection
+ * when either side does.
+ */
 export async function distantPort(port: number, roundTripMs: number): Promise<number> {
   const proxy = createServer({ noDelay: true }, (near) => {
     const far = connect({ port, host: "127.0.0.1", noDelay: true });
@@ -13,7 +16,10 @@ export async function distantPort(port: number, roundTripMs: number): Promise<nu
   return (proxy.address() as AddressInfo).port;
 }
 
-/** Timers of the same duration fire in the order in which they were set, so the bytes keep theirs. */
+/**
+ * Forwards data after a delay. Timers of equal duration fire in the order in which they were set, so the byte order is
+ * preserved.
+ */
 function forward(from: Socket, to: Socket, delayMs: number): void {
   from.on("data", (chunk) => setTimeout(() => to.write(chunk), delayMs));
   from.on("close", () => setTimeout(() => to.destroy(), delayMs));

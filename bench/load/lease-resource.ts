@@ -1,4 +1,4 @@
-/** The leases by which Kubernetes' nodes say that they live, 300 bytes of JSON each. An update changes the time of the renewal. */
+/** Kubernetes node leases (node heartbeats), 300 bytes of JSON each. An update changes the renewal time. */
 
 import type { Resource } from "./kubernetes-objects.ts";
 import { Blanks, DIGITS, eachVersion, mix } from "./template-placeholders.ts";

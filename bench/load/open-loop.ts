@@ -1,13 +1,14 @@
 /**
- * Puts at a steady rate, answered or not: what an open world does, and what shows how long nothing was acknowledged. Goes
- * on while members die: a connection that breaks is opened again, a put that fails is counted and forgotten.
+ * An open-loop load generator: sends puts at a fixed rate regardless of responses, which reveals how long no write was
+ * acknowledged. It keeps running while members die: a failed connection is reopened, and a failed put is counted but
+ * not retried.
  */
 import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
 import { type Call, randomPut } from "./requests.ts";
 
 const TICK_MS = 5;
 const RECONNECT_MS = 20;
-/** Beyond it a connection sends nothing more until it is answered: what waits is waiting for a leader. */
+/** The limit on puts in flight per connection. That many pile up only while there is no leader. */
 const IN_FLIGHT_MOST = 20_000;
 
 export interface Acknowledged {
@@ -16,7 +17,7 @@ export interface Acknowledged {
 }
 
 export interface OpenLoopOptions {
-  /** Presented with every call. Default: none. */
+  /** The auth token sent with every call. Default: none. */
   readonly token?: string;
   /** Default: false. */
   readonly isTls?: boolean;
@@ -36,7 +37,10 @@ export class OpenLoop {
   #sent = 0;
   #isClosed = false;
 
-  /** Starts at once. `perSecond`: over all ports, each of which gets a connection and every n-th put. */
+  /**
+   * Starts the load immediately. `perSecond` is the total rate; each port gets one connection and an equal share of the
+   * puts.
+   */
   constructor(ports: readonly number[], perSecond: number, options: OpenLoopOptions = {}) {
     this.options = options;
     this.#perSecond = perSecond;
@@ -68,7 +72,7 @@ export class OpenLoop {
   }
 }
 
-/** The connection to one port, whichever it is at the time. */
+/** The connection to one port, which is reopened whenever it fails. */
 class PortConnection {
   readonly #port: number;
   readonly #loop: OpenLoop;

@@ -1,7 +1,8 @@
 /**
- * Pods of about 12 kB of JSON, as alike as those of one cluster are. Twenty-four deployments have their own names, images, settings and
- * limits, and share their sidecars. Each pod has its own name, uid, node, address, times and container ids. An update is the kubelet's:
- * the application's container has started again, with another id and other times.
+ * Generates pods of about 12 kB of JSON, as similar to each other as those of a real cluster. Twenty-four deployments
+ * have their own names, images, settings and limits, and share their sidecars. Each pod has its own name, UID, node,
+ * address, times and container IDs. An update imitates the kubelet's after a restart of the application container: a
+ * new container ID and new times.
  *
  * `node bench/load/pod-resource.ts` prints how large they are and how well they deflate.
  */
@@ -26,7 +27,7 @@ const own = {
   tokenVolume: `kube-api-access-${blanks.random("xxxxx", NAME_CHARACTERS)}`,
   node: `pool-a-${blanks.random("xxxxxxxx-xxxx", HEX, nodeOf)}`,
   hostIp: `10.0.${blanks.random("1x.1xx", DIGITS, nodeOf)}`,
-  // Addresses differ in length, so that the rest of a pod does not always stand at the same place.
+  // Addresses vary in length, so that the rest of a pod is not always at the same offset.
   podIps: ["x.1x", "1x.1xx", "1xx.1xx"].map((pattern) => `10.244.${blanks.random(pattern, DIGITS)}`),
   created: `${blanks.time(createdAt)}Z`,
   started: `${blanks.time((n) => createdAt(n) + 2 + (mix(n) % 20))}Z`,
@@ -229,7 +230,7 @@ function fieldsOf(value: unknown): object {
   return Object.fromEntries([[".", {}], ...elements]);
 }
 
-/** Prints how far deflate shrinks a row of updates to random pods, with the transactions around them. */
+/** Prints deflate's compression ratio for a sequence of updates to random pods, including their transactions. */
 function printShares(): void {
   const pods = new Objects(PODS, 30_000);
   const writes = Array.from({ length: 2000 }, () => Buffer.from(pods.update(random.below(pods.count)).message));

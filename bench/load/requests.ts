@@ -1,4 +1,4 @@
-/** What the questions ask for: the methods' paths, keys and values, and the calls that several questions make. */
+/** The requests that benchmarks share: gRPC method paths, keys, values and common calls. */
 import { CompareTarget } from "@quorate/api";
 import { CompactionRequest, PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
 
@@ -6,8 +6,8 @@ export interface Call {
   readonly path: string;
   readonly message: Uint8Array;
   /**
-   * Gets the first DATA frame of the answer, borrowed until return, which begins with gRPC's five bytes. Returns whether the answer is the
-   * one expected; if not, the call counts as failed. The closed and the open loop ask it.
+   * Validates a response from its first DATA frame, which starts with gRPC's five-byte prefix and is borrowed until
+   * return. If it returns false, the call counts as failed. Used by both the closed and the open loop.
    */
   readonly accepts?: (buffer: Buffer, start: number, end: number) => boolean;
 }
@@ -31,16 +31,16 @@ export const PATHS = {
   memberRemove: "/etcdserverpb.Cluster/MemberRemove",
 } as const;
 
-/** How many keys there are where random ones are asked for. */
+/** The size of the key space for benchmarks with random keys. */
 export const KEYS = 100_000;
-/** All keys are from the first on and before the second. */
+/** The range [key, rangeEnd) that contains all benchmark keys. */
 export const ALL_KEYS: { readonly key: Buffer; readonly rangeEnd: Buffer } = {
   key: Buffer.from("bench/key/"),
   rangeEnd: Buffer.from("bench/key0"),
 };
 export const NO_FIELDS: Uint8Array = new Uint8Array(0);
 
-/** Keys of 24 bytes, in the order of their numbers. */
+/** Returns key number `n`. Keys are 24 bytes long, and sort in numeric order. */
 export function keyOf(n: number): Buffer {
   return Buffer.from(`bench/key/${String(n).padStart(14, "0")}`);
 }
@@ -68,7 +68,7 @@ export function randomPut(): Call {
   return putCall(randomKey(), randomValue());
 }
 
-/** Puts of 256 B to the keys below `count`, in an order that jumps about. */
+/** Returns a generator of 256 B puts to the keys below `count`, in scattered order. */
 export function scatteredPuts(count: number): () => Call {
   let n = 0;
   return () => {
@@ -81,12 +81,15 @@ export function rangeCall(key: Buffer, serializable = false): Call {
   return { path: PATHS.range, message: RangeRequest.encode({ key, serializable }) };
 }
 
-/** Is answered when the revisions are gone from the database. */
+/** Returns a physical compaction, which responds only after the revisions are removed from the database. */
 export function compactionCall(revision: number): Call {
   return { path: PATHS.compact, message: CompactionRequest.encode({ revision, physical: true }) };
 }
 
-/** If the revision of the key's last change is equal to `modRevision`, or greater, then put, else range. */
+/**
+ * Returns a transaction that compares the key's mod revision with `modRevision` (equal or greater, by `result`), and
+ * puts the key on success or reads it on failure.
+ */
 export function txnCall(key: Buffer, value: Buffer, result: number, modRevision: number): Call {
   const message = TxnRequest.encode({
     compare: [{ result, target: CompareTarget.MOD, key, modRevision }],

@@ -1,10 +1,10 @@
 /**
- * The servers under measurement: one member alone, or a cluster with its default timings. They are started on a fresh or
- * given data directory, watched until they answer, asked for their CPU time and memory through /proc, and stopped; members of a
- * cluster are also told apart by who leads, killed, brought back, wiped and added anew.
+ * Manages the servers under test: a single member, or a cluster with default timings. It starts them on a fresh or
+ * given data directory, waits until they respond, reads their CPU time and memory from /proc, and stops them. In a
+ * cluster it also finds the leader, and kills, restarts, wipes and re-adds members.
  *
- * etcd is what `ETCD` names, else the `etcd` on PATH; `ETCD=none` leaves it out. Quorate is the built program that `QUORATE` names, else
- * this checkout's. `BEFORE` names another build of Quorate, which then takes its turns too.
+ * `ETCD` names the etcd binary (default: `etcd` on PATH); `ETCD=none` leaves etcd out. `QUORATE` names the Quorate
+ * build (default: this checkout's). `BEFORE` names another Quorate build to measure as well.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -23,13 +23,13 @@ import { type Call, NO_FIELDS, PATHS } from "./requests.ts";
 export type ServerKind = "etcd" | "before" | "quorate";
 
 export interface ServerOptions {
-  /** Whether clients speak TLS, and in a cluster the members too. Default: false. */
+  /** True if clients use TLS, and in a cluster the peers too. Default: false. */
   readonly isTls?: boolean;
   /** Default: 8 GiB. */
   readonly quotaBytes?: number;
-  /** Flags behind the usual ones. Default: none. */
+  /** Additional command-line flags, appended to the usual ones. Default: none. */
   readonly flags?: readonly string[];
-  /** Others reach the peer port through a proxy that makes a round trip take so long. Default 0: directly. */
+  /** The round-trip time that a proxy adds in front of the peer port. Default: 0, no proxy. */
   readonly peerRoundTripMs?: number;
 }
 
@@ -37,7 +37,7 @@ const ETCD = process.env.ETCD ?? "etcd";
 const QUORATE = process.env.QUORATE ?? join(import.meta.dirname, "../../dist/quorate.js");
 const BEFORE = process.env.BEFORE ?? "";
 
-/** The servers of this run, in the order of their turns. */
+/** The servers measured in this run, in the order in which they are interleaved. */
 export const KINDS: readonly ServerKind[] = [
   ...(ETCD === "none" ? [] : ["etcd" as const]),
   ...(BEFORE === "" ? [] : ["before" as const]),
@@ -52,7 +52,10 @@ const POLL_MS = 5;
 const READY_LIMIT_MS = 600_000;
 const LEADER_LIMIT_MS = 60_000;
 const STATUS_LIMIT_MS = 5000;
-/** etcd refuses changes of members until its connections to all others have stood for a while (health interval, 5 s). */
+/**
+ * How long a membership change is retried. etcd rejects changes until it has been connected to all peers for its health
+ * interval, 5 s.
+ */
 const CHANGE_LIMIT_MS = 30_000;
 
 export class MeasuredServer extends MemberProcess {
@@ -60,7 +63,7 @@ export class MeasuredServer extends MemberProcess {
   readonly port: number;
   readonly place: MemberLocation;
   readonly isTls: boolean;
-  /** From the start of its process to the first linearizable read answered. */
+  /** The time from the start of the process to the first successful linearizable read. */
   readyMs: number = Number.NaN;
   readonly #healthUrl: string;
   readonly #flags: readonly string[];
@@ -83,8 +86,8 @@ export class MeasuredServer extends MemberProcess {
   }
 
   /**
-   * With TLS, HTTP/1.1 gets a port of its own, which makes etcd's gRPC four times faster and changes nothing for us. Members with the
-   * same `keyDirectory` show the same certificate, and trust it.
+   * Prepares a server without starting it. With TLS, HTTP/1.1 gets a separate port, which makes etcd's gRPC four times
+   * faster and does not affect Quorate. Members with the same `keyDirectory` present and trust the same certificate.
    */
   static async make(
     kind: ServerKind,
@@ -104,7 +107,7 @@ export class MeasuredServer extends MemberProcess {
     return new MeasuredServer(kind, port, place, healthUrl, [...own, ...tlsFlags(keyDirectory, healthUrl)]);
   }
 
-  /** One member alone, which serves when this resolves. */
+  /** Starts a single member, and resolves once it serves. */
   static async start(
     kind: ServerKind,
     directory: string = newDirectory(kind),
@@ -136,7 +139,10 @@ export class MeasuredServer extends MemberProcess {
     this.readyMs = performance.now() - this.#startedMs;
   }
 
-  /** Waits until it has the revision that `leader` has at this moment. A learner of etcd is never ready, but answers this. */
+  /**
+   * Waits until this server has reached the current revision of `leader`. An etcd learner never reports ready, but does
+   * report its revision.
+   */
   async untilFollowing(leader: MeasuredServer): Promise<void> {
     const { revision } = (await leader.status()).header!;
     while (((await this.status().catch(() => null))?.header?.revision ?? 0) < revision) {
@@ -151,14 +157,14 @@ export class MeasuredServer extends MemberProcess {
     return StatusResponse.decode(await callOnce(this.port, call, { limitMs: STATUS_LIMIT_MS, isTls: this.isTls }));
   }
 
-  /** Stops it in order and starts it on the same directory and ports. It serves when this resolves. */
+  /** Stops the server gracefully and restarts it on the same directory and ports. Resolves once it serves. */
   async restart(): Promise<void> {
     await this.stop();
     this.begin(initialClusterOf([this.place]), "new");
     await this.untilReady();
   }
 
-  /** Since the start of its process. */
+  /** The time since the server's process started. */
   get uptimeMs(): number {
     return performance.now() - this.#startedMs;
   }
@@ -171,7 +177,7 @@ export class MeasuredServer extends MemberProcess {
     return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_SECOND;
   }
 
-  /** Resident memory, the part of it that is not mapped files, and the most that this process has had resident, in bytes. */
+  /** Returns the process's RSS, the anonymous (not file-backed) part of it, and its peak RSS, in bytes. */
   memory(): { rssBytes: number; anonymousBytes: number; peakBytes: number } {
     const status = readFileSync(`/proc/${this.pid}/status`, "utf8");
     const kilobytes = (name: string): number => Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)?.[1] ?? 0);
@@ -189,7 +195,7 @@ export class MeasuredServer extends MemberProcess {
   }
 }
 
-/** Runs `use` with one member on a fresh directory, which is gone afterwards. */
+/** Runs `use` with one member on a fresh directory, which is deleted afterwards. */
 export async function withServer<T>(
   kind: ServerKind,
   use: (server: MeasuredServer) => Promise<T>,
@@ -206,7 +212,7 @@ export async function withServer<T>(
 export class MeasuredCluster {
   readonly kind: ServerKind;
   readonly members: readonly MeasuredServer[];
-  /** Those that {@link observe} has started. */
+  /** The observers started by {@link observe}. */
   readonly observers: MeasuredServer[] = [];
   readonly #initialCluster: string;
   readonly #directory: string;
@@ -220,7 +226,7 @@ export class MeasuredCluster {
     this.#initialCluster = initialClusterOf(members.map(({ place }) => place));
   }
 
-  /** Runs `use` with three members that serve, and which are gone afterwards with their data. */
+  /** Runs `use` with a serving three-member cluster, then stops the members and deletes their data. */
   static async with<T>(
     kind: ServerKind,
     use: (cluster: MeasuredCluster) => Promise<T>,
@@ -262,12 +268,12 @@ export class MeasuredCluster {
     const leader = await this.leader();
     await this.#change(leader.port, { path: PATHS.memberAdd, message });
     observer.begin(initialClusterOf([...members, ...observers].map(({ place }) => place)), "existing");
-    // It does not start if the next one is added before it has asked for the members.
+    // A learner fails to start if the next one is added before it has fetched the member list.
     await observer.untilFollowing(leader);
     return observer;
   }
 
-  /** The member that leads; waits for the end of an election. */
+  /** Returns the leader, waiting for an election if necessary. */
   async leader(): Promise<MeasuredServer> {
     const deadlineMs = performance.now() + LEADER_LIMIT_MS;
     while (performance.now() < deadlineMs) {
@@ -285,7 +291,7 @@ export class MeasuredCluster {
     return this.members.find((member) => member !== leader)!;
   }
 
-  /** Stops the member, takes it out, forgets its data and adds it anew. It does not run yet. */
+  /** Stops the member, removes it, deletes its data and adds it again, without starting it. */
   async replace(member: MeasuredServer): Promise<void> {
     const ID = (await member.status()).header!.memberId;
     await member.dispose();
@@ -295,7 +301,7 @@ export class MeasuredCluster {
     await this.#change(port, { path: PATHS.memberAdd, message: MemberAddRequest.encode({ peerURLs: [peerUrl] }) });
   }
 
-  /** CPU of all members so far. */
+  /** Returns the total CPU seconds of all members so far. */
   cpuSeconds(): number {
     return this.members.reduce((sum, member) => sum + member.cpuSeconds(), 0);
   }
@@ -331,7 +337,7 @@ function tlsFlags(directory: string, httpUrl: string): string[] {
   ];
 }
 
-/** Such as "etcd 3.7.1", for each server of this run that is not this checkout's. */
+/** Returns a version string, such as "etcd 3.7.1", for each measured server other than this checkout's. */
 export function otherVersions(): string[] {
   const firstLine = (program: string, ...args: string[]): string =>
     execFileSync(program, [...args, "--version"], { encoding: "utf8" }).split("\n")[0]!;
@@ -341,7 +347,10 @@ export function otherVersions(): string[] {
   ];
 }
 
-/** Where data directories go: a real disk. `/tmp` may be memory, on which fdatasync costs nothing. */
+/**
+ * Returns the parent of the data directories, which must be on a real disk. `/tmp` may be a tmpfs, where fdatasync is
+ * free.
+ */
 export function dataRoot(): string {
   const root = process.env.BENCH_DIR ?? tmpdir();
   readdirSync(root);

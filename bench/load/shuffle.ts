@@ -1,7 +1,7 @@
-/** Orders that have nothing to do with each other, and are the same in every run. */
+/** Deterministic, mutually independent permutations. */
 import { SeededRandom } from "@quorate/platform/simulated";
 
-/** The numbers below `count`, in the order that `seed` gives. */
+/** Returns the numbers below `count`, shuffled by `seed`. */
 export function shuffled(count: number, seed: number): Uint32Array {
   const random = new SeededRandom(seed);
   const numbers = new Uint32Array(count);

@@ -1,4 +1,7 @@
-/** What differs from object to object and from version to version: names, ids, addresses and times, each a function of the two numbers. */
+/**
+ * Placeholders ("blanks") for the fields that vary between objects and versions: names, IDs, addresses and times. Each
+ * is a function of the object's number and version.
+ */
 import type { Blank } from "./kubernetes-objects.ts";
 
 export const HEX = "0123456789abcdef";
@@ -6,13 +9,16 @@ export const DIGITS = "0123456789";
 /** The characters of the names that Kubernetes generates. */
 export const NAME_CHARACTERS = "bcdfghjklmnpqrstvwxz2456789";
 
-/** The blanks of one resource. Each method makes one and returns its mark. A blank is at least three characters wide. */
+/**
+ * The placeholders of one resource. Each method creates one and returns its marker text. A placeholder is at least
+ * three characters wide.
+ */
 export class Blanks {
   readonly all: Blank[] = [];
 
   /**
-   * `pattern`, with a character of `alphabet` for each "x". Objects and versions for which `sourceOf` is equal get the same text.
-   * Default: each object has its own, for good.
+   * Creates a placeholder from `pattern`, with a character of `alphabet` for each "x". Objects and versions with an
+   * equal `sourceOf` get the same text. By default each object has its own text, constant across versions.
    */
   random(pattern: string, alphabet: string, sourceOf: (n: number, version: number) => number = (n) => n): string {
     const salt = mix(this.all.length + 1);
@@ -30,7 +36,10 @@ export class Blanks {
     return this.random("xxxxxxxx-xxxx-4xxx-9xxx-xxxxxxxxxxxx", HEX);
   }
 
-  /** Five characters that no two of the first 14 million objects share, and whose order is not that of their numbers. */
+  /**
+   * Creates a five-character placeholder that is unique among the first 14 million objects, and does not sort in object
+   * order.
+   */
   name(): string {
     const base = NAME_CHARACTERS.length;
     return this.#add(5, (bytes, at, n) => {
@@ -42,7 +51,10 @@ export class Blanks {
     });
   }
 
-  /** A time in RFC 3339 up to its seconds, without a zone. `secondsOf` counts from the beginning of a month, and round it. */
+  /**
+   * Creates a placeholder for an RFC 3339 time with seconds and no zone. `secondsOf` counts from the start of a month,
+   * and wraps around.
+   */
   time(secondsOf: (n: number, version: number) => number): string {
     const shape = Buffer.from("2026-03-00T00:00:00");
     return this.#add(shape.length, (bytes, at, n, version) => {
@@ -63,14 +75,14 @@ export class Blanks {
   }
 }
 
-/** A number below 2^31 that looks random. */
+/** Hashes `n` to a pseudo-random number below 2^31. */
 export function mix(n: number): number {
   const once = Math.imul(n ^ (n >>> 16), 0x21f0_aaad);
   const twice = Math.imul(once ^ (once >>> 15), 0x735a_2d97);
   return (twice ^ (twice >>> 15)) >>> 1;
 }
 
-/** For {@link Blanks.random}: another text in each version of each object. */
+/** A source for {@link Blanks.random} that gives each version of each object different text. */
 export function eachVersion(n: number, version: number): number {
   return mix(n) + version;
 }

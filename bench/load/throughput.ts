@@ -1,4 +1,4 @@
-/** How many calls a second, and how long does one take? The frame of the questions that differ only in what is called. */
+/** The shared harness of the throughput and latency benchmarks that differ only in their request. */
 import { closedLoop, preload } from "./closed-loop.ts";
 import { type Benchmark, compare, type Measurement } from "./compare.ts";
 import { type Call, KEYS } from "./requests.ts";
@@ -7,18 +7,18 @@ import { withServer } from "./servers.ts";
 export interface Shape extends Pick<Benchmark, "name" | "least" | "aim"> {
   /** Default: 10. */
   readonly connections?: number;
-  /** On each connection. Default: 100. */
+  /** The calls in flight per connection. Default: 100. */
   readonly inFlight?: number;
   readonly isTls?: boolean;
   next(): Call;
 }
 
 const WARMUP_MS = 1500;
-/** A single client makes few calls in a second, and compiled code is what is measured. */
+/** A longer warm-up for a single client, whose low request rate takes longer to trigger JIT compilation. */
 const WARMUP_ONE_CLIENT_MS = 10_000;
 const MEASURE_MS = Number(process.env.BENCH_MEASURE_MS ?? 4000);
 
-/** Asks about one member, which has all {@link KEYS} before if `isFilled`. */
+/** Compares the throughput of single members. With `isFilled`, each member is preloaded with all {@link KEYS}. */
 export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: boolean }): Promise<void> {
   const { name, least, aim, isTls = false } = shape;
   await compare({ name, least, aim, better: "higher" }, (kind) => {
@@ -33,7 +33,7 @@ export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: 
   });
 }
 
-/** For a single client, the calls that the median allows in a second. */
+/** Measures throughput. For a single client, the result is the inverse of the median latency. */
 export async function measureThroughput(
   { connections = 10, inFlight = 100, isTls = false, next }: Shape,
   port: number | readonly number[],

@@ -1,25 +1,25 @@
 /**
- * Very many watchers in one process, dealt out over connections with one stream each, as etcd's clients share theirs. Of a message
- * it reads the watcher's id and the last four bytes of the value, which number the puts. So it proves, at little cost, that each
- * watcher gets each put once and in order.
+ * A large pool of watchers in one process, spread over connections with one watch stream each, as etcd's clients
+ * multiplex them. From each message it reads only the watch ID and the value's last four bytes, the put's sequence
+ * number. That cheaply verifies that each watcher receives each put exactly once and in order.
  */
 import { WatchRequest } from "@quorate/api/messages";
 import { LoadConnection, MessageReader } from "./connection.ts";
 import { type Call, noiseOf, PATHS, putCall } from "./requests.ts";
 
 export interface WatcherPoolOptions {
-  /** The connections go to these in turn. */
+  /** The server ports, assigned to the connections round-robin. */
   readonly ports: readonly number[];
   readonly connections: number;
-  /** On all connections together. */
+  /** The total number of watchers over all connections. */
   readonly watchers: number;
-  /** What the watcher with this number, from 0 on, watches. */
+  /** Returns the key or range that a watcher watches, by its zero-based index. */
   keysOf(watcher: number): { readonly key: Buffer; readonly rangeEnd?: Buffer };
 }
 
 const VALUE_BYTES = 256;
 const NUMBER_BYTES = 4;
-/** More at once would overflow the queue of a server's port. */
+/** The limit on concurrent connection attempts. More would overflow the server's listen backlog. */
 const OPENED_AT_ONCE = 100;
 const PATIENCE_MS = 120_000;
 const [WATCH_ID_TAG, CREATED_TAG, EVENTS_TAG] = [0x10, 0x18, 0x5a];
@@ -27,7 +27,7 @@ const [WATCH_ID_TAG, CREATED_TAG, EVENTS_TAG] = [0x10, 0x18, 0x5a];
 export class WatcherPool {
   readonly #options: WatcherPoolOptions;
   readonly #connections: LoadConnection[] = [];
-  /** By watch id, the number of the last put that the watcher has got. */
+  /** The sequence number of the last put that each watcher has received, by watch ID. */
   readonly #lastSeen: Int32Array;
   #putCount = 0;
   #awaitedCount = 0;
@@ -49,7 +49,10 @@ export class WatcherPool {
     }
   }
 
-  /** Makes a put of the key that all watch, and returns the ms from calling `send` until the last watcher's event was read. */
+  /**
+   * Puts the key that all watchers watch. Returns the milliseconds from calling `send` until the last watcher's event
+   * was read.
+   */
   async time(key: Buffer, send: (put: Call) => void): Promise<number> {
     const value = Buffer.from(noiseOf(++this.#putCount, VALUE_BYTES));
     value.writeInt32LE(this.#putCount, VALUE_BYTES - NUMBER_BYTES);
@@ -88,7 +91,7 @@ export class WatcherPool {
     connection.flush();
   }
 
-  /** Resolves when there has been one more message for every watcher. */
+  /** Resolves when every watcher has received one more message. */
   #everyone(): Promise<void> {
     this.#awaitedCount = this.#options.watchers;
     return new Promise((resolve, reject) => {

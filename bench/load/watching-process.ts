@@ -1,8 +1,8 @@
 /**
- * Watches of many ranges in a process of their own, whose events are counted by their bytes and thrown away: whoever measures
- * how long others wait must not be kept waiting by reading them.
+ * Watches many ranges from a separate process, counting the events' bytes and discarding them, so that reading events
+ * does not delay the process that measures latency.
  *
- *     node bench/load/watching-process.ts PORT RANGES        started by {@link WatchingProcess}, which it tells when all are made
+ *     node bench/load/watching-process.ts PORT RANGES        started by {@link WatchingProcess}; reports when all watches exist
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -11,9 +11,9 @@ import { sleep } from "./closed-loop.ts";
 import { LoadConnection } from "./connection.ts";
 import { ALL_KEYS, PATHS } from "./requests.ts";
 
-/** Each with a stream, among which the ranges are shared out. */
+/** The number of connections. Each has one watch stream, and the ranges are spread over them. */
 const CONNECTIONS = 10;
-/** Nothing more comes if nothing has for so long. */
+/** After this long without data, no more is expected. */
 const QUIET_MS = 1000;
 
 export class WatchingProcess {
@@ -23,14 +23,17 @@ export class WatchingProcess {
     this.#child = child;
   }
 
-  /** Watches so many different ranges, each with the first of the bench's keys in it and the widest with all, with prev_kv. */
+  /**
+   * Starts prev_kv watches on `ranges` different ranges. Each contains the first benchmark key, and the widest contains
+   * all.
+   */
   static async begin(port: number, ranges: number): Promise<WatchingProcess> {
     const child = fork(import.meta.filename, [String(port), String(ranges)]);
     await once(child, "message");
     return new WatchingProcess(child);
   }
 
-  /** Waits until events have come and no more do; how many bytes they took. */
+  /** Waits until events have arrived and then stopped, and returns their total size in bytes. */
   async quiet(): Promise<number> {
     this.#child.send("quiet");
     const [bytes] = await once(this.#child, "message");
@@ -42,7 +45,7 @@ export class WatchingProcess {
   }
 }
 
-/** The end of range `i`. "bench/key0" comes after all keys, and each longer text a little later. */
+/** Returns the end of range `i`. "bench/key0" sorts after all keys, and each longer string sorts slightly later. */
 function endOf(i: number): Buffer {
   return Buffer.from(i === 0 ? "bench/key0" : `bench/key0${String(i).padStart(8, "0")}`);
 }
@@ -77,7 +80,7 @@ if (process.argv[1] === import.meta.filename) {
   };
   process.on("message", async () => process.send!(await quiet()));
   process.on("disconnect", () => process.exit());
-  // All are made when no more answers come.
+  // All watches have been created once the responses stop.
   await quiet();
   process.send!("ready");
 }
