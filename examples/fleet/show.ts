@@ -40,7 +40,7 @@ export async function show(stage: Stage): Promise<void> {
     last = row;
     if (count(fleet, "6.2") === MACHINES.length) break;
     if (count(fleet, "6.2") === MACHINES.length - 1 && stateOf(fleet, BROKEN) === "down" && !isRepaired) {
-      stage.say(`${BROKEN} has not come back, and has kept its place. Somebody mends it.`);
+      stage.say(`${BROKEN} has not come back, and has kept its reboot slot. An operator repairs it.`);
       isRepaired = true;
       powerOn(BROKEN);
     }

@@ -15,7 +15,7 @@ const NAME = "greeting";
 export async function show(stage: Stage): Promise<void> {
   const pki = join(stage.directory, "pki");
   await makeCertificates(pki);
-  stage.say("Quorate starts with the flags that kubeadm gives to etcd, and kube-apiserver beside it.");
+  stage.say("Quorate starts with the flags that kubeadm gives to etcd, and then kube-apiserver starts.");
   const flags = storeFlags(pki, join(stage.directory, "data"), stage.port);
   await Promise.race([
     run(stage, "quorate", process.execPath, [QUORATE, "serve", ...flags]),
@@ -60,7 +60,7 @@ function run(stage: Stage, name: string, program: string, flags: readonly string
     child.once("error", () => reject(new Error(`there is no program ${program}; KUBE_APISERVER names another`)));
     child.once("exit", () => {
       const last = readFileSync(log, "utf8").trimEnd().split("\n").slice(-3);
-      reject(new Error(`${name} has ended:\n${last.join("\n")}`));
+      reject(new Error(`${name} has exited:\n${last.join("\n")}`));
     });
   });
 }

@@ -21,7 +21,7 @@ function keyWith(platform: ManualPlatform, transact: () => object): Key<string> 
     lease: 0n,
   };
   const cluster = {
-    world: { clock: platform, timers: platform, random: new SeededRandom(3) },
+    platform: { clock: platform, timers: platform, random: new SeededRandom(3) },
     timeoutMs: 1000,
     call: async ({ path }: Method<object, object>) =>
       path.endsWith("/Range") ? { header: { revision }, kvs: [kv] } : { header: { revision }, ...transact() },

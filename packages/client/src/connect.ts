@@ -95,7 +95,7 @@ export function connect(...given: readonly unknown[]): Store {
     return storeAt(source.file.endpoints, source, options);
   }
   if (typeof first === "string" && /^[^:]*\.pem$/.test(first)) {
-    throw new TypeError(`${first} is no address of a member: write connect({ file: ${JSON.stringify(first)} })`);
+    throw new TypeError(`${first} is not a valid endpoint: write connect({ file: ${JSON.stringify(first)} })`);
   }
   const options = second as ConnectOptions;
   return storeAt(first as string, options.file === undefined ? null : new ClientFileSource(options.file), options);

@@ -26,7 +26,7 @@ export class Lock {
 
   /** For how many seconds the lock outlives its holder. Default: 30. */
   ttl(seconds: number): this {
-    if (this.#lease !== null) throw new Error("the lock is held, or was; say its ttl before acquire()");
+    if (this.#lease !== null) throw new Error("the lock is held, or was; set its ttl before acquire()");
     this.#ttl = seconds;
     return this;
   }

@@ -78,7 +78,7 @@ export function addressesOf(hosts: string | readonly string[], hasCredentials: b
   const all = (typeof hosts === "string" ? [hosts] : hosts).flatMap((host) => host.split(/[\s,]+/)).filter(Boolean);
   const secureCount = all.filter((host) => host.startsWith("https:")).length;
   if (!hasCredentials && secureCount > 0 && secureCount < all.length) {
-    throw new Error("some hosts begin with https:// and some do not; the client speaks to all by TLS, or to none");
+    throw new Error("some hosts begin with https:// and some do not; the client uses TLS for all hosts or for none");
   }
   const scheme = hasCredentials || secureCount > 0 ? "https://" : "http://";
   return all.map((host) => (host.startsWith("unix:") ? host : scheme + host.replace(/^(https?|dns):\/\/\/?/, "")));

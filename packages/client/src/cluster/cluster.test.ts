@@ -27,7 +27,7 @@ function setUp({ urls = [A, B, C], user, discovers = false, ...others }: Options
   const members = urls.map((url) => new FakeMember(platform, url));
   const endpoints = readEndpoints(urls);
   const cluster = new Cluster(platform, { ...others, endpoints, user: user ?? null, discovers, timeoutMs: 10_000 });
-  return { world: platform, members, cluster, first: members[0]! };
+  return { platform, members, cluster, first: members[0]! };
 }
 
 /** How a call has ended so far. */
@@ -55,7 +55,7 @@ function call(
 /** The member that the client has chosen, after a first call. */
 async function serving(setup: ReturnType<typeof setUp>): Promise<FakeMember> {
   const outcome = call(setup);
-  await setup.world.passes(2000);
+  await setup.platform.passes(2000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
   return setup.members.find(({ calls }) => calls.includes("Put"))!;
 }
@@ -64,16 +64,16 @@ test("the member that was found serves all calls, and the others are left alone"
   const setup = setUp();
   const member = await serving(setup);
   for (let i = 0; i < 3; i++) call(setup);
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.equal(member.calls.filter((name) => name === "Put").length, 4);
-  assert.equal(setup.world.dials.length, 1);
+  assert.equal(setup.platform.dials.length, 1);
 });
 
 test("a call goes on at once when the member that serves has ended", async () => {
   const setup = setUp();
   await (await serving(setup)).kill();
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.equal(outcome.afterMs, 0);
 });
 
@@ -82,13 +82,13 @@ test("writes that a member no longer takes because it ends are carried out by an
   const member = await serving(setup);
   member.answers.set("Range", "nothing");
   call(setup, range);
-  await setup.world.settles();
+  await setup.platform.settles();
   const before = call(setup);
   member.drain();
   const meanwhile = call(setup);
-  await setup.world.passes(10);
+  await setup.platform.passes(10);
   const after = call(setup);
-  await setup.world.passes(2000);
+  await setup.platform.passes(2000);
   for (const { value, error } of [before, meanwhile, after]) assert(value !== undefined, String(error));
 });
 
@@ -98,10 +98,10 @@ test("a dead host among the addresses holds a call up for a quarter of a second 
   const [left] = setup.members.filter((member) => member !== other);
   left!.isPaused = true;
   await other.kill();
-  const third = new FakeMember(setup.world, other.url);
-  await setup.world.settles();
+  const third = new FakeMember(setup.platform, other.url);
+  await setup.platform.settles();
   const outcome = call(setup);
-  await setup.world.passes(250);
+  await setup.platform.passes(250);
   assert.ok(outcome.value !== undefined);
   assert.equal(third.calls.at(-1), "Put");
 });
@@ -110,11 +110,11 @@ test("a member without a leader is not used until it has one", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("AuthStatus", "NoLeader");
   const outcome = call(setup);
-  await setup.world.passes(3000);
+  await setup.platform.passes(3000);
   assert.deepEqual(outcome, {});
-  assert.equal(setup.world.dials.length, 1, "one connection suffices to wait for it");
+  assert.equal(setup.platform.dials.length, 1, "one connection suffices to wait for it");
   setup.first.answers.clear();
-  await setup.world.passes(100);
+  await setup.platform.passes(100);
   assert.ok(outcome.value !== undefined);
 });
 
@@ -123,15 +123,15 @@ test("a member without a leader tells of itself, if the client takes any, and of
   setup.first.answers.set("AuthStatus", "NoLeader").set("Put", "NoLeader");
   setup.first.answers.set("LeaseLeases", (_, needsLeader) => (needsLeader ? "NoLeader" : {}));
   const [itself, all, leases] = [call(setup, status), call(setup), call(setup, leaseLeases, { mayLackLeader: true })];
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(itself.value !== undefined, String(itself.error));
   assert.ok(leases.value !== undefined, String(leases.error));
   const late = call(setup, put, { timeoutMs: 500 });
-  await setup.world.passes(500);
+  await setup.platform.passes(500);
   assert.match(String(late.error), /no leader/);
   assert.deepEqual(all, {});
   setup.first.answers.clear();
-  await setup.world.passes(8500);
+  await setup.platform.passes(8500);
   assert.ok(all.value !== undefined, String(all.error));
 });
 
@@ -139,10 +139,10 @@ test("a member that takes a connection and says nothing is not taken for one tha
   const setup = setUp({ urls: [A], takesAny: true });
   setup.first.isPaused = true;
   const outcome = call(setup, status);
-  await setup.world.passes(9000);
+  await setup.platform.passes(9000);
   assert.match(setup.cluster.problem!, /a:2379: does not answer/);
   setup.first.isPaused = false;
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
@@ -151,7 +151,7 @@ test("a call that learners alone can be asked for ends at once, if the client ta
   for (const { answers } of setup.members) answers.set("AuthStatus", "NotSupportedForLearner");
   for (const { answers } of setup.members) answers.set("Put", "NotSupportedForLearner");
   const [itself, all] = [call(setup, status), call(setup)];
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(itself.value !== undefined, String(itself.error));
   assert.match(String(all.error), /not supported for learner/);
 });
@@ -163,7 +163,7 @@ test("messages may have limits: a request that is too long is not sent, and an a
   assert.deepEqual(setup.first.calls, []);
   setup.first.answers.set("Put", { prevKv: { key: Buffer.from("0123456789") } });
   const outcome = call(setup);
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.match(String(outcome.error), /received message larger than max \(\d\d vs\. 10\)/);
 });
 
@@ -171,9 +171,9 @@ test("a greeting that was lost with the old leader is sent again", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("AuthStatus", "nothing");
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   setup.first.answers.clear();
-  await setup.world.passes(500);
+  await setup.platform.passes(500);
   assert.ok(outcome.value !== undefined);
 });
 
@@ -182,13 +182,13 @@ test("a member that loses its leader is left, and its streams are not cut off", 
   const member = await serving(setup);
   member.answers.set("Put", "NoLeader").set("Range", "nothing");
   const slow = call(setup, range);
-  await setup.world.settles();
+  await setup.platform.settles();
   const outcome = call(setup);
-  await setup.world.passes(2000);
+  await setup.platform.passes(2000);
   assert.ok(outcome.value !== undefined);
   assert.equal(member.connectionCount, 1);
   assert.deepEqual(slow, {});
-  await setup.world.passes(9000);
+  await setup.platform.passes(9000);
   assert.ok(slow.error instanceof TimeoutError);
   assert.equal(member.connectionCount, 0, "its connection is closed after the last call");
 });
@@ -198,7 +198,7 @@ test("a member that stops answering is noticed in seconds: reads go to another, 
   const member = await serving(setup);
   member.isPaused = true;
   const [read, write] = [call(setup, range), call(setup)];
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   assert.ok(read.value !== undefined, String(read.error));
   assert.ok(write.error instanceof UnknownOutcomeError, String(write.error));
   assert.match(write.error.message, /stopped answering/);
@@ -209,10 +209,10 @@ test("a write that was lost with the leader ends when the next leader has writte
   const member = await serving(setup);
   member.answers.set("Put", "nothing").set("AuthStatus", "nothing");
   const outcome = call(setup);
-  await setup.world.passes(3000);
+  await setup.platform.passes(3000);
   assert.deepEqual(outcome, {}, "there may be no leader yet, who could answer it");
   member.answers.clear();
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(outcome.error instanceof UnknownOutcomeError, String(outcome.error));
 });
 
@@ -221,7 +221,7 @@ test("a slow answer is waited for, if the member is there", async () => {
   const member = await serving(setup);
   member.answers.set("Range", "nothing");
   const outcome = call(setup, range, { timeoutMs: 60_000 });
-  await setup.world.passes(59_000);
+  await setup.platform.passes(59_000);
   assert.deepEqual(outcome, {});
 });
 
@@ -230,14 +230,14 @@ test("a client recovers however long nobody was there", async () => {
   for (const member of setup.members) await member.kill();
   for (let hour = 0; hour < 3; hour++) {
     const outcome = call(setup);
-    await setup.world.passes(3_600_000);
+    await setup.platform.passes(3_600_000);
     assert.ok(outcome.error instanceof UnavailableError);
     assert.equal(outcome.afterMs, 10_000);
   }
   const waiting = call(setup);
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   setup.members[1]!.isUp = true;
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(waiting.value !== undefined);
 });
 
@@ -245,15 +245,15 @@ test("a call that may give up hears soon that nothing listens anywhere, with all
   const setup = setUp({ urls: [A, B], refusedMs: 2000 });
   for (const member of setup.members) await member.kill();
   const [first, patient] = [call(setup), call(setup, put, { timeoutMs: 9000 })];
-  await setup.world.passes(3000);
+  await setup.platform.passes(3000);
   assert.ok(first.error instanceof UnavailableError && first.error.retryable, String(first.error));
   for (const url of [A, B]) assert.ok(first.error.message.includes(`${url}: nothing listens there`));
   assert.ok(first.afterMs! >= 2000);
   assert.deepEqual(patient, {}, "a timeout that was given is kept to");
   const next = call(setup);
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   setup.first.isUp = true;
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   for (const { value, error } of [patient, next]) assert.ok(value !== undefined, String(error));
 });
 
@@ -263,17 +263,17 @@ test("a call does not give up while a member is there that cannot serve yet, nor
   await down.kill();
   up.answers.set("AuthStatus", "NoLeader");
   const early = call(setup);
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   assert.deepEqual(early, {});
   up.answers.clear();
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(early.value !== undefined, String(early.error));
   await up.kill();
   const late = call(setup);
-  await setup.world.passes(9000);
+  await setup.platform.passes(9000);
   assert.deepEqual(late, {});
   down.isUp = true;
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(late.value !== undefined, String(late.error));
 });
 
@@ -281,18 +281,18 @@ test("a client that nobody uses tries no addresses and sets no timers", async ()
   const setup = setUp();
   for (const member of setup.members) await member.kill();
   call(setup);
-  await setup.world.passes(20_000);
-  const { length } = setup.world.dials;
-  await setup.world.passes(60_000);
-  assert.equal(setup.world.dials.length, length);
-  assert.equal(setup.world.clientTimerCount, 0);
+  await setup.platform.passes(20_000);
+  const { length } = setup.platform.dials;
+  await setup.platform.passes(60_000);
+  assert.equal(setup.platform.dials.length, length);
+  assert.equal(setup.platform.clientTimerCount, 0);
 });
 
 test("a member that accepts connections and refuses every call is not asked without a pause", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("Put", "NoLeader");
   const outcome = call(setup);
-  await setup.world.passes(10_000);
+  await setup.platform.passes(10_000);
   assert.ok(outcome.error instanceof UnavailableError);
   assert.ok(setup.first.calls.length < 60, `${setup.first.calls.length} calls`);
 });
@@ -302,7 +302,7 @@ test("an error for want of a member says of each address what is wrong", async (
   await setup.members[0]!.kill();
   setup.members[1]!.answers.set("AuthStatus", "NoLeader");
   const outcome = call(setup, put, { timeoutMs: 1000 });
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   const { message } = outcome.error as Error;
   assert.match(message, /http:\/\/a:2379: nothing listens there; is the server running\?/);
   assert.match(message, /http:\/\/b:2379: etcdserver: no leader/);
@@ -339,7 +339,7 @@ for (const [answer, fate] of WRITES) {
     const { calls, answers } = setup.first;
     answers.set("Put", () => (calls.filter((name) => name === "Put").length === 1 ? (answer as ErrorKind) : {}));
     const outcome = call(setup);
-    await setup.world.passes(11_000);
+    await setup.platform.passes(11_000);
     assert.equal(calls.filter((name) => name === "Put").length, fate === "made again" ? 2 : 1);
     if (fate === "made again") assert.ok(outcome.value !== undefined, String(outcome.error));
     else assert.equal(outcome.error instanceof UnknownOutcomeError, fate === "in doubt", String(outcome.error));
@@ -351,7 +351,7 @@ test("a read is made again whatever became of the connection", async () => {
   const { calls, answers } = setup.first;
   answers.set("Range", () => (calls.filter((name) => name === "Range").length < 4 ? "hang up" : {}));
   const outcome = call(setup, range);
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
@@ -361,7 +361,7 @@ test("a call ends in time, whatever it waits for", async () => {
     setup.first.answers.clear();
     setup.first.answers.set(silent, "nothing");
     const outcome = call(setup, put, { timeoutMs: 700 });
-    await setup.world.passes(710);
+    await setup.platform.passes(710);
     assert.ok(outcome.error instanceof Error, silent);
   }
 });
@@ -371,10 +371,10 @@ test("an aborted call rejects with the signal's reason and leaves no listener", 
   setup.first.answers.set("Put", "nothing");
   const controller = new AbortController();
   const outcomes = Array.from({ length: 3 }, () => call(setup, put, { signal: controller.signal }));
-  await setup.world.settles();
+  await setup.platform.settles();
   const reason = new Error("enough");
   controller.abort(reason);
-  await setup.world.settles();
+  await setup.platform.settles();
   for (const outcome of outcomes) assert.equal(outcome.error, reason);
 });
 
@@ -383,16 +383,16 @@ test("closing ends all calls with ClosedError and leaves neither timers nor conn
   const member = await serving(setup);
   member.answers.set("Put", "nothing");
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   setup.cluster.close();
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.error instanceof ClosedError, String(outcome.error));
   const late = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(late.error instanceof ClosedError);
-  await setup.world.passes(2000);
+  await setup.platform.passes(2000);
   assert.equal(member.connectionCount, 0);
-  assert.equal(setup.world.clientTimerCount, 0);
+  assert.equal(setup.platform.clientTimerCount, 0);
 });
 
 test("a token is renewed when it is refused, once for all calls", async () => {
@@ -404,7 +404,7 @@ test("a token is renewed when it is refused, once for all calls", async () => {
   assert.ok(await serving(setup));
   valid = 2;
   const outcomes = Array.from({ length: 20 }, () => call(setup));
-  await setup.world.settles();
+  await setup.platform.settles();
   for (const outcome of outcomes) assert.ok(outcome.value !== undefined, String(outcome.error));
   assert.equal(calls.filter((name) => name === "Authenticate").length, 2);
 });
@@ -422,7 +422,7 @@ test("a stream whose token is refused ends with an error that invites to open th
     const stream = setup.cluster.stream(rangeStream, { message() {}, ended: (error) => errors.push(error) });
     stream.send({});
     stream.halfClose();
-    await setup.world.settles();
+    await setup.platform.settles();
   }
   assert.ok(errors[0] instanceof AccessError && errors[0].retryable);
   assert.equal(errors[1], null);
@@ -436,7 +436,7 @@ test("authentication may be turned on while a client runs", async () => {
   answers.set("Authenticate", { token: "t" });
   answers.set("Put", (token) => (token === "t" ? {} : "UserEmpty"));
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
@@ -444,7 +444,7 @@ test("a wrong password is an AccessError at once, also for calls that wait", asy
   const setup = setUp({ user: { name: "root", password: "x" } });
   for (const { answers } of setup.members) answers.set("Authenticate", "AuthFailed");
   const outcomes = [call(setup), call(setup, range)];
-  await setup.world.settles();
+  await setup.platform.settles();
   for (const { error, afterMs } of outcomes) {
     assert.ok(error instanceof AccessError);
     assert.equal(afterMs, 0);
@@ -455,7 +455,7 @@ test("a call without a user is refused as such", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("Put", "UserEmpty");
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.error instanceof AccessError);
 });
 
@@ -465,12 +465,12 @@ function memberList(members: readonly FakeMember[]): object {
 
 test("members that were not given are learned, and used when the given one has gone", async () => {
   const setup = setUp({ urls: [A], discovers: true });
-  const other = new FakeMember(setup.world, B);
+  const other = new FakeMember(setup.platform, B);
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
   await serving(setup);
   await setup.first.kill();
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.value !== undefined);
   assert.ok(other.calls.includes("Put"));
 });
@@ -479,18 +479,18 @@ test("a new member is known within five seconds, while another one serves", asyn
   const setup = setUp({ urls: [A], discovers: true });
   setup.first.answers.set("MemberList", memberList([setup.first]));
   await serving(setup);
-  const other = new FakeMember(setup.world, B);
+  const other = new FakeMember(setup.platform, B);
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
-  await setup.world.passes(5100);
+  await setup.platform.passes(5100);
   await setup.first.kill();
   const outcome = call(setup);
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(outcome.value !== undefined);
 });
 
 test("members are learned again after the given one has come back, has forgotten the token and has no leader yet", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
-  const { world: platform, first } = setup;
+  const { platform, first } = setup;
   const other = new FakeMember(platform, B);
   first.answers.set("Authenticate", { token: "old" }).set("MemberList", memberList([first, other]));
   await serving(setup);
@@ -515,33 +515,33 @@ test("members are learned again after the given one has come back, has forgotten
 test("who answers at a learned address without being that member gets neither password nor calls", async () => {
   const user = { name: "root", password: "x" };
   const setup = setUp({ urls: [A], discovers: true, user });
-  const other = new FakeMember(setup.world, B);
+  const other = new FakeMember(setup.platform, B);
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
   other.memberId = 99n;
   await serving(setup);
   await setup.first.kill();
   const outcome = call(setup, put, { timeoutMs: 3000 });
-  await setup.world.passes(3000);
+  await setup.platform.passes(3000);
   assert.match(String(outcome.error), /somebody else answers at this address/);
   assert.deepEqual(new Set(other.calls), new Set(["AuthStatus"]));
 });
 
 test("a member of another store with the same ids gets no calls at a learned address", async () => {
   const setup = setUp({ urls: [A], discovers: true });
-  const twin = new FakeMember(setup.world, B);
+  const twin = new FakeMember(setup.platform, B);
   twin.leases = new Set();
   setup.first.answers.set("MemberList", memberList([setup.first, twin]));
   await serving(setup);
   await setup.first.kill();
   const outcomes = [call(setup), call(setup, range)];
-  await setup.world.passes(10_000);
+  await setup.platform.passes(10_000);
   for (const { error } of outcomes) assert.match(String(error), /b:2379: .* did not prove to be of the same store/);
   assert.deepEqual(new Set(twin.calls), new Set(["AuthStatus", "LeaseTimeToLive"]));
 });
 
 test("nor does a store that was made from a backup while the client was connected", async () => {
   const setup = setUp({ urls: [A], discovers: true });
-  const { world: platform, first } = setup;
+  const { platform, first } = setup;
   const copy = new FakeMember(platform, B);
   first.answers.set("MemberList", memberList([first, copy]));
   await serving(setup);
@@ -556,35 +556,35 @@ test("nor does a store that was made from a backup while the client was connecte
 
 test("another store's refusal of the user does not end the calls that wait for the right one", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
-  const twin = new FakeMember(setup.world, B);
+  const twin = new FakeMember(setup.platform, B);
   twin.answers.set("LeaseTimeToLive", "InvalidAuthToken").set("Authenticate", "AuthFailed");
   setup.first.answers.set("Authenticate", { token: "t" }).set("MemberList", memberList([setup.first, twin]));
   await serving(setup);
   await setup.first.kill();
   const outcome = call(setup);
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   assert.deepEqual(outcome, {});
   setup.first.isUp = true;
-  await setup.world.passes(2000);
+  await setup.platform.passes(2000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
 test("a learned member may have forgotten the token, and gets another before it proves itself", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
-  const other = new FakeMember(setup.world, B);
+  const other = new FakeMember(setup.platform, B);
   setup.first.answers.set("Authenticate", { token: "old" }).set("MemberList", memberList([setup.first, other]));
   other.answers.set("Authenticate", { token: "new" });
   other.answers.set("LeaseTimeToLive", (token) => (token === "new" ? { TTL: 60 } : "InvalidAuthToken"));
   await serving(setup);
   await setup.first.kill();
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
 test("a given address may lead to another store later, and what was learned of the first is forgotten", async () => {
   const setup = setUp({ urls: [A], discovers: true });
-  const other = new FakeMember(setup.world, B);
+  const other = new FakeMember(setup.platform, B);
   other.isUp = false;
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
   await serving(setup);
@@ -595,7 +595,7 @@ test("a given address may lead to another store later, and what was learned of t
   await setup.first.kill();
   other.isUp = true;
   const outcome = call(setup);
-  await setup.world.passes(10_000);
+  await setup.platform.passes(10_000);
   assert.ok(outcome.error instanceof UnavailableError, String(outcome.error));
   assert.deepEqual(other.calls, []);
 });
@@ -603,44 +603,44 @@ test("a given address may lead to another store later, and what was learned of t
 test("addresses of the loopback that a member elsewhere advertises are not even tried", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const urls = ["http://localhost:2379", "http://127.1:2379", "http://[::1]:2379", "http://0.0.0.0:2379"];
-  const local = urls.map((url) => new FakeMember(setup.world, url));
+  const local = urls.map((url) => new FakeMember(setup.platform, url));
   setup.first.answers.set("MemberList", memberList([setup.first, ...local]));
   await serving(setup);
-  assert.equal(setup.world.leases.size, 0, "nobody has to be known again");
+  assert.equal(setup.platform.leases.size, 0, "nobody has to be known again");
   await setup.first.kill();
   call(setup);
-  await setup.world.passes(10_000);
-  assert.deepEqual(new Set(setup.world.dials), new Set([A]));
+  await setup.platform.passes(10_000);
+  assert.deepEqual(new Set(setup.platform.dials), new Set([A]));
 });
 
 test("members of this machine are found from one of them, and the lease by which they are known is kept", async () => {
   const [first, second] = ["http://127.0.0.1:2379", "http://127.0.0.1:22379"] as const;
   const setup = setUp({ urls: [first], discovers: true });
-  const other = new FakeMember(setup.world, second);
+  const other = new FakeMember(setup.platform, second);
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
   await serving(setup);
-  await setup.world.passes(200_000);
-  assert.equal(setup.world.leases.size, 1);
+  await setup.platform.passes(200_000);
+  assert.equal(setup.platform.leases.size, 1);
   assert.ok(setup.first.calls.includes("LeaseKeepAlive"));
   await setup.first.kill();
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
 test("a client that nobody uses goes on to the next member at once, as long as it can prove itself", async () => {
   const setup = setUp({ urls: [A], discovers: true });
-  const [second, third] = [B, C].map((url) => new FakeMember(setup.world, url)) as [FakeMember, FakeMember];
+  const [second, third] = [B, C].map((url) => new FakeMember(setup.platform, url)) as [FakeMember, FakeMember];
   third.isUp = false;
   const members = memberList([setup.first, second, third]);
   for (const { answers } of [setup.first, second, third]) answers.set("MemberList", members);
   await serving(setup);
   await setup.first.kill();
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.equal(second.connectionCount, 1);
   third.isUp = true;
   await second.kill();
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.equal(third.connectionCount, 1);
 });
 
@@ -650,13 +650,13 @@ test("an idle client that was given all members follows when all of them are exc
   await serving(setup);
   const [first, second] = [...setup.members].sort((a, b) => b.calls.length - a.calls.length);
   await first!.kill();
-  await setup.world.passes(1000);
-  const third = new FakeMember(setup.world, C);
+  await setup.platform.passes(1000);
+  const third = new FakeMember(setup.platform, C);
   second!.answers.set("MemberList", memberList([second!, third]));
-  await setup.world.passes(5100);
+  await setup.platform.passes(5100);
   await second!.kill();
   const outcome = call(setup);
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
@@ -664,7 +664,7 @@ test("a client that was given all members leaves nothing in the store", async ()
   const setup = setUp({ urls: [A, B], discovers: true });
   for (const { answers } of setup.members) answers.set("MemberList", memberList(setup.members));
   await serving(setup);
-  assert.equal(setup.world.leases.size, 0);
+  assert.equal(setup.platform.leases.size, 0);
 });
 
 test("a cluster that was made anew at the same address is used", async () => {
@@ -673,9 +673,9 @@ test("a cluster that was made anew at the same address is used", async () => {
   await serving(setup);
   await setup.first.kill();
   Object.assign(setup.first, { isUp: true, clusterId: 8n, memberId: 80n });
-  await setup.world.settles();
+  await setup.platform.settles();
   const outcome = call(setup);
-  await setup.world.passes(1000);
+  await setup.platform.passes(1000);
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
@@ -686,9 +686,9 @@ test("an address that leads to another cluster is not used in place of the own o
   foreign.clusterId = 8n;
   await own.kill();
   const outcome = call(setup);
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   assert.deepEqual(outcome, {});
-  await setup.world.passes(5000);
+  await setup.platform.passes(5000);
   assert.match(String(outcome.error), /belongs to cluster 8, not to 7/);
   assert.ok(!foreign.calls.includes("Put"));
 });
@@ -700,12 +700,12 @@ test("an answer that is none of etcd's is an error of its call alone", async () 
   member.answers.set("Put", broken);
   member.answers.set("Range", broken);
   const [written, read] = [call(setup), call(setup, range)];
-  await setup.world.passes(100);
+  await setup.platform.passes(100);
   assert.ok(written.error instanceof UnknownOutcomeError, String(written.error));
   assert.match(String(read.error), /the answer to \/etcdserverpb.KV\/Range is none of etcd's/);
   member.answers.delete("Put");
   const next = call(setup);
-  await setup.world.passes(100);
+  await setup.platform.passes(100);
   assert.ok(next.value !== undefined);
 });
 
@@ -718,7 +718,7 @@ test("a token that was issued elsewhere is sent with every call, and a refusal o
   });
   await serving(setup);
   const outcome = call(setup);
-  await setup.world.settles();
+  await setup.platform.settles();
   assert.ok(outcome.error instanceof AccessError);
   assert.deepEqual(tokens, ["signed", "signed"]);
 });

@@ -65,7 +65,7 @@ export class EndpointDirectory {
       throw new Error(`belongs to cluster ${hex(clusterId)}, not to ${hex(this.#clusterId)} as the members before it`);
     }
     if (this.#learned.get(endpoint.url)?.memberId !== memberId || !isSameCluster) {
-      throw new Error("somebody else answers at this address, which a member advertises");
+      throw new Error("a different server responds at this address, which a member advertises");
     }
   }
 
@@ -180,7 +180,8 @@ export class MarkerLease {
   }
 }
 
-const UNPROVEN = "nobody gave this address, and whoever answers there did not prove to be of the same store";
+const UNPROVEN =
+  "this address was discovered, and the server there could not be verified to belong to the same cluster";
 
 /** Positive, as the ids that members choose. */
 function randomId(random: Random): bigint {

@@ -54,8 +54,8 @@ test("what is no text is refused with an example", () => {
   // As programs in JavaScript may call it.
   const read = (addresses: unknown) => Reflect.apply(readEndpoints, null, [addresses]);
   assert.throws(() => read(undefined), /none was given/);
-  assert.throws(() => read(2380), /"2380" is no address of a member: .* "http:\/\/localhost:2380"/);
-  assert.throws(() => read({ url: "http://a" }), /"an object" is no address of a member: it has to be a text/);
+  assert.throws(() => read(2380), /"2380" is not a valid endpoint: .* "http:\/\/localhost:2380"/);
+  assert.throws(() => read({ url: "http://a" }), /"an object" is not a valid endpoint: it has to be a text/);
   assert.equal(read(new URL("http://a:2379"))[0].url, "http://a:2379");
 });
 

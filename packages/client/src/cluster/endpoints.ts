@@ -19,7 +19,7 @@ export interface Endpoint {
 export class InvalidEndpoint extends TypeError {
   readonly kind = "InvalidEndpoint";
   constructor(address: string, problem: string) {
-    super(`${JSON.stringify(address)} is no address of a member: ${problem}`);
+    super(`${JSON.stringify(address)} is not a valid endpoint: ${problem}`);
     this.name = "InvalidEndpoint";
   }
 }
@@ -86,7 +86,7 @@ function addressText(address: unknown): string {
   if (typeof address === "string" || address instanceof URL) return String(address);
   const example = typeof address === "number" ? `http://localhost:${address}` : "http://localhost:2379";
   const shown = typeof address === "object" ? "an object" : String(address);
-  throw new InvalidEndpoint(shown, `it has to be a text, such as "${example}"`);
+  throw new InvalidEndpoint(shown, `it has to be a string, such as "${example}"`);
 }
 
 function readAddress(text: string, schemeBefore: string): Written {

@@ -38,8 +38,8 @@ test("each answer becomes the error that programs decide by", () => {
 test("no write that may have reached the log is made again", () => {
   const certain = new Set<ErrorKind>();
   for (const kind of Object.keys(ERRORS) as ErrorKind[]) {
-    const { isTransient, isNotApplied: isUndone } = retryDecisionFor(etcdError(kind));
-    if (isTransient && isUndone) certain.add(kind);
+    const { isTransient, isNotApplied } = retryDecisionFor(etcdError(kind));
+    if (isTransient && isNotApplied) certain.add(kind);
   }
   const beforeTheLog = ["NoLeader", "NotSupportedForLearner", "NotCapable", "TooManyRequests", "ProposalDropped"];
   const byTheState = ["AuthOldRevision", "InvalidAuthToken", "UserEmpty"];

@@ -34,7 +34,10 @@ export function decodeResponse<Response extends object>(
 /** The error of a call whose answer could not be decoded because of `cause`. Throws `cause` if it is about something else. */
 export function unreadable(path: string, cause: unknown): RpcError {
   if (!(cause instanceof MalformedMessage || cause instanceof InexactInteger)) throw cause;
-  const error = new RpcError(StatusCode.Internal, `the answer to ${path} is none of etcd's: ${cause.message}`);
+  const error = new RpcError(
+    StatusCode.Internal,
+    `the response to ${path} is not a valid etcd message: ${cause.message}`,
+  );
   error.cause = cause;
   return error;
 }
@@ -137,7 +140,7 @@ function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
 export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean): StoreError {
   const kind = kindOf(error);
   const code = STATUS_NAMES[error.code] ?? "UNKNOWN";
-  const message = code === "DEADLINE_EXCEEDED" ? "the member has not answered in time" : error.message;
+  const message = code === "DEADLINE_EXCEEDED" ? "the member did not respond in time" : error.message;
   // etcd carries out the write that fills the database and answers that there is no space. That has an error of its own.
   if (isWrite && !error.isUnseen && !isRejection(error, kind) && kind !== "NoSpace") {
     const text = `${message}; the write may have been carried out, or may still be`;
@@ -256,14 +259,14 @@ function explained({ host, path, isSecure }: Endpoint, code: string, said: strin
       return path === null ? transient("cannot connect") : transient("there is no such socket; is the server running?");
     case "ENOTFOUND":
     case "EAI_AGAIN":
-      return transient(`the name ${host} is not known here`);
+      return transient(`the host name ${host} cannot be resolved`);
     case "ETIMEDOUT":
     case "EHOSTUNREACH":
     case "ENETUNREACH":
       return transient("the host cannot be reached");
     case "ECONNRESET":
       if (!isSecure) return transient("the server has broken the connection");
-      return transient("no TLS connection came about; if the server speaks none, write http:// instead of https://");
+      return transient("the TLS handshake failed; if the server does not use TLS, write http:// instead of https://");
     case "CERT_HAS_EXPIRED":
       return permanent("the member's certificate has expired");
     case "CERT_NOT_YET_VALID":

@@ -18,11 +18,11 @@ function setUp(tripsMs: readonly number[], { givenCount = tripsMs.length, prefer
     return call;
   };
   const used = async (): Promise<number> => Number((await ended(cluster.call(put, {}))).header!.memberId) - 1;
-  return { world: platform, members, cluster, ended, used };
+  return { platform, members, cluster, ended, used };
 }
 
 test("it moves to the nearest member, to the next when that fails, and back, with one connection at the end", async () => {
-  const { world: platform, members, cluster, used } = setUp([80, 40, 5, 60]);
+  const { platform, members, cluster, used } = setUp([80, 40, 5, 60]);
   await used();
   assert.equal(await used(), 2);
   await members[2]!.kill();
@@ -41,7 +41,7 @@ test("it moves to the nearest member, to the next when that fails, and back, wit
 });
 
 test("it does not move for a small gain, nor to a member that is cut off or belongs to another cluster", async () => {
-  const { world: platform, members, used } = setUp([40, 35, 5, 5]);
+  const { platform, members, used } = setUp([40, 35, 5, 5]);
   for (const member of members.slice(1)) member.isUp = false;
   await used();
   for (const member of members) member.isUp = true;

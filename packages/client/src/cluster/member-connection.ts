@@ -295,8 +295,7 @@ class LivenessMonitor {
     if (this.#timer === null) return;
     this.#lateTimer = this.#platform.timers.after(LATE_MS, () => {
       this.#isAskingLog = false;
-      if (this.promptCount > 0 && this.#promptEndedCount === endedCount)
-        this.#end("the member has lost sight of the call");
+      if (this.promptCount > 0 && this.#promptEndedCount === endedCount) this.#end("the member has lost the request");
     });
   }
 

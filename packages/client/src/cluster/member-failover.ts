@@ -262,7 +262,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       const nowMs = this.platform.clock.monotonicMs();
       this.#refuse(
         () => this.problem(reason),
-        [...this.#waiters].filter(({ failFastAtMs: hopesUntilMs }) => hopesUntilMs <= nowMs),
+        [...this.#waiters].filter(({ failFastAtMs }) => failFastAtMs <= nowMs),
       );
     }
   }

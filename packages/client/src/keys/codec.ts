@@ -58,7 +58,7 @@ function parseJson(written: string): unknown {
   try {
     return JSON.parse(written);
   } catch {
-    throw new SyntaxError(written === "" ? "it is empty, which is no JSON" : "it is no JSON");
+    throw new SyntaxError(written === "" ? "it is empty, which is not valid JSON" : "it is not valid JSON");
   }
 }
 
@@ -70,7 +70,7 @@ function decodeText(decoder: InstanceType<typeof TextDecoder>, stored: Uint8Arra
   try {
     return decoder.decode(stored);
   } catch {
-    throw new TypeError("it is no text in UTF-8; the codec `bytes` reads it as it is");
+    throw new TypeError("it is not valid UTF-8; the codec `bytes` reads it as it is");
   }
 }
 

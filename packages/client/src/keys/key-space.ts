@@ -112,7 +112,7 @@ export function prefixRange(prefix: Uint8Array): ByteRange {
 function encodeName(name: KeyName): Buffer {
   if (name instanceof Uint8Array) return asBuffer(name);
   if (typeof name !== "string") throw invalid(`a key is a string or a Uint8Array, not ${typeof name}`);
-  if (!name.isWellFormed()) throw invalid(`the key ${shown(name)} is no valid Unicode`);
+  if (!name.isWellFormed()) throw invalid(`the key ${shown(name)} is not valid Unicode`);
   return Buffer.from(name, "utf8");
 }
 

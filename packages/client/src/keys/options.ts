@@ -79,7 +79,7 @@ export function upToDate<Options extends ReadOptions>(options: Options): Options
 /** Throws TypeError if `signal` is not an AbortSignal; a common mistake is to pass the AbortController. */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal === undefined || typeof signal?.addEventListener === "function") return;
-  throw new TypeError("signal is no AbortSignal; an AbortController has it as its `signal`");
+  throw new TypeError("signal is not an AbortSignal; pass the `signal` of the AbortController");
 }
 
 /** One deadline for an operation that consists of several calls. */

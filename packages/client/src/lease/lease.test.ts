@@ -49,7 +49,7 @@ class Fixture {
   constructor() {
     const random = new SeededRandom(1);
     const cluster = {
-      world: { clock: this.platform, timers: this.platform, random },
+      platform: { clock: this.platform, timers: this.platform, random },
       call: async (method: { path: string }, request: { ID: bigint }) => {
         this.calls.push({ path: method.path, request });
         return this.answer(method.path, request);

@@ -140,7 +140,7 @@ export class Lease implements RenewableLease {
   renewed(ttlSeconds: number, requestedMs: number): void {
     if (this.#isOver) return;
     if (ttlSeconds <= 0) {
-      this.#lose("the store has ended it");
+      this.#lose("it has expired or was revoked");
       return;
     }
     this.#ttlMs = this.#trusted(ttlSeconds);

@@ -25,7 +25,7 @@ class FakeMember {
     const { platform } = this;
     const random = new SeededRandom(1);
     return {
-      world: { clock: platform, timers: platform, random },
+      platform: { clock: platform, timers: platform, random },
       timeoutMs: 10_000,
       call: async (_method: object, request: RangeRequest) => {
         const { refusal } = this;

@@ -86,7 +86,7 @@ test("each mistake is named", () => {
     [`endpoints: b\n${text}`, /several lines/],
     [encodeClientFile({ ...file, key: other.key }), /no certificate that fits its key/],
     [text.replace(pemsOf(file).key, locked), /its key is encrypted/],
-    [text.replace("https://", "ftp://"), /"ftp:\S+" is no address of a member/],
+    [text.replace("https://", "ftp://"), /"ftp:\S+" is not a valid endpoint/],
     [Buffer.from(text).toString("base64url"), /: the client file cannot be used: it is neither a path nor PEM$/],
   ] as const) {
     assert.throws(() => new ClientFileSource(given), reason);

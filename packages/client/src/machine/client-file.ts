@@ -42,7 +42,7 @@ export class UnusableClientFile extends TypeError {
 
 export function encodeClientFile(file: ClientFile): string {
   const { key, cert, ca } = pemsOf(file);
-  const remarks = `# A client file of Quorate, good until ${dayOf(file)}. Whoever has it can use the cluster: keep it secret.`;
+  const remarks = `# A client file of Quorate, valid until ${dayOf(file)}. It grants access to the cluster: keep it secret.`;
   return `${remarks}\nendpoints: ${file.endpoints.join()}\n${key}${cert}${ca}`;
 }
 
@@ -66,7 +66,7 @@ export function decodeClientFile(contents: string | Uint8Array): ClientFile {
   }
   const blocks = [...text.matchAll(BLOCK)];
   if (blocks.length !== (text.match(BEGIN) ?? []).length)
-    throw new Error("it is cut off or damaged: a BEGIN lacks its END");
+    throw new Error("it is truncated or corrupt: a BEGIN lacks its END");
   const read = <T>(label: string, as: (pem: string) => T): T[] =>
     blocks
       .filter(([, name]) => name!.endsWith(label))
@@ -76,7 +76,7 @@ export function decodeClientFile(contents: string | Uint8Array): ClientFile {
           const lines = body!.replace(/\s/g, "").replace(/.{1,64}/g, "$&\n");
           if (!name!.includes("ENCRYPTED")) return as(`-----BEGIN ${name}-----\n${lines}-----END ${name}-----\n`);
         } catch (error) {
-          throw new Error(`a ${label.toLowerCase()} in it is damaged`, { cause: error });
+          throw new Error(`a ${label.toLowerCase()} in it is corrupt`, { cause: error });
         }
         throw new Error("its key is encrypted");
       });
@@ -88,7 +88,7 @@ export function decodeClientFile(contents: string | Uint8Array): ClientFile {
   const certificate = certificates.find((each) => each.checkPrivateKey(key));
   if (certificate === undefined) throw new Error("it has no certificate that fits its key");
   const authorities = certificates.filter((each) => each !== certificate);
-  if (authorities.length === 0) throw new Error("it is cut off: the authority's certificate is missing");
+  if (authorities.length === 0) throw new Error("it is truncated: the CA certificate is missing");
   const endpoints = readEndpoints(lists[0]!.replace(/\s#.*/, "").trim(), "https").map(({ url }) => url);
   return { endpoints, key, certificate, authorities };
 }

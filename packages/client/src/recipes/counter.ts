@@ -70,7 +70,7 @@ export class Counter {
    * skipped.
    */
   add(amount = 1, options: WaitOptions = {}): Promise<number> {
-    if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is no whole number to add`));
+    if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is not an integer`));
     return withWaitLimits(this.#store, options, [], (signal) => {
       const sum = new Promise<number>((resolve, reject) => {
         const addition = { amount, timeout: options.timeout, resolve, reject };
@@ -214,7 +214,7 @@ const decimal: Codec<number> = {
     const text = Buffer.from(stored).toString("latin1");
     const value = Number(text);
     if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(value))
-      throw new TypeError(`${JSON.stringify(text)} is no counter`);
+      throw new TypeError(`${JSON.stringify(text)} is not a counter value`);
     return value;
   },
 };

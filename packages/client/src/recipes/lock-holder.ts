@@ -134,9 +134,9 @@ export function tryTurn<Holder extends Hold>(
   options: HoldOptions,
   make: Make<Holder>,
 ): Promise<Holder | undefined> {
-  return enter(store, waitQueue, options, make, async (position, signal, lookout) => {
+  return enter(store, waitQueue, options, make, async (position, signal, blockerMonitor) => {
     const isFirst = await position.isFirst(signal);
-    if (!isFirst && options.onWait !== undefined) await lookout!.look(position.revision, signal);
+    if (!isFirst && options.onWait !== undefined) await blockerMonitor!.look(position.revision, signal);
     return isFirst;
   });
 }
@@ -150,7 +150,7 @@ async function enter<Holder extends Hold>(
   stays: (
     position: QueuePosition,
     signal: AbortSignal,
-    lookout: BlockerMonitor | undefined,
+    blockerMonitor: BlockerMonitor | undefined,
   ) => Promise<boolean> | boolean,
 ): Promise<Holder | undefined> {
   const { lease: shared, lockDelay = 0, onState, onWait, ttl = TTL } = options;
@@ -161,16 +161,16 @@ async function enter<Holder extends Hold>(
   if (shared !== undefined && delayMs > 0) throw new RangeError("lockDelay needs a lease of its own: omit `lease`");
   // Only `onWait` and the timeout message report the blocking key, so without them it is not looked up.
   const isCurious = onWait !== undefined || options.timeout !== undefined;
-  const lookout = isCurious ? new BlockerMonitor(store, waitQueue.behind ?? prefix, onWait) : undefined;
-  const why = (): string => (lookout?.ahead ? `: ${lookout.ahead.text}` : "");
+  const blockerMonitor = isCurious ? new BlockerMonitor(store, waitQueue.behind ?? prefix, onWait) : undefined;
+  const why = (): string => (blockerMonitor?.ahead ? `: ${blockerMonitor.ahead.text}` : "");
   const attempt = async (signal: AbortSignal): Promise<Holder | undefined> => {
     const lease = shared ?? (await store.lease({ ttl, onState, delayMs, signal, timeout }));
     let position: QueuePosition | undefined;
     let holder: Holder | undefined;
     const leave = (): Promise<void> | undefined => (shared === undefined ? lease.close() : position?.leave());
     try {
-      position = await joinWaitQueue(store, prefix, lease, value, { ...waitQueue, lookout, signal });
-      if (await stays(position, signal, lookout)) {
+      position = await joinWaitQueue(store, prefix, lease, value, { ...waitQueue, blockerMonitor, signal });
+      if (await stays(position, signal, blockerMonitor)) {
         await position.turn(signal);
         holder = make(position, shared === undefined);
       } else await leave();
@@ -201,5 +201,5 @@ async function enter<Holder extends Hold>(
 /** Returns the key prefix of the lock or election `name`, as in etcd's Go client. */
 export function prefixOf(name: string): string {
   if (typeof name === "string" && name !== "") return `${name}/`;
-  throw new StoreError("a lock or election needs a name, which is a text", { code: "INVALID_ARGUMENT" });
+  throw new StoreError("a lock or election needs a name, which is a string", { code: "INVALID_ARGUMENT" });
 }

@@ -138,7 +138,7 @@ const endpoint: Codec<Instance> = {
   },
   decode(stored) {
     const { Addr, Metadata } = JSON.parse(Buffer.from(stored).toString("utf8"));
-    if (typeof Addr !== "string") throw new TypeError("this is no endpoint");
+    if (typeof Addr !== "string") throw new TypeError("this is not an endpoint record");
     return { address: Addr, metadata: Metadata };
   },
 };

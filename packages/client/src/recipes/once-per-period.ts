@@ -168,13 +168,14 @@ export function periodAt(
 }
 
 function clockError({ key, period }: LastRun): StoreError {
-  const text = `${JSON.stringify(key)} tells of a run at ${period}, which is yet to come. A clock is wrong, here or there: correct it, or delete the key`;
+  const text = `${JSON.stringify(key)} records a run at ${period}, which is in the future. A clock is wrong, here or on the machine of that run: correct it, or delete the key`;
   return new StoreError(text, { code: "FAILED_PRECONDITION" });
 }
 
 const RECORD = json((stored): Omit<LastRun, "key"> => {
   const { period, started, ended, by } = Object(stored);
-  if ([period, started, ended].some((time) => Number.isNaN(msOf(time)))) throw new TypeError("it tells of no run");
+  if ([period, started, ended].some((time) => Number.isNaN(msOf(time))))
+    throw new TypeError("it is not the record of a run");
   return { period: textOf(msOf(period)), started: textOf(msOf(started)), ended: textOf(msOf(ended)), by: String(by) };
 });
 

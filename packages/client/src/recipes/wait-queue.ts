@@ -29,7 +29,7 @@ export interface WaitQueueOptions extends CallOptions {
   /** The number of concurrent holders. Default: 1. */
   readonly width?: number | undefined;
   /** Reports which key blocks this waiter. Default: none. */
-  readonly lookout?: BlockerMonitor | undefined;
+  readonly blockerMonitor?: BlockerMonitor | undefined;
 }
 
 /**
@@ -89,7 +89,7 @@ export class QueuePosition {
   #isDoubtful = false;
 
   constructor(store: Store, prefix: string, lease: Lease, value: Uint8Array, options: WaitQueueOptions) {
-    const { behind = prefix, width = 1, lookout } = options;
+    const { behind = prefix, width = 1, blockerMonitor } = options;
     this.#store = store;
     this.lease = lease;
     this.key = takeName(store, lease, `${prefix}${lease.id.toString(16)}`);
@@ -97,7 +97,7 @@ export class QueuePosition {
     this.#value = value;
     this.#behind = behind;
     this.#width = width;
-    this.#blockerMonitor = lookout;
+    this.#blockerMonitor = blockerMonitor;
     checkOnRead(this.#lost.signal, () => lease.state);
     if (lease.signal.aborted) this.#lose(lease.signal.reason);
     else listen(lease.signal, this.#leaseLost);
@@ -226,7 +226,7 @@ export class QueuePosition {
     } catch (error) {
       if (!(error instanceof NotFoundError)) throw error;
       this.lease.verify();
-      const text = `the lease ${this.lease.id.toString(16)} has ended`;
+      const text = `the lease ${this.lease.id.toString(16)} has expired or was revoked`;
       throw new LeaseLostError(text, { code: "NOT_FOUND", endpoint: error.endpoint, cause: error });
     }
   }
@@ -356,15 +356,15 @@ function compare(
 }
 
 /** Reserves `name`, or `name-2` and so on if the lease already uses that key in a wait queue, in any namespace. */
-function takeName({ space }: Store, { waitQueueKeys: keysInLines }: Lease, name: string): string {
+function takeName({ space }: Store, { waitQueueKeys }: Lease, name: string): string {
   let free = name;
-  for (let i = 2; keysInLines.has(characters(space.key(free))); i++) free = `${name}-${i}`;
-  keysInLines.add(characters(space.key(free)));
+  for (let i = 2; waitQueueKeys.has(characters(space.key(free))); i++) free = `${name}-${i}`;
+  waitQueueKeys.add(characters(space.key(free)));
   return free;
 }
 
-function freeName(key: Uint8Array, { waitQueueKeys: keysInLines }: Lease): void {
-  keysInLines.delete(characters(key));
+function freeName(key: Uint8Array, { waitQueueKeys }: Lease): void {
+  waitQueueKeys.delete(characters(key));
 }
 
 /** Decodes as Latin-1, so that different keys give different strings. */

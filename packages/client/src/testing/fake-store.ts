@@ -49,7 +49,7 @@ export class ContendedStore {
     const travel = (): Promise<void> =>
       new Promise((resolve) => void platform.after((ROUND_TRIP_MS * (90 + random.below(21))) / 200, resolve));
     const cluster = {
-      world: { clock: platform, timers: platform, random },
+      platform: { clock: platform, timers: platform, random },
       timeoutMs: 10_000,
       closing: new AbortController().signal,
       call: async ({ path }: Method<object, object>, request: Init<TxnRequest> & { readonly key: Uint8Array }) => {

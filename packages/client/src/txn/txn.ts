@@ -122,7 +122,7 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
 }
 
 const NO_OPERATION =
-  'then() and else() take operations, such as put("key", "value"), which is imported beside connect; a call such as store.put() is none, and is made at once';
+  'then() and else() take operations, such as put("key", "value"), which is imported beside connect; a call such as store.put() is not an operation, and runs immediately';
 
 function misplaced(text: string): StoreError {
   return new StoreError(text, { code: "INVALID_ARGUMENT" });

@@ -57,5 +57,5 @@ test("once the revision was reached, a store that has not reached it is another 
   await scene.settle();
   scene.cluster.restore(2);
   await scene.settle();
-  assert.match(String(scene.error), /restored or made anew/);
+  assert.match(String(scene.error), /restored or recreated/);
 });

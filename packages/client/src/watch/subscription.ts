@@ -279,7 +279,7 @@ export class Subscription implements Subscriber {
     const isRefused = reason === watchCancelReasons.PermissionDenied || STALE_TOKEN.has(reason);
     if (isRefused) this.failed(new AccessError(message, { code: "PERMISSION_DENIED", endpoint }));
     else if (reason === watchCancelReasons.EmptyWatcherRange) {
-      this.failed(new StoreError("the range is empty: its end is not behind its start", { code: "INVALID_ARGUMENT" }));
+      this.failed(new StoreError("the range is empty: its end is not after its start", { code: "INVALID_ARGUMENT" }));
     } else this.failed(new StoreError(message, { code: "UNKNOWN", endpoint }));
   }
 
@@ -304,7 +304,7 @@ export class Subscription implements Subscriber {
   }
 
   #lost({ revision }: ResponseHeader): void {
-    const text = `revision ${this.#next} does not follow on what is stored, which is at ${revision}: the store was restored or made anew`;
+    const text = `revision ${this.#next} does not follow on what is stored, which is at ${revision}: the store was restored or recreated`;
     this.#receiver.lost(new CompactedError(text, { code: "OUT_OF_RANGE" }), true);
   }
 }
