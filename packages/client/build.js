@@ -1,11 +1,11 @@
 /**
- * Compiles the client into the npm package `@quorate/client`, which needs no other. `npm run build` puts it into dist/client/.
+ * Builds the dependency-free npm package `@quorate/client`. `npm run build` writes it to dist/client/.
  *
- *   index.cjs, recipes.cjs, etcd3.cjs    the entries, which share the files chunk-*.cjs
- *   index.js, recipes.js, etcd3.js       the same for `import`: they only pass on what is in the files above
+ *   index.cjs, recipes.cjs, etcd3.cjs    the entry points, which share the files chunk-*.cjs
+ *   index.js, recipes.js, etcd3.js       ES module wrappers that re-export the files above
  *
- * A program may reach the client by `import` and by `require()` at once, its tests for example. All code is in CommonJS, so that
- * there is one copy of each class and `instanceof` holds. The type declarations are made by build/declarations.js.
+ * One program may load the client by both `import` and `require()`, for example in its tests. All code is CommonJS, so
+ * that each class exists once and `instanceof` works. build/declarations.js generates the type declarations.
  */
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -15,10 +15,10 @@ import { build, transform } from "esbuild";
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const HERE = fileURLToPath(new URL(".", import.meta.url));
 
-/** What programs import, by the name of the compiled file. All are compiled together, so that they share the classes of errors. */
+/** The entry points, by output name. They are bundled together, so that they share the error classes. */
 const ENTRIES = { index: "./src/index.ts", recipes: "./src/recipes/index.ts", etcd3: "../etcd3-api/src/index.ts" };
 
-/** The package's files as text or bytes, by name. */
+/** Returns the contents of the package's files, by file name. */
 export async function clientFiles() {
   const names = Object.keys(ENTRIES);
   const { outputFiles, metafile } = await build({
@@ -29,7 +29,7 @@ export async function clientFiles() {
     write: false,
     metafile: true,
     bundle: true,
-    // esbuild shares code between entries in ES modules only. Each file becomes CommonJS afterwards.
+    // esbuild supports code splitting only for ES modules, so each file is converted to CommonJS afterwards.
     splitting: true,
     format: "esm",
     platform: "node",
@@ -39,9 +39,9 @@ export async function clientFiles() {
   });
   const files = new Map();
   for (const { path, text } of outputFiles) {
-    // Lines stay: Node prints the one where an error was thrown that nobody caught.
+    // Not minified: Node prints the source line of an uncaught error.
     const { code } = await transform(text, { format: "cjs", platform: "node", target: "node20" });
-    // A bundler that makes an ES module of this leaves `require` as it is, which is not defined there.
+    // A bundler that converts this to an ES module leaves `require` calls in place, where `require` is undefined.
     files.set(basename(path), code.replace(/\brequire\(("node:\w+")\)/g, "process.getBuiltinModule($1)"));
   }
   for (const name of names) {
@@ -66,7 +66,8 @@ function manifest(entries) {
     license,
     type: "module",
     engines,
-    // For tools that know no `exports`: TypeScript with `"moduleResolution": "node10"` finds the other entries by their names.
+    // For tools without `exports` support. TypeScript with `"moduleResolution": "node10"` finds the other entry points
+    // by file name.
     main: "./index.cjs",
     types: "./index.d.ts",
     exports: { ...Object.fromEntries(exported), "./package.json": "./package.json" },
@@ -75,7 +76,7 @@ function manifest(entries) {
   return `${JSON.stringify(settings, null, 2)}\n`;
 }
 
-/** How `exports` says where an entry is; `path` is without its ending. */
+/** Returns the conditional `exports` of an entry point. `path` has no file extension. */
 function conditions(path) {
   return {
     import: { types: `${path}.d.ts`, default: `${path}.js` },

@@ -1,16 +1,20 @@
-/** Waiting: for a signal, for an event that may come too late, or for the next attempt. */
+/** Helpers for waiting: abort listeners, promises with timeouts, and backoff. */
 import { Backoff, type Random, type Timer, type Timers } from "@quorate/platform";
 import { TimeoutError } from "../errors.ts";
 
 /**
- * A call, watch or wait that hears when its signal was aborted. A program may give ten thousand of them the same signal. Each listener
- * on it would be looked for among all others, and Node 20 warns of a leak from the eleventh on, so here a signal has one for all.
+ * A call, watch or wait that reacts to an AbortSignal. A program may pass one signal to ten thousand of them. Adding a
+ * listener scans all existing ones, and Node 20 warns of a leak above ten, so this module registers a single listener
+ * per signal.
  */
 export interface Abortable {
   aborted(reason: unknown): void;
 }
 
-/** Calls `aborted` when the signal is aborted, unless {@link stopListening} comes first. Says nothing of one that is aborted already. */
+/**
+ * Calls `aborted` when the signal aborts, unless {@link stopListening} is called first. Does nothing if it is already
+ * aborted.
+ */
 export function listen(signal: AbortSignal, waiting: Abortable): void {
   let listener = LISTENERS.get(signal);
   if (listener === undefined) {
@@ -24,7 +28,7 @@ export function stopListening(signal: AbortSignal | undefined, waiting: Abortabl
   if (signal !== undefined) LISTENERS.get(signal)?.remove(waiting);
 }
 
-/** One for the whole process, since programs share signals between clients. A listener ends with its signal. */
+/** Process-wide, since programs share signals between clients. A listener is garbage-collected with its signal. */
 const LISTENERS: WeakMap<AbortSignal, Listener> = new WeakMap();
 
 class Listener {
@@ -50,13 +54,13 @@ class Listener {
 }
 
 export interface WaitLimits {
-  /** Ends the wait or call, which rejects with the signal's reason. */
+  /** Cancels the wait or call, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-  /** How long it may take; for a call, waiting for a member and all attempts included. */
+  /** The timeout. For a call, it includes waiting for a member and all retries. */
   readonly timeoutMs?: number | undefined;
 }
 
-/** A promise that somebody settles, unless its time is up or its signal is aborted before. */
+/** A promise that is settled by `end`, by a timeout, or by an abort, whichever is first. */
 export class Wait implements Abortable {
   readonly promise: Promise<void>;
   readonly #signal: AbortSignal | undefined;
@@ -64,7 +68,7 @@ export class Wait implements Abortable {
   #resolve!: () => void;
   #reject!: (reason: unknown) => void;
 
-  /** `late` says what was waited for in vain. */
+  /** `late` returns the message of the TimeoutError. */
   constructor(timers: Timers, { signal, timeoutMs = Number.POSITIVE_INFINITY }: WaitLimits, late: () => string) {
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve;
@@ -78,7 +82,7 @@ export class Wait implements Abortable {
     else if (signal !== undefined) listen(signal, this);
   }
 
-  /** Resolves the promise for null. Only the first call counts. */
+  /** Resolves the promise if `error` is null, and rejects it otherwise. Only the first call has an effect. */
   end(error: unknown): void {
     this.#timer?.cancel();
     stopListening(this.#signal, this);
@@ -91,7 +95,7 @@ export class Wait implements Abortable {
   }
 }
 
-/** Resolves after `delayMs`, or as soon as `signal` aborts: whoever gives one asks it what to do then. */
+/** Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects, so the caller must check the signal. */
 export function pause(timers: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) {
@@ -112,8 +116,8 @@ export function pause(timers: Timers, delayMs: number, signal?: AbortSignal): Pr
 const BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
 
 /**
- * A random time up to twice as long as after the failure before, at most a second. `failures`: how many there were before. Clients
- * that lost the same member at the same time thus come back at different ones.
+ * Returns an exponential backoff with jitter, of at most a second, after `failures` earlier failures. The jitter
+ * spreads out clients that lost the same member at the same time.
  */
 export function jitteredBackoffMs(random: Random, failures: number): number {
   const longestMs = BACKOFF.delayMs(failures + 1);

@@ -1,4 +1,4 @@
-/** A stream of messages each way, on one member. It ends with its connection; who needs it longer opens the next. */
+/** A bidirectional stream to one member. It closes with its connection; the caller opens a new one to continue. */
 import { AGE } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import type { ClientCall, ClientStreamHandler, Metadata, RpcError } from "@quorate/rpc";
@@ -11,24 +11,26 @@ import type { Method } from "./rpc-methods.ts";
 import { StalenessChecks, type StreamAge, withMaxAge } from "./staleness-bounds.ts";
 
 export interface StreamHandler {
-  /** One message of the member, borrowed until return. */
+  /** Called with each message. The buffer is borrowed until the call returns. */
   message(buffer: Uint8Array, start: number, end: number): void;
-  /** The stream has ended; nothing follows. Null if the member ended it in order. Not called after `cancel`. */
+  /** Called when the stream has closed; `error` is null for a graceful close. Not called after `cancel`. */
   ended(error: StoreError | null): void;
 }
 
 export interface StreamOptions {
-  /** For a watch: it ends when its member may be older than this, and the member is left. Default: any age. */
+  /** For a watch: close the stream and fail over when the member may be staler than this. Default: unbounded. */
   readonly age?: StreamAge | undefined;
-  /** It ends without an error when a client that prefers near members has moved to another one. Default: false. */
+  /**
+   * Close the stream without an error when latency-aware routing moves the client to another member. Default: false.
+   */
   readonly follows?: boolean | undefined;
 }
 
-/** HTTP/2's pings notice a paused member within this time. */
+/** HTTP/2 keepalive pings detect a paused member within this time. */
 const PINGED_MS = 10_000;
 
 export class ClusterStream<Request extends object> implements Waiter, ClientStreamHandler {
-  /** A stream waits for a first member until whoever opened it cancels it. */
+  /** A stream never fails fast: it waits for a member until it is canceled. */
   readonly failFastAtMs: number = Number.POSITIVE_INFINITY;
   readonly #members: Members;
   readonly #credentials: Credentials;
@@ -39,7 +41,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
   #call: ClientCall | null = null;
   #member: Member | null = null;
   #metadata: Metadata = [];
-  /** Messages that were sent before there was a member. */
+  /** Messages that were sent before a member was found. */
   #early: Uint8Array[] = [];
   #isHalfClosed = false;
   #isPaused = false;
@@ -60,7 +62,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     members.need(this);
   }
 
-  /** The member's address; "" until there is one. */
+  /** The member's URL; "" until a member is found. */
   get endpoint(): string {
     return this.#member?.endpoint.url ?? "";
   }
@@ -76,25 +78,28 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     else this.#call.send(message, 0, message.length);
   }
 
-  /** Tells the member that no more messages will come. */
+  /** Signals to the member that no more messages will be sent. */
   halfClose(): void {
     this.#isHalfClosed = true;
     this.#call?.halfClose();
   }
 
-  /** Makes the member stop sending as soon as its window is used up. What arrives until then is still passed on. */
+  /**
+   * Applies backpressure: the member stops once the flow-control window is used up. Messages in flight are still
+   * delivered.
+   */
   pause(): void {
     this.#isPaused = true;
     this.#call?.pause();
   }
 
-  /** Lets the member send on after `pause`. */
+  /** Resumes the stream after `pause`. */
   resume(): void {
     this.#isPaused = false;
     this.#call?.resume();
   }
 
-  /** Ends the stream; the handler hears nothing more. */
+  /** Cancels the stream. The handler is not called again. */
   cancel(): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
@@ -102,18 +107,21 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     this.#call?.cancel();
   }
 
-  /** Ends the stream because its member no longer answers. The next calls and streams go to another member. */
+  /** Cancels the stream because its member is unresponsive, and fails over for later calls and streams. */
   abandon(): void {
     this.cancel();
     if (this.#member !== null) this.#members.leave(this.#member);
   }
 
-  /** A message has told of this revision. */
+  /** Records a revision that the member reported in a message. */
   saw(revision: number): void {
     this.#members.saw(this.#member!, revision);
   }
 
-  /** The member has refused the stream's token in one of its messages: the next stream gets another. This one goes on. */
+  /**
+   * Records that the member rejected the stream's token in a message. This stream stays open; the next one gets a new
+   * token.
+   */
   tokenRefused(): void {
     this.#members.tokenRefused(this.#metadata);
   }
@@ -124,7 +132,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     if (this.#isEnded) return;
     this.#member = member;
     const { age, follows } = this.#options;
-    // A caller that allows an age has said for how long a member may be without a leader.
+    // With a staleness bound, the bound decides how long a member may be without a leader.
     this.#metadata =
       this.#method.isLocal || age !== undefined ? this.#credentials.withoutLeader : this.#credentials.withLeader;
     member.liveness.streamCount++;
@@ -186,7 +194,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     }
   }
 
-  /** Ends the stream for a reason of this side. */
+  /** Cancels the stream because of a client-side error, and reports it to the handler. */
   #break(error: RpcError): void {
     if (this.#isEnded) return;
     this.cancel();
@@ -212,7 +220,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     if (decision.needsToken) this.#members.tokenRefused(this.#metadata);
     if (decision.leaves) this.#members.leave(this.#member!, error);
     if (decision.needsToken && this.#credentials.canRetryWithNewToken(error, this.#metadata)) {
-      // The next stream has another token.
+      // Retryable, because the next stream will have a new token.
       const details = { code: "UNAUTHENTICATED", endpoint: this.endpoint, retryable: true, cause: error } as const;
       this.#handler.ended(new AccessError(error.message, details));
     } else this.#handler.ended(toStoreError(error, this.endpoint, false));

@@ -1,4 +1,4 @@
-/** Calls to a cluster, whichever of its members answers. */
+/** Sends calls and streams to a cluster, with failover between its members. */
 import type { Init } from "@quorate/api/messages";
 import { ClosedError } from "../errors.ts";
 import type { ClientPlatform } from "./client-platform.ts";
@@ -12,7 +12,7 @@ import { type CallLimits, UnaryCall } from "./unary-call.ts";
 
 export interface ClusterOptions extends MembersOptions {
   readonly user: User | IssuedToken | null;
-  /** How long a call may take that does not say; Infinity for no limit. */
+  /** The default timeout of a call; Infinity for none. */
   readonly timeoutMs: number;
 }
 
@@ -20,7 +20,7 @@ export class Cluster {
   readonly platform: ClientPlatform;
   readonly #members: Members;
   readonly #credentials: Credentials;
-  /** How long a call may take that does not say. */
+  /** The default timeout of a call. */
   readonly timeoutMs: number;
   #closing: AbortController | null = null;
 
@@ -31,7 +31,7 @@ export class Cluster {
     this.timeoutMs = options.timeoutMs;
   }
 
-  /** Rejects with StoreError, or with the reason of `signal`. */
+  /** Makes a unary call, with retries and failover. Rejects with StoreError, or with the reason of `signal`. */
   call<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Init<Request>,
@@ -57,7 +57,7 @@ export class Cluster {
     });
   }
 
-  /** Opens a stream on the member that serves now, or on the next that is found. */
+  /** Opens a stream on the current member, or on the next one that is found. */
   stream<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     handler: StreamHandler,
@@ -66,24 +66,24 @@ export class Cluster {
     return new ClusterStream(this.#members, this.#credentials, method, handler, options);
   }
 
-  /** Why no member can serve; null if one does, or if none was needed yet. */
+  /** Why no member is available; null if one is, or if none has been needed yet. */
   get problem(): string | null {
     return this.#members.isSearching ? this.#members.problem(null).message : null;
   }
 
-  /** The newest revision that a client which prefers near members has seen, and before which it reads nothing; 0 for others. */
+  /** The highest revision seen, below which reads never go. Always 0 without latency-aware routing. */
   get seenRevision(): number {
     return this.#members.seenRevision;
   }
 
-  /** How many addresses it was given. */
+  /** The number of configured endpoints. */
   get addressCount(): number {
     return this.#members.addressCount;
   }
 
   /**
-   * Aborts when the cluster is closed, with a ClosedError: for whatever pauses between its calls. Made when it is first asked for, since
-   * most commands end sooner than Node loads the class.
+   * Aborts with a ClosedError when the cluster is closed, to interrupt waits between calls. Created lazily, because
+   * most commands finish in less time than Node needs to load AbortController.
    */
   get closing(): AbortSignal {
     this.#closing ??= new AbortController();
@@ -91,7 +91,7 @@ export class Cluster {
     return this.#closing.signal;
   }
 
-  /** Ends all calls with ClosedError. */
+  /** Fails all calls with ClosedError. */
   close(): void {
     this.#members.close();
     this.#closing?.abort(new ClosedError());

@@ -1,6 +1,7 @@
 /**
- * The user that a client acts as. A token is asked for before the first call, and again when a member no longer accepts it: simple
- * tokens expire, a token is void when users or roles have changed, and authentication may be turned on at any time.
+ * The client's user and auth token. The client authenticates before the first call, and again when a member rejects the
+ * token: simple tokens expire, changes to users or roles invalidate tokens, and authentication may be enabled at any
+ * time.
  */
 import type { Init } from "@quorate/api/messages";
 import { type Metadata, type RpcError, StatusCode } from "@quorate/rpc";
@@ -14,15 +15,15 @@ export interface User {
   readonly password: string;
 }
 
-/** A token that was issued elsewhere, such as a signed one, in a user's place. No member can give another for it. */
+/** An externally issued token, such as a JWT, used instead of a password. It cannot be renewed. */
 export interface IssuedToken {
   readonly token: string;
 }
 
 export class Credentials {
-  /** What every call sends: the token, if there is one, and that the member must have a leader. */
+  /** The metadata of most calls: the token, if any, and the header that requires a leader. */
   withLeader: Metadata = HAS_LEADER;
-  /** What calls send that a member without a leader may answer. */
+  /** The metadata of calls that a member without a leader may serve. */
   withoutLeader: Metadata = [];
   readonly #platform: ClientPlatform;
   readonly #user: User | IssuedToken | null;
@@ -33,16 +34,19 @@ export class Credentials {
     this.#user = user;
   }
 
-  /** Gets a token from `member`, unless there is one that no member has refused. Rejects with RpcError. */
+  /** Authenticates with `member`, unless the current token is still valid. Rejects with RpcError. */
   async prepare(member: Member): Promise<void> {
     if (!this.#isStale) return;
     const user = this.#user;
     const token = user === null ? "" : "token" in user ? user.token : await this.#logIn(member, user);
-    // Another member may have been faster.
+    // A concurrent login on another member may have finished first.
     if (this.#isStale) this.#setToken(token);
   }
 
-  /** Asks `member` what the client itself wants to know, with another token if this one is refused. Rejects with RpcError. */
+  /**
+   * Makes one of the client's internal calls on `member`, retrying once with a new token if necessary. Rejects with
+   * RpcError.
+   */
   async ask<Request extends object, Response extends object>(
     member: Member,
     method: Method<Request, Response>,
@@ -55,7 +59,7 @@ export class Credentials {
         const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
         return await member.ask(method, request, { metadata: withLeader, deadlineMs });
       } catch (error) {
-        // Members forget tokens when they restart, and those that are not used with them.
+        // Members lose simple tokens on restart, and expire those that they have not seen in use.
         const rejection = error as RpcError;
         if (!isFirst || !retryDecisionFor(rejection).needsToken || !this.canRetryWithNewToken(rejection, withLeader))
           throw rejection;
@@ -64,17 +68,18 @@ export class Credentials {
     }
   }
 
-  /** Whether a call that ended with `error` may be accepted with another token than that of `metadata`. */
+  /** True if a call that failed with `error` may succeed with a token other than the one in `metadata`. */
   canRetryWithNewToken(error: RpcError, metadata: Metadata): boolean {
     if (this.#user !== null && "token" in this.#user) return false;
     const kind = kindOf(error);
-    // A user known by its certificate has no token. The call was overtaken by a change of users, and has to be made again.
+    // A user authenticated by certificate has no token. AuthOldRevision means that the call raced with an auth change,
+    // and must be retried.
     if (this.#user === null) return kind === "AuthOldRevision";
-    // Authentication was turned on after this client had connected.
+    // UserEmpty for a call without a token means that authentication was enabled after this client connected.
     return kind !== "UserEmpty" || !metadata.some(([name]) => name === "token");
   }
 
-  /** The token of `metadata` was refused. False if another has taken its place. */
+  /** Marks the token in `metadata` as rejected. Returns false if it has already been replaced. */
   refused(metadata: Metadata): boolean {
     if (metadata !== this.withLeader && metadata !== this.withoutLeader) return false;
     this.#isStale = true;
@@ -86,7 +91,7 @@ export class Credentials {
     try {
       return (await member.ask(authenticate, { name, password }, { metadata: HAS_LEADER, deadlineMs })).token;
     } catch (error) {
-      // A cluster without authentication accepts everybody.
+      // Authentication is disabled, so no token is needed.
       if (kindOf(error as RpcError) === "AuthNotEnabled") return "";
       throw error;
     }
@@ -94,13 +99,13 @@ export class Credentials {
 
   #setToken(token: string): void {
     this.#isStale = false;
-    // New objects each time: `refused` tells by them which token a call had.
+    // Always create new arrays: `refused` identifies a call's token by object identity.
     this.withoutLeader = token === "" ? [] : [["token", token]];
     this.withLeader = [...HAS_LEADER, ...this.withoutLeader];
   }
 }
 
-/** Whether the cluster has refused the user, so that no other member and no later time will help. */
+/** True if the cluster rejected the credentials, so that neither failover nor retrying will help. */
 export function isLoginRefused(error: Error): boolean {
   const kind = kindOf(error as RpcError);
   return kind === "AuthFailed" || kind === "NoPasswordUser" || (error as RpcError).code === StatusCode.Unauthenticated;

@@ -1,7 +1,7 @@
 /**
- * The addresses at which members may be found, and who has to answer there. Some were given to the client; the others were learned
- * from the cluster. An address that was learned may mean something else here than where the member runs, so whoever answers there
- * gets no calls unless it is that member, by its ids, and knows the {@link MarkerLease} of this client.
+ * The known endpoints, and the member expected at each. Some are configured; the others are discovered from the member
+ * list. A discovered address may lead to a different server from the client's network, so the server there gets no
+ * calls unless it has the expected IDs and knows this client's {@link MarkerLease}.
  */
 import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
@@ -10,14 +10,14 @@ import { type Endpoint, isOfThisMachine } from "./endpoints.ts";
 import type { Member } from "./member-connection.ts";
 import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./rpc-methods.ts";
 
-/** The member that has answered at an address. Its ids are 0n for etcd before 3.5. */
+/** The member that responded at an endpoint. Its IDs are 0n for etcd before 3.5. */
 export interface Identity {
   readonly endpoint: Endpoint;
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
-/** An address that nobody gave, and the member that advertises it. */
+/** A discovered endpoint, and the member that advertises it. */
 export interface Learned {
   readonly endpoint: Endpoint;
   readonly memberId: bigint;
@@ -25,18 +25,20 @@ export interface Learned {
 
 export class EndpointDirectory {
   readonly #given: readonly Endpoint[];
-  /** By their URLs. */
+  /** The discovered endpoints, by URL. */
   #learned: ReadonlyMap<string, Learned> = new Map();
-  /** The given addresses at which a member of this cluster was found, or which one advertises. */
+  /**
+   * The configured endpoints that are known to belong to this cluster: a member responded there, or advertises them.
+   */
   readonly #own: Set<string> = new Set();
   #clusterId = 0n;
 
   constructor(given: readonly Endpoint[], random: Random) {
-    // Clients that were given the same list should not all choose the same member, nor the same one after that.
+    // Shuffle, so that clients with the same list spread over the members, also after a failover.
     this.#given = shuffled(given, random);
   }
 
-  /** All addresses, in the order in which they should be tried: `left`, which could not serve, comes last. */
+  /** Returns all endpoints in the order to try them. `left`, the endpoint that just failed, is last. */
   candidates(left: Endpoint | null, ordered: (all: Endpoint[]) => Endpoint[] = (all) => all): Endpoint[] {
     const byUrl = new Map<string, Endpoint>();
     for (const endpoint of this.#given) byUrl.set(endpoint.url, endpoint);
@@ -45,7 +47,7 @@ export class EndpointDirectory {
     return [...all.filter(({ url }) => url !== left?.url), ...all.filter(({ url }) => url === left?.url)];
   }
 
-  /** There are members that only the {@link MarkerLease} proves. */
+  /** True if there are discovered endpoints, which must be verified with the {@link MarkerLease}. */
   get hasLearned(): boolean {
     return this.#learned.size > 0;
   }
@@ -55,8 +57,9 @@ export class EndpointDirectory {
   }
 
   /**
-   * Throws if somebody else answers than should. A cluster that was made anew at the addresses of the old one has another id. It is
-   * accepted if nobody else is left to ask (`isLastCandidate`), since one member that was given to another cluster looks the same.
+   * Throws if the server is not the expected member or cluster. A cluster recreated at the same endpoints has a new ID.
+   * It is accepted only if all other endpoints have failed (`isLastCandidate`), since one member that moved to another
+   * cluster looks the same.
    */
   check({ endpoint, clusterId, memberId }: Identity, isLastCandidate: boolean): void {
     const isSameCluster = this.#clusterId === 0n || clusterId === this.#clusterId;
@@ -69,19 +72,23 @@ export class EndpointDirectory {
     }
   }
 
-  /** Calls go to this member from now on. */
+  /** Records that this member has become the current one. */
   found({ endpoint, clusterId }: Identity): void {
     if (clusterId !== this.#clusterId) {
       this.#own.clear();
       this.#clusterId = clusterId;
     }
     if (!this.isGiven(endpoint)) return;
-    // A given address is trusted, even if it leads to another store than before. What that one had told does not hold for this one.
+    // A configured endpoint is trusted even if it leads to a different store than before, so endpoints discovered
+    // earlier are dropped.
     this.#learned = new Map();
     this.#own.add(endpoint.url);
   }
 
-  /** The cluster has these members, by their ids, says `source`. Returns the addresses that may be of use beside those given. */
+  /**
+   * Returns the usable endpoints that are not already configured. `members` is the member list by ID, as reported by
+   * `source`.
+   */
   filterAdvertised(members: ReadonlyMap<bigint, readonly Endpoint[]>, source: Identity): Learned[] {
     const isSourceGiven = this.isGiven(source.endpoint);
     const all = [...members].flatMap(([memberId, endpoints]) => endpoints.map((endpoint) => ({ endpoint, memberId })));
@@ -90,14 +97,14 @@ export class EndpointDirectory {
         this.#own.add(endpoint.url);
         return false;
       }
-      // The member's own name for the address that led to it.
+      // Skip the source's own advertised URL: a configured endpoint already leads to it.
       if (isSourceGiven && memberId === source.memberId) return false;
-      // The teller means its machine, not the one on which this client runs.
+      // A loopback address from a remote member refers to that member's host, not to the client's.
       return !isOfThisMachine(endpoint) || isOfThisMachine(source.endpoint);
     });
   }
 
-  /** Takes these in place of all that were learned before. */
+  /** Replaces all discovered endpoints. */
   learn(learned: readonly Learned[], random: Random): void {
     this.#learned = new Map(shuffled(learned, random).map((each) => [each.endpoint.url, each]));
   }
@@ -116,25 +123,25 @@ function shuffled<T>(items: readonly T[], random: Random): T[] {
   return result;
 }
 
-/** After a renewal was due, a client that is cut off has another minute to find its store. */
+/** A partitioned client has about a minute after a missed renewal to reach its store again. */
 const TTL_SECONDS = 120;
 const RENEWAL_MS = 55_000;
 /**
- * After this time another lease takes its place. A store that was made from a backup has the leases that were in it, and they live anew
- * when it starts, so it would know a mark that never changes.
+ * The marker lease is replaced after this time. A store restored from a backup revives the leases in the backup, so it
+ * would recognize a marker that never changed.
  */
 const AGE_MS = 600_000;
 
 /**
- * How a client knows its store again at an address that nobody gave to it. Ids do not tell: they are made of URLs and a token, so two
- * stores that were started with the same flags have the same ones. The client therefore leaves a mark as long as it is connected, a
- * lease with a random id, and another member has to know that lease before it gets a call.
+ * A lease with a random ID by which the client recognizes its store at a discovered endpoint. Cluster and member IDs do
+ * not suffice: they derive from URLs and the cluster token, so two stores started with the same flags have the same
+ * IDs. A discovered member must know the lease before it receives any call.
  */
 export class MarkerLease {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #credentials: Credentials;
-  /** 0n: none was granted yet. */
+  /** The lease ID; 0n until the first grant. */
   #lease = 0n;
   #grantedMs = 0;
   #renewedMs = Number.NEGATIVE_INFINITY;
@@ -145,7 +152,7 @@ export class MarkerLease {
     this.#credentials = credentials;
   }
 
-  /** Leaves the mark in the store of `member`, or renews it if that is due. Rejects with RpcError. */
+  /** Grants the marker lease through `member`, or renews it if that is due. Rejects with RpcError. */
   async keep(member: Member): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#renewedMs < RENEWAL_MS) return;
@@ -158,17 +165,18 @@ export class MarkerLease {
     const isThere = this.#lease !== 0n && (await credentials.ask(member, leaseKeepAlive, { ID: this.#lease })).TTL > 0;
     if (isThere && this.#clock.monotonicMs() - this.#grantedMs < AGE_MS) return;
     const lease = randomId(this.#random);
-    // Set before the answer: the connection may be lost while that is on its way. The mark before it, if there is one, still holds then.
+    // Set before the response, which may be lost with the connection. If the previous lease still exists, it remains
+    // the marker until then.
     if (!isThere) this.#lease = lease;
     await credentials.ask(member, leaseGrant, { ID: lease, TTL: TTL_SECONDS });
     this.#lease = lease;
     this.#grantedMs = this.#clock.monotonicMs();
   }
 
-  /** Rejects unless `member` belongs to the store that has the mark. It may have to log in for that, as for any question. */
+  /** Rejects unless `member` knows the marker lease. The check may require a login. */
   async mustBeKnownTo(member: Member): Promise<void> {
     const isKnown = await this.#isKnownTo(member).catch((cause: Error) => {
-      // As its own error, this one could say that the user was refused. Another store may do that, which does not concern the calls.
+      // Wrap the error: a login failure in an unrelated store must not fail the waiting calls.
       throw new Error(`${UNPROVEN}: ${cause.message}`, { cause });
     });
     if (!isKnown) throw new Error(UNPROVEN);
@@ -183,7 +191,7 @@ export class MarkerLease {
 const UNPROVEN =
   "this address was discovered, and the server there could not be verified to belong to the same cluster";
 
-/** Positive, as the ids that members choose. */
+/** Returns a positive ID, like the lease IDs that members choose. */
 function randomId(random: Random): bigint {
   return (BigInt(random.below(2 ** 31)) << 32n) | BigInt(random.below(2 ** 32)) | 1n;
 }

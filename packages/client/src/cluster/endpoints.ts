@@ -1,15 +1,15 @@
 /**
- * Reads the addresses of members as people write them: "https://a,b,c:2379", a list, one address a line, as in
- * ETCDCTL_ENDPOINTS. What one address lacks it takes from its neighbours: the scheme from the one before, the port from the next
- * one that has it.
+ * Parses endpoints in the forms that people write: "https://a,b,c:2379", an array, one per line, or as in
+ * ETCDCTL_ENDPOINTS. An endpoint without a scheme inherits the previous one's, and one without a port takes the next
+ * port in the list.
  */
 
 /** Where a member listens for clients. */
 export interface Endpoint {
-  /** Scheme, host and port, such as "https://a:2379"; errors and logs name the member by it. */
+  /** Scheme, host and port, such as "https://a:2379". Identifies the member in errors and logs. */
   readonly url: string;
   readonly isSecure: boolean;
-  /** Without the brackets of an IPv6 address; "" for a socket file. */
+  /** The host, without the brackets of an IPv6 address; "" for a Unix socket. */
   readonly host: string;
   readonly port: number;
   /** The socket file of "unix:///run/etcd.sock"; null for TCP. */
@@ -24,7 +24,7 @@ export class InvalidEndpoint extends TypeError {
   }
 }
 
-/** Quotes come along when a line of a shell script or an .env file is pasted. */
+/** Quotes count as separators, since they get pasted along from shell scripts and .env files. */
 const SEPARATORS = /[\s,;"']+/;
 const VARIABLE = /^(?:export )?ETCDCTL_ENDPOINTS=/;
 const PORT_DEFAULT = 2379;
@@ -38,14 +38,14 @@ interface Written {
 }
 
 /**
- * At least one endpoint, without repetitions, in the order given. `schemeDefault`: of addresses without one, until one has it. Throws
- * {@link InvalidEndpoint}.
+ * Returns at least one endpoint, deduplicated and in order. `schemeDefault` applies until an address has a scheme.
+ * Throws {@link InvalidEndpoint}.
  */
 export function readEndpoints(
   addresses: string | readonly string[],
   schemeDefault: "http" | "https" = "http",
 ): Endpoint[] {
-  // Programs in JavaScript may pass anything, such as a variable that is not set.
+  // JavaScript callers may pass anything, such as an unset environment variable.
   const given: readonly unknown[] = Array.isArray(addresses) ? addresses : [addresses ?? ""];
   const texts = given.flatMap((address) =>
     addressText(address)
@@ -68,17 +68,17 @@ export function readEndpoints(
 }
 
 /**
- * Whether the address leads to whichever machine uses it: a loopback address, a socket file, or 0.0.0.0, which members advertise by
- * mistake.
+ * True if the address is local to whichever host uses it: loopback, a Unix socket, or 0.0.0.0, which members advertise
+ * by mistake.
  */
 export function isOfThisMachine({ host, path }: Endpoint): boolean {
   if (path !== null) return true;
-  // An address has many forms, such as 127.1 and 0:0:0:0:0:0:0:1, and URL makes one of them.
+  // URL normalizes the many spellings of an address, such as 127.1 and 0:0:0:0:0:0:0:1.
   const url = `http://${host.includes(":") ? `[${host}]` : host}`;
   return URL.canParse(url) && OF_THIS_MACHINE.test(new URL(url).hostname);
 }
 
-/** As URL writes them; the last two are IPv4 addresses in IPv6. */
+/** Local hosts as URL normalizes them. The last two are IPv4-mapped IPv6 addresses. */
 const OF_THIS_MACHINE =
   /^(127\.[\d.]+|0\.0\.0\.0|(.+\.)?localhost\.?|\[::1?\]|\[::ffff:7f..:[0-9a-f]+\]|\[::ffff:0:0\])$/;
 
@@ -100,7 +100,7 @@ function readAddress(text: string, schemeBefore: string): Written {
     throw new InvalidEndpoint(text, "it has to begin with http:// or https://");
   const authority = rest.replace(/\/+$/, "");
   if (authority.includes("@")) {
-    // Errors are logged, and a password must not be.
+    // Redact the password, since errors get logged.
     throw new InvalidEndpoint(text.replace(/[^/]*@/, "…@"), "user and password belong into the options");
   }
   if (authority.includes("/")) throw new InvalidEndpoint(text, "it has a path");
@@ -108,7 +108,7 @@ function readAddress(text: string, schemeBefore: string): Written {
     /^(?:\[([^\]]+)\]|([^:[\]]+|[0-9a-f:.]*:[0-9a-f:.]*:[0-9a-f:.]*?))(?::(\d+))?$/i.exec(authority) ?? [];
   const host = inBrackets ?? bare;
   if (host === undefined) throw new InvalidEndpoint(text, "it is not HOST or HOST:PORT");
-  // The system would take it for an IPv4 address written as one number.
+  // The resolver would treat a bare number as an IPv4 address.
   if (port === undefined && /^\d+$/.test(host))
     throw new InvalidEndpoint(text, `a host is missing; write "${scheme}://localhost:${host}"`);
   if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535)) {

@@ -1,6 +1,6 @@
 /**
- * Turns whatever ended a call into an error of this package, and says what may be done after it: whether the call may be repeated, and
- * whether the member should be left. If there was no connection, the error says in plain words why, and what to do about it.
+ * Maps RPC and connection failures to this package's errors, and decides whether to retry the call and whether to fail
+ * over. Connection errors include advice on how to fix them.
  */
 import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
@@ -19,7 +19,10 @@ import {
 } from "../errors.ts";
 import type { Endpoint } from "./endpoints.ts";
 
-/** The answer to a unary call, or an error if the bytes are none: a proxy, or another program, may be at the address. */
+/**
+ * Decodes the response of a unary call. Returns an error if it is malformed, as when a proxy or another program is at
+ * the address.
+ */
 export function decodeResponse<Response extends object>(
   { path, response }: { readonly path: string; readonly response: MessageType<Response> },
   bytes: Uint8Array,
@@ -31,7 +34,7 @@ export function decodeResponse<Response extends object>(
   }
 }
 
-/** The error of a call whose answer could not be decoded because of `cause`. Throws `cause` if it is about something else. */
+/** Returns the error for a response that could not be decoded. Rethrows `cause` if it is not a decoding error. */
 export function unreadable(path: string, cause: unknown): RpcError {
   if (!(cause instanceof MalformedMessage || cause instanceof InexactInteger)) throw cause;
   const error = new RpcError(
@@ -46,33 +49,36 @@ const KINDS: ReadonlyMap<string, ErrorKind> = new Map(
   Object.entries(ERRORS).map(([kind, { message }]) => [message, kind as ErrorKind]),
 );
 
-/** The error as etcd's table names it; undefined if it is not etcd's own. */
+/** Returns the error's name in the table of etcd's errors; undefined if it is not one of them. */
 export function kindOf(error: RpcError): ErrorKind | undefined {
   return KINDS.get(error.message);
 }
 
-/** Whether a member has refused a call only because it has no leader, or is a learner. */
+/** True if a member rejected a call only because it has no leader or is a learner. */
 export function isNoLeaderOrLearner(error: RpcError): boolean {
   const kind = kindOf(error);
   return kind === "NoLeader" || kind === "NotSupportedForLearner";
 }
 
-/** Whether a member has refused a call, or ended a stream, because it is not within its bound on age or revision. */
+/** True if a member rejected a call, or closed a stream, because it is staler than the requested bound. */
 export function isBehind(error: unknown): boolean {
   return error instanceof RpcError && error.message.startsWith(BEHIND);
 }
 
 type Kinds = ReadonlySet<ErrorKind | undefined>;
 
-/** Refused before it reached the log, and another member may accept it. */
+/** Errors raised before the request reaches the Raft log; another member may accept it. */
 const RETRY_ELSEWHERE: Kinds = new Set(["NoLeader", "NotSupportedForLearner", "NotCapable"]);
-/** Refused before it reached the log, and the same member may accept it a little later. Only reads end with LeaderChanged. */
+/**
+ * Errors raised before the request reaches the Raft log; the same member may accept it shortly. Only reads fail with
+ * LeaderChanged.
+ */
 const RETRY_LATER: Kinds = new Set(["TooManyRequests", "ProposalDropped", "LeaderChanged"]);
-/** Refused because of the token: it has expired, users have changed since it was given, or there was none. */
+/** Errors about the auth token: it has expired, the auth revision has changed since it was issued, or it is missing. */
 const BAD_TOKEN: Kinds = new Set(["InvalidAuthToken", "AuthOldRevision", "UserEmpty"]);
 /**
- * The member may have put the write into the log before it answered so, and then the cluster may still carry it out. All other
- * errors of etcd's table are given before that, or by the state machine instead of carrying the write out.
+ * Errors after which a write may be in the Raft log, and may still be applied. All other etcd errors are raised before
+ * the proposal, or by the state machine instead of applying the write.
  */
 const OUTCOME_UNKNOWN: Kinds = new Set([
   "Timeout",
@@ -86,7 +92,7 @@ const OUTCOME_UNKNOWN: Kinds = new Set([
   "ContextCanceled",
   "ContextDeadlineExceeded",
 ]);
-/** What an answer with one of these codes and a text that is not etcd's says nothing about: whether a write was carried out. */
+/** Status codes that leave the outcome of a write unknown if the message is not one of etcd's. */
 const OUTCOME_UNKNOWN_CODES: ReadonlySet<number> = new Set([
   StatusCode.Canceled,
   StatusCode.Unknown,
@@ -96,16 +102,16 @@ const OUTCOME_UNKNOWN_CODES: ReadonlySet<number> = new Set([
   StatusCode.Unavailable,
   StatusCode.DataLoss,
 ]);
-/** How gRPC refuses a request that is larger than the member accepts. */
+/** The prefix of gRPC's error for a request that exceeds the member's size limit. */
 const TOO_LARGE = "grpc: received message larger than max";
 
-/** What a client may do after a failed attempt. */
+/** How the client may proceed after a failed attempt. */
 export interface RetryDecision {
-  /** The member has certainly changed nothing, and the cluster will not do so later. */
+  /** The request was certainly not applied, and will not be applied later. */
   readonly isNotApplied: boolean;
-  /** The next attempt should go to another member. */
+  /** The next attempt should fail over to another member. */
   readonly leaves: boolean;
-  /** The next attempt needs another token. */
+  /** The next attempt needs a new auth token. */
   readonly needsToken: boolean;
   /** Another attempt may succeed. */
   readonly isTransient: boolean;
@@ -120,7 +126,8 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
   const mayRetrySameMember = RETRY_LATER.has(kind);
   const isLost = error.code === StatusCode.Unavailable && !mayRetrySameMember && kind !== "UnhealthyCluster";
   return {
-    // The service for locks passes on the errors of its own calls as UNKNOWN, after others of them have succeeded.
+    // The Lock service reports errors of its internal calls as UNKNOWN, possibly after earlier internal calls have
+    // succeeded.
     isNotApplied:
       error.isUnseen || (isRejection(error, kind) && (kind === undefined || ERRORS[kind].code === error.code)),
     leaves: isHereOnly || isLost,
@@ -130,18 +137,18 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
   };
 }
 
-/** Whether the error says that the call was not carried out. */
+/** True if the error proves that the call was not applied. */
 function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
   if (kind !== undefined) return !OUTCOME_UNKNOWN.has(kind) && kind !== "NoSpace";
   return !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE);
 }
 
-/** The error for the caller. `isWrite`: the call changes the store, and may not simply be made again. */
+/** Converts an RPC error to the caller's error. `isWrite`: the call changes the store and is not safe to retry. */
 export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean): StoreError {
   const kind = kindOf(error);
   const code = STATUS_NAMES[error.code] ?? "UNKNOWN";
   const message = code === "DEADLINE_EXCEEDED" ? "the member did not respond in time" : error.message;
-  // etcd carries out the write that fills the database and answers that there is no space. That has an error of its own.
+  // etcd applies the write that fills the database, and still returns NoSpace. That case becomes NoSpaceError.
   if (isWrite && !error.isUnseen && !isRejection(error, kind) && kind !== "NoSpace") {
     const text = `${message}; the write may have been carried out, or may still be`;
     return new UnknownOutcomeError(text, { code, endpoint, cause: error });
@@ -197,9 +204,9 @@ const STATUS_NAMES: readonly (StatusName | undefined)[] = [
   "UNAUTHENTICATED",
 ];
 
-/** There is no connection, or not to a member. `cause` is what the system, TLS or HTTP/2 said. */
+/** The connection failed, or the server is not a member. `cause` is the system, TLS or HTTP/2 error. */
 export class ConnectionProblem extends Error {
-  /** The same will happen again until somebody changes a setting, so there is no sense in waiting. */
+  /** True if the problem persists until the configuration changes, so that retrying is pointless. */
   readonly isPermanent: boolean;
 
   constructor(message: string, cause: Error, isPermanent: boolean) {
@@ -208,13 +215,16 @@ export class ConnectionProblem extends Error {
     this.isPermanent = isPermanent;
   }
 
-  /** There was a connection and no answer, as from a member that is busy. */
+  /** True if the member accepted the connection but did not respond, as when it is overloaded. */
   get isSilence(): boolean {
     return this.cause instanceof RpcError && this.cause.code === StatusCode.DeadlineExceeded;
   }
 }
 
-/** The error of a first call to `endpoint`, explained if it was the connection's fault. `socketError`: why that broke, if it did. */
+/**
+ * Explains the error of the first call to `endpoint`, if the connection caused it. `socketError` is the socket's error,
+ * if any.
+ */
 export function connectionProblem(endpoint: Endpoint, socketError: Error | null, error: RpcError): Error {
   if (socketError !== null) {
     const { code, reason } = named(socketError);
@@ -223,24 +233,25 @@ export function connectionProblem(endpoint: Endpoint, socketError: Error | null,
   }
   if (error.code === StatusCode.DeadlineExceeded) return new ConnectionProblem("does not answer", error, false);
   if (error.code !== StatusCode.Unavailable || kindOf(error) !== undefined) return error;
-  // Members that run on Node end the connection of a client whose certificate they refuse without a word.
+  // Members that run on Node close the connection without a TLS alert when they reject a client certificate.
   const advice = endpoint.isSecure
     ? "; if it checks clients' certificates, it does not accept the one in tls.cert"
     : "; if it expects TLS, write https:// instead of http://";
   return new ConnectionProblem(`the server has closed the connection without an answer${advice}`, error, false);
 }
 
-/** `reason`: what OpenSSL says, without the place in its sources. */
+/** `reason` is OpenSSL's message, without the source location. */
 type SystemError = Error & { readonly code?: string; readonly reason?: string };
 
-/** What went wrong, as a code and in words. */
+/** Extracts the code and the reason from a socket error. */
 function named(error: SystemError): { readonly code: string; readonly reason: string } {
   const { code = "", reason, message } = error;
-  // A write that fails because the server has refused the handshake says so only in its message, in OpenSSL's format.
+  // When a write fails because the server rejected the handshake, the TLS alert is only in the message, in OpenSSL's
+  // format.
   const rejection = code === "EPROTO" ? /:SSL routines:[^:]*:([^:]+):/.exec(message)?.[1] : undefined;
   if (rejection !== undefined)
     return { code: `ERR_SSL_${rejection.toUpperCase().replaceAll(" ", "_")}`, reason: rejection };
-  // An AggregateError, with one error for each address of a name, has no message of its own.
+  // An AggregateError, which has one error for each IP address of a host name, has an empty message.
   return { code, reason: reason ?? (message === "" ? code : message) };
 }
 
@@ -295,13 +306,13 @@ function explained({ host, path, isSecure }: Endpoint, code: string, said: strin
   return transient("the connection broke");
 }
 
-/** How long the messages of a client's calls may be. Members have limits of their own, which the client does not know. */
+/** The client's message size limits. Members have their own limits, which the client does not know. */
 interface MessageLimits {
   readonly requestBytesMax: number;
   readonly answerBytesMax: number;
 }
 
-/** In the words of gRPC's own clients. */
+/** Returns an error if the request is too large, with the text that gRPC's own clients use. */
 export function requestSizeError({ length }: Uint8Array, { requestBytesMax }: MessageLimits): RpcError | null {
   if (length <= requestBytesMax) return null;
   const text = `trying to send message larger than max (${length} vs. ${requestBytesMax})`;

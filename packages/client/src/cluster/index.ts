@@ -1,4 +1,7 @@
-/** Calls to a cluster by etcd's own methods and messages, for `quorate ctl`, which says all that etcd's client can say. */
+/**
+ * The low-level client: etcd's RPCs and messages with failover. `quorate ctl` uses it because it needs the whole etcd
+ * API.
+ */
 
 export { type Abortable, listen, pause, stopListening } from "./abortable-wait.ts";
 export type { ClientPlatform } from "./client-platform.ts";

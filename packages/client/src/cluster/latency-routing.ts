@@ -1,12 +1,13 @@
 /**
- * Keeps a client at the nearest member that can serve. It measures the round trip to its member and to all other addresses, and moves
- * if one of them is clearly nearer and answers a greeting promptly. A greeting goes through the log, so that member is not behind.
+ * Latency-aware routing. Measures the round-trip time (RTT) to the current member and to all other endpoints, and moves
+ * the client if one is clearly faster and passes the readiness probe promptly. The probe goes through the Raft log, so
+ * such a member is not lagging.
  *
- *   a member was found ─▶ measure ─▶ clearly nearer? ─▶ greeted in time? ─▶ the client moves
- *                            ▲──────────── a pause, which doubles up to a minute ───┘
+ *   a member was found ─▶ measure ─▶ clearly faster? ─▶ ready in time? ─▶ the client moves
+ *                            ▲────────── backoff, which doubles up to a minute ───┘
  *
- * A member that had to be left is measured again like all others, so the client comes back. If that happens again and again, the
- * first pause grows.
+ * A member that failed is measured again like the others, so the client returns to it. If it fails repeatedly, the
+ * first backoff grows.
  */
 
 import { Backoff, NO_BYTES, type Timer } from "@quorate/platform";
@@ -17,37 +18,43 @@ import { HEALTH, Member } from "./member-connection.ts";
 
 const PAUSE_MS_MAX = 60_000;
 const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });
-/** The shortest of so many round trips counts. The first one includes connecting. */
+/** The number of round trips per measurement, of which the shortest counts. The first includes connecting. */
 const TRIPS = 4;
-/** Another member is clearly nearer if its round trip is shorter by this time and by this part. Less is noise. */
+/**
+ * Another member is clearly faster if its RTT is lower by both this time and this fraction. Smaller differences are
+ * noise.
+ */
 const MARGIN_MS = 2;
 const MARGIN = 0.25;
-/** The least time for a measurement, and the most for a greeting: members refuse what they cannot confirm within a second. */
+/**
+ * The minimum timeout of a measurement, and the timeout of the readiness probe: members reject what they cannot confirm
+ * within a second.
+ */
 const PROMPT_MS = 1_000;
-/** The round trip to a member that has not answered. It is finite so that two of them can be compared by their difference. */
+/** The RTT of an unreachable member. It is finite, so that subtracting two of them while sorting gives 0. */
 const UNREACHED = Number.MAX_VALUE;
 
 export interface LatencyRouterCallbacks {
   readonly platform: ClientPlatform;
   readonly current: Member | null;
   readonly endpoints: readonly Endpoint[];
-  /** Makes a connected member ready for calls. Rejects if it cannot be used. */
+  /** Verifies a connected member and authenticates. Rejects if the member cannot be used. */
   prepare(member: Member, isLastCandidate: boolean): Promise<void>;
   memberLost(member: Member): void;
-  /** Calls go to `member` from now on, which is ready. */
+  /** Makes `member`, which is ready, the current member. */
   moveTo(member: Member): void;
 }
 
 export class LatencyRouter {
   readonly #callbacks: LatencyRouterCallbacks;
-  /** The last round trips in milliseconds, by URL. */
+  /** The last measured RTTs in milliseconds, by URL. */
   #tripsMs: ReadonlyMap<string, number> = new Map();
-  /** The connections of the measurement under way. */
+  /** The connections of the measurement in progress. */
   readonly #probes: Set<Member> = new Set();
   #timer: Timer | null = null;
-  /** Rises when a measurement under way has become useless. */
+  /** Incremented to invalidate the measurement in progress. */
   #round = 0;
-  /** When the client last had to look for a member; null before the first. */
+  /** When a search last found a member; null before the first time. */
   #foundMs: number | null = null;
   #firstAttempt = 0;
 
@@ -55,7 +62,7 @@ export class LatencyRouter {
     this.#callbacks = callbacks;
   }
 
-  /** The nearest first, and last those that were not measured. */
+  /** Sorts endpoints by RTT, with unmeasured ones last. */
   ordered(endpoints: readonly Endpoint[]): Endpoint[] {
     const tripMs = ({ url }: Endpoint): number => this.#tripsMs.get(url) ?? UNREACHED;
     return [...endpoints].sort((one, other) => tripMs(one) - tripMs(other));
@@ -84,7 +91,7 @@ export class LatencyRouter {
     const pauseMs = BACKOFF.delayMs(attempt);
     const { random, timers } = this.#callbacks.platform;
     const round = this.#round;
-    // Clients that have lost the same member should not all come back at the same moment.
+    // Add jitter, so that clients that lost the same member do not all return at once.
     this.#timer = timers.after(pauseMs + random.below(1 + pauseMs / 4), async () => {
       await this.#measure(round);
       if (round !== this.#round) return;
@@ -120,7 +127,10 @@ export class LatencyRouter {
     }
   }
 
-  /** The member answers by itself whether it is healthy, and any answer will do. UNREACHED if there is none within `limitMs`. */
+  /**
+   * Measures the RTT with health checks, which a member serves locally; any response counts. Returns UNREACHED after
+   * `limitMs`.
+   */
   async #tripMs(member: Member, limitMs: number): Promise<number> {
     const { clock } = this.#callbacks.platform;
     const options = { deadlineMs: clock.monotonicMs() + limitMs };

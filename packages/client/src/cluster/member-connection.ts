@@ -1,6 +1,6 @@
 /**
- * One connection to a member, from the first byte to its loss. A member is used only after it has answered a {@link ReadinessProbe}. The
- * answer says which cluster it belongs to, and shows that the member can write, so no write is sent to one that would only lose it.
+ * One connection to a member. A member is used only after it passes a {@link ReadinessProbe}, whose response identifies
+ * its cluster and shows that it can commit, so that writes are not sent to a member that would lose them.
  */
 import { Duplex } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
@@ -11,39 +11,45 @@ import type { Endpoint } from "./endpoints.ts";
 import { connectionProblem, decodeResponse, kindOf, retryDecisionFor } from "./error-mapping.ts";
 import { authStatus, type Method, status } from "./rpc-methods.ts";
 
-/** etcd ends the connection of a client that pings more often than every 5 s. */
+/** The keepalive interval. etcd disconnects clients that ping more often than every 5 s. */
 const SILENCE_MS = 5_500;
-/** Looked at once a second, so that a frozen member is left 8.5 to 9.5 s after its last sign of life. */
+/**
+ * The keepalive timeout. It is checked once a second, so the client fails over 8.5 to 9.5 s after a frozen member last
+ * sent data.
+ */
 const PING_ANSWER_MS = 2_500;
-/** etcd limits requests, but an answer has all the keys that were asked for. */
+/** etcd limits the size of requests, but a response contains all requested keys. */
 const ANSWER_BYTES_MAX = 1024 * 1024 * 1024;
 
 export class Member {
   readonly endpoint: Endpoint;
   readonly rpc: RpcClient;
-  /** 0n until the member was greeted, for etcd before 3.5, and for a member that tells nobody without a token. */
+  /**
+   * 0n until the readiness probe succeeds, for etcd before 3.5, and if the member rejects the probe for lack of a
+   * token.
+   */
   clusterId = 0n;
   memberId = 0n;
-  /** The connection was lost; its calls have ended, or are about to. */
+  /** True if the connection was lost. Its calls have failed, or are about to. */
   isLost = false;
-  /** The newest revision that it has told. */
+  /** The highest revision that this member has reported. */
   revision = 0;
-  /** It has answered without its age, as etcd and earlier releases do (staleness-bounds.ts). */
+  /** True if the member responded without the age header, as etcd and earlier releases do (staleness-bounds.ts). */
   ignoresBounds = false;
   readonly liveness: LivenessMonitor;
   readonly #platform: ClientPlatform;
   #readinessProbe: ReadinessProbe | null = null;
   #socket: Duplex | null = null;
-  /** Why the connection broke. */
+  /** The socket's error, if the connection broke. */
   #socketError: Error | null = null;
 
-  /** `lost` is called once, when the connection ends for any reason but `close`. */
+  /** `lost` is called once, when the connection closes for any reason other than `close`. */
   constructor(platform: ClientPlatform, endpoint: Endpoint, lost: (member: Member) => void) {
     this.endpoint = endpoint;
     this.#platform = platform;
     this.rpc = new RpcClient({
       connect: () => {
-        // Another connection may lead to another member, so the calls have to find out first who that is.
+        // Never reconnect: a new connection may lead to a different member, which must be verified first.
         if (this.#socket !== null) return brokenSocket();
         const socket = platform.dial(endpoint);
         this.#socket = socket;
@@ -77,14 +83,14 @@ export class Member {
     });
   }
 
-  /** Why the member, which answers, cannot serve yet. */
+  /** Why the member is not ready although it responds; null if it has given no reason. */
   get notReadyReason(): Error | null {
     return this.#readinessProbe?.notReadyReason ?? null;
   }
 
   /**
-   * Connects, and waits until the member can serve; with `takesAny`, one without a leader or a learner will do. Rejects with RpcError,
-   * or with the reason why there is no connection.
+   * Connects, and waits until the member is ready. With `takesAny`, a learner or a member without a leader counts as
+   * ready. Rejects with RpcError or ConnectionProblem.
    */
   async waitUntilReady(takesAny: boolean): Promise<void> {
     let header: ResponseHeader | undefined;
@@ -93,7 +99,7 @@ export class Member {
       header = (await this.#readinessProbe.answer).header;
     } catch (error) {
       const rejection = error as RpcError;
-      // etcd before 3.5 does not know the method, and is a member all the same.
+      // etcd before 3.5 does not implement AuthStatus, but is still a usable member.
       if (rejection.code !== StatusCode.Unimplemented || kindOf(rejection) !== undefined) {
         throw connectionProblem(this.endpoint, this.#socketError, rejection);
       }
@@ -102,7 +108,7 @@ export class Member {
     this.memberId = header?.memberId ?? 0n;
   }
 
-  /** One attempt of a unary call on this member. Rejects with RpcError. */
+  /** Makes one attempt of a unary call on this member. Rejects with RpcError. */
   ask<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Init<Request>,
@@ -117,7 +123,7 @@ export class Member {
     });
   }
 
-  /** Ends all calls. */
+  /** Closes the connection, which fails all its calls. */
   close(): void {
     this.isLost = true;
     this.liveness.stop();
@@ -130,24 +136,25 @@ function brokenSocket(): Duplex {
   return socket.destroy(new Error("the member has closed the connection"));
 }
 
-/** A member that stays without a leader refuses a call with this, instead of letting it wait for the request timeout. */
+/** With this header, a member that stays without a leader rejects a call instead of letting it time out. */
 export const HAS_LEADER: Metadata = [["hasleader", "true"]];
 
-/** How long a member may take to answer its first call, TLS and name resolution included. */
+/** The timeout of the first call to a member, including DNS and the TLS handshake. */
 export const READINESS_TIMEOUT_MS = 5_000;
-/** A question that was passed on to a leader which has just died is never answered, so it is asked again. */
+/** The probe is resent after this time, because a request forwarded to a leader that has just died gets no response. */
 const ASK_AGAIN_MS = 500;
-/** The pause after a member has said that it cannot serve just now. */
+/** The delay before the next probe after a transient rejection. */
 const REFUSED_MS = 100;
 
 /**
- * Asks a member for `AuthStatus` until it answers. That needs no permission, and it goes through the log: a member that is cut off,
- * has lost its leader or is a learner cannot answer it. Whoever takes any member asks for `Status`, which it answers alone.
+ * Sends `AuthStatus` to a member until it succeeds. That call needs no permission and goes through the Raft log, so it
+ * fails on a partitioned member, one without a leader, and a learner. With `takesAny`, the probe is `Status`, which a
+ * member serves locally.
  */
 class ReadinessProbe {
-  /** Rejects with RpcError, after {@link READINESS_TIMEOUT_MS} at the latest. */
+  /** The probe's response. Rejects with RpcError, after {@link READINESS_TIMEOUT_MS} at the latest. */
   readonly answer: Promise<{ readonly header?: ResponseHeader | undefined }>;
-  /** Why the member, which answers, cannot serve yet. */
+  /** The last transient rejection from the member. */
   notReadyReason: Error | null = null;
   readonly #rpc: RpcClient;
   readonly #platform: ClientPlatform;
@@ -157,7 +164,7 @@ class ReadinessProbe {
   #timer: Timer | null = null;
   #settle: (error: RpcError | null, response: Uint8Array | null) => void = () => {};
 
-  /** `takesAny`: a member will do that has no leader or is a learner. */
+  /** With `takesAny`, a learner or a member without a leader counts as ready. */
   constructor(rpc: RpcClient, platform: ClientPlatform, takesAny: boolean) {
     this.#rpc = rpc;
     this.#platform = platform;
@@ -165,7 +172,8 @@ class ReadinessProbe {
     this.#deadlineMs = platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
     this.answer = new Promise((resolve, reject) => {
       this.#settle = (error, response) => {
-        // A member that refuses to tell of itself without a token has answered, too. One that is paused has not.
+        // With `takesAny`, an etcd error such as a missing token still shows that the member is alive. A timeout does
+        // not.
         const isSilent = error?.code === StatusCode.DeadlineExceeded;
         if (takesAny && error !== null && !isSilent && kindOf(error) !== undefined) return resolve({});
         const answer = error ?? (takesAny ? decodeResponse(status, response!) : decodeResponse(authStatus, response!));
@@ -210,27 +218,31 @@ class ReadinessProbe {
 
 const CHECK_INTERVAL_MS = 1_000;
 const HEALTH_MS = 2_000;
-/** How much later than a question after it a write may be answered. */
+/** How long after a later probe has succeeded the response to a write may still arrive. */
 const LATE_MS = 500;
 export const HEALTH: string = "/grpc.health.v1.Health/Check";
 
 /**
- * Notices calls that will never be answered although their connection stays open. When calls wait and nothing has been heard for a
- * second, the member is asked two things:
+ * Detects calls that will never get a response although the connection stays open. When calls are pending and nothing
+ * has arrived for a second, it sends up to two probes:
  *
- * - Whether it is healthy, which it can say without the others. A process that is paused, or whose machine is gone, does not answer.
- *   HTTP/2's own pings would tell that too, but etcd forbids more than one in 5 s.
- * - If only writes wait: something that goes through the log. etcd forwards writes to the leader and forgets those that are lost with
- *   it, until 7 s have passed. Once a later question was answered, the writes before it are not going to be.
+ * - A gRPC health check, which the member serves locally. A paused process or a dead host does not respond. HTTP/2
+ *   pings would detect that too, but etcd allows only one in 5 s.
+ * - If only writes are pending: a request that goes through the Raft log. etcd forwards writes to the leader, and if
+ *   they are lost with that leader, it reports a timeout only after 7 s. Once a later request has succeeded, the
+ *   earlier writes will get no response.
  */
 class LivenessMonitor {
-  /** Set to true whenever something arrives. */
+  /** Set to true whenever data arrives. */
   isHeard = true;
-  /** Streams may be silent for hours; whoever needs them looks after them. */
+  /** The number of open streams. They may be idle for hours, so their users monitor them. */
   streamCount = 0;
-  /** How many of them allow so little age that a paused member has to be noticed as soon as for a call. */
+  /**
+   * The number of streams whose staleness bound is so tight that a paused member must be detected as quickly as for a
+   * call.
+   */
   urgentCount = 0;
-  /** How many calls wait that are answered as soon as the log has them. */
+  /** The number of pending writes that get a response as soon as they are applied (`Method.isPrompt`). */
   promptCount = 0;
   #promptEndedCount = 0;
   readonly #rpc: RpcClient;
@@ -240,7 +252,7 @@ class LivenessMonitor {
   #lateTimer: Timer | null = null;
   #isAskingLog = false;
 
-  /** `stopped` is called at most once, when the calls that wait now will not be answered. */
+  /** `stopped` is called at most once, when the pending calls are known to be lost. */
   constructor(platform: ClientPlatform, rpc: RpcClient, stopped: (problem: string) => void) {
     this.#platform = platform;
     this.#rpc = rpc;
@@ -276,7 +288,8 @@ class LivenessMonitor {
     const options = { deadlineMs: this.#platform.clock.monotonicMs() + HEALTH_MS };
     this.#rpc.unary(HEALTH, NO_BYTES, options, (error) => {
       if (this.#timer === null) return;
-      // Whatever the answer is, there was one. If this process was paused itself, it may find it only now.
+      // Any response shows that the member is alive. If this process was paused, data may have arrived together with
+      // the timeout.
       if (this.isHeard || error?.code !== StatusCode.DeadlineExceeded) this.start();
       else this.#end("the member has stopped answering");
     });
@@ -288,7 +301,7 @@ class LivenessMonitor {
     try {
       await new ReadinessProbe(this.#rpc, this.#platform, false).answer;
     } catch {
-      // There is no leader, and the writes may still be answered by the next one.
+      // There is no leader, and the next leader may still commit the writes.
       this.#isAskingLog = false;
       return;
     }

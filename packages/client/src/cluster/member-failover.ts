@@ -1,15 +1,16 @@
 /**
- * Knows which member serves this client. All calls go to one member, until its connection is lost, it loses its leader, or it no
- * longer accepts the client's token. Calls wait meanwhile, each until its own deadline. A client that prefers near members also moves
- * while it is served (latency-routing.ts). Reads that need no leader do not wait: they try the member that was left, if that still answers.
+ * Selects the member that serves this client, and fails over. All calls go to one member until its connection is lost,
+ * it loses its leader, or it rejects the client's token. Meanwhile calls wait, each until its own deadline. With
+ * latency-aware routing, the client also moves between healthy members (latency-routing.ts). Serializable reads do not
+ * wait: they use the previous member if it still responds.
  *
- *              somebody needs a member             ready                   token refused
+ *               a call needs a member              ready                   token rejected
  *     idle ────────────────────────────▶ searching ─────▶ serving ─────────────────────────▶ renewing
- *      ▲                                    ▲  ▲             │ ▲          another token         │  │
+ *      ▲                                    ▲  ▲             │ ▲            new token           │  │
  *      │                                    │  └─────────────┤ └──────────────────────────────┘  │
- *      │                                    │   left, needed │                                   │
- *      └────────────────────────────────────┼────────────────┘ left, not needed                  │
- *                                           └────────────────────────────────────────────────────┘ left
+ *      │                                    │ failed, needed │                                   │
+ *      └────────────────────────────────────┼────────────────┘ failed, not needed                │
+ *                                           └────────────────────────────────────────────────────┘ failed
  */
 
 import { Backoff, type Timer } from "@quorate/platform";
@@ -27,45 +28,51 @@ import { MemberSearch, type MemberSearchCallbacks } from "./member-search.ts";
 import { memberList } from "./rpc-methods.ts";
 import type { Seen } from "./staleness-bounds.ts";
 
-/** How old the list of members may become while one serves. `quorate cluster resize` keeps the last old member for longer than this. */
+/** The refresh interval of the member list. `quorate cluster resize` keeps the last old member for longer than this. */
 const LIST_AGE_MS = 5_000;
-/** The pause after the list could not be had. It doubles with each failure, up to the maximum. */
+/** The backoff after a failed refresh of the member list. */
 const LIST_BACKOFF = new Backoff({ minMs: 1_000, maxMs: 60_000 });
-/** A member that is left sooner counts as one that could not serve, so that no client runs from member to member without a pause. */
+/**
+ * A member that fails within this time of being selected counts as flapping, which adds a backoff before the next
+ * search.
+ */
 const FLAPPING_MS = 1_000;
-/** How often the connection of a member that was left is looked at, to be closed after its last call. */
+/** How often to check whether a previous member's connection is idle and can be closed. */
 const RETIRED_CHECK_MS = 1_000;
 
-/** Somebody who needs a member. Told once, unless it is withdrawn. */
+/** A call or stream that waits for a member. It is notified once, unless it is withdrawn. */
 export interface Waiter {
-  /** From then on it is refused if no address takes connections and no member was ever found; Infinity: it waits all the same. */
+  /**
+   * After this time, the waiter fails if no member was ever found and no endpoint accepts connections. Infinity: keep
+   * waiting.
+   */
   readonly failFastAtMs: number;
   memberFound(member: Member): void;
-  /** No member will serve this client: its user was refused, nobody is there, or it was closed. */
+  /** Called when no member will serve the waiter: the login failed, nothing listens, or the client was closed. */
   memberRefused(error: StoreError): void;
 }
 
 export interface MembersOptions {
   readonly endpoints: readonly Endpoint[];
-  /** Whether members beyond `endpoints` are learned from the cluster. */
+  /** Whether to discover further endpoints from the member list. */
   readonly discovers: boolean;
-  /** Use the nearest member that can serve, and never read from before a revision that was seen. Default: false. */
+  /** Use the available member with the lowest latency, with monotonic reads. Default: false. */
   readonly prefersNear?: boolean | undefined;
-  /** How long a call may wait for a member that can serve. Default: as long as it may take. */
+  /** How long a call may wait for an available member. Default: the call's timeout. */
   readonly waitMs?: number | undefined;
   /**
-   * After how long a call that does not say how long it may take gives up, if no address takes connections and no member was ever found.
-   * Noticed with the next attempt, up to a second later. Default: never.
+   * Fail a call without an explicit timeout after this time, if no member was ever found and no endpoint accepts
+   * connections. It is checked at the next attempt, up to a second later. Default: never.
    */
   readonly refusedMs?: number | undefined;
   /**
-   * A member without a leader, or a learner, is used as well, for what it can answer alone; other calls go on to the next member.
-   * A call that learners alone have refused ends with their answer. Default: false.
+   * Also use learners and members without a leader, for the calls that they can serve locally; other calls fail over.
+   * If every endpoint is a learner, the call fails with their error. Default: false.
    */
   readonly takesAny?: boolean | undefined;
-  /** A longer request is not sent. Default: no limit but that of the members. */
+  /** Larger requests fail without being sent. Default: no client-side limit. */
   readonly requestBytesMax?: number | undefined;
-  /** The longest answer, or message of a stream, that is accepted. Default: 1 GiB. */
+  /** The maximum size of a response or stream message. Default: 1 GiB. */
   readonly answerBytesMax?: number | undefined;
 }
 
@@ -74,35 +81,38 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   readonly waitMs: number;
   readonly refusedMs: number;
   readonly takesAny: boolean;
-  /** How long messages of calls may be. */
+  /** The message size limits of calls. */
   readonly requestBytesMax: number;
   readonly answerBytesMax: number;
-  /** How many addresses the client was given. */
+  /** The number of configured endpoints. */
   readonly addressCount: number;
-  /** The member that takes calls; null until one is found. */
+  /** The member that receives calls; null until one is found. */
   current: Member | null = null;
   isClosed = false;
   seenRevision = 0;
-  /** Streams that want to be on the member that takes calls. Each is told when that is another one, if the client prefers near ones. */
+  /** The streams that are notified when the current member changes, with latency-aware routing. */
   readonly followers: Set<{ memberChanged(member: Member): void }> = new Set();
   readonly #latencyRouter: LatencyRouter | null;
   readonly #directory: EndpointDirectory;
   readonly #discovers: boolean;
   readonly #credentials: Credentials;
-  /** Proves other members to be of the store to which the last given address has led. */
+  /** Verifies that discovered members belong to the store behind the last configured endpoint that was used. */
   #markerLease: MarkerLease;
   readonly #waiters: Set<Waiter> = new Set();
   #search: MemberSearch | null = null;
-  /** The member that is asked for another token. */
+  /** The member from which a new token is being requested. */
   #renewing: Member | null = null;
-  /** The member that was left last, for being behind or without a leader. It stays connected until another one is found. */
+  /**
+   * The previous member, if it was lagging or had no leader. It stays connected, for serializable reads, until another
+   * is found.
+   */
   #fallback: Member | null = null;
   #foundMs = 0;
   #wasFound = false;
-  /** How many members in succession were left soon after they had been found. */
+  /** The number of consecutive members that failed soon after they were selected. */
   #flapCount = 0;
   #lastLeft: Endpoint | null = null;
-  /** Members that were left while they had calls, with the timers that look after them. */
+  /** Previous members that may still have calls in flight, with the timers that close their connections. */
   readonly #retired: Map<Member, Timer | null> = new Map();
   #listing: Timer | null = null;
 
@@ -122,13 +132,13 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#latencyRouter = options.prefersNear === true ? new LatencyRouter(this) : null;
   }
 
-  /** `member` has told of this revision. */
+  /** Records a revision that `member` has reported. */
   saw(member: Member, revision: number): void {
     if (revision > member.revision) member.revision = revision;
     if (this.#latencyRouter !== null && revision > this.seenRevision) this.seenRevision = revision;
   }
 
-  /** Tells `waiter` of a member that can serve, now or when one is found. */
+  /** Passes an available member to `waiter`, immediately or when one is found. */
   need(waiter: Waiter): void {
     if (this.isClosed) this.platform.timers.nextTurn(() => waiter.memberRefused(new ClosedError()));
     else if (this.current !== null) waiter.memberFound(this.current);
@@ -142,13 +152,19 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#waiters.delete(waiter);
   }
 
-  /** While no member can serve: one that still answers from what it has, or null. The search goes on for as long as it is used. */
+  /**
+   * Returns the previous member if it can still serve serializable reads, or null. Keeps searching for a healthy
+   * member.
+   */
   fallback(): Member | null {
     if (this.#fallback !== null) this.#startSearch();
     return this.#fallback;
   }
 
-  /** `member` cannot serve, as `rejection` says if it has answered. Its calls go on; new ones go to another. */
+  /**
+   * Fails over from `member`; `rejection` is its error, if it responded. Calls in flight continue, and new calls go
+   * elsewhere.
+   */
   leave(member: Member, rejection?: RpcError): void {
     if (member === this.#renewing) this.#renewing = null;
     else if (member === this.current) this.current = null;
@@ -161,11 +177,12 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       if (rejection !== undefined && (isBehind(rejection) || isNoLeaderOrLearner(rejection))) this.#fallback = member;
       else this.#retire(member);
     }
-    // Without a member an idle client neither renews its mark nor learns of new members, and would later know the given addresses alone.
+    // Reconnect even when idle: otherwise the marker lease expires and the member list goes stale, leaving only the
+    // configured endpoints.
     if (this.isNeeded || this.#directory.hasLearned || (this.#discovers && this.addressCount > 1)) this.#startSearch();
   }
 
-  /** A member has refused the token in `metadata`. Calls wait until there is another token. */
+  /** Called when a member has rejected the token in `metadata`. Calls wait until there is a new token. */
   tokenRefused(metadata: Metadata): void {
     const member = this.current;
     if (!this.#credentials.refused(metadata) || member === null) return;
@@ -188,10 +205,10 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     return this.#search !== null;
   }
 
-  /** The error of a call that can wait no longer: it says why each member cannot serve. */
+  /** Returns the error for a call that timed out waiting for a member, with the reason for each endpoint. */
   problem(cause: Error | null, retryable: boolean = true): UnavailableError {
     const problems = this.#search?.problems ?? "";
-    // A member that was left for being behind has said more than it says to a search.
+    // Include a lagging member's rejection, which is more informative than the search's results.
     const behind = problems !== "" && isBehind(cause) ? `${cause!.message}; ` : "";
     const why = behind + problems || cause?.message;
     const text = `no member can serve${why === undefined ? " just now" : `: ${why}`}`;
@@ -214,7 +231,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#refuse(() => new ClosedError());
   }
 
-  // Called by the search.
+  // Called by MemberSearch.
 
   get isNeeded(): boolean {
     return this.#waiters.size > 0;
@@ -267,7 +284,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     }
   }
 
-  // Called by the measuring of nearness.
+  // Called by LatencyRouter.
 
   get endpoints(): readonly Endpoint[] {
     return this.#directory.candidates(null);
@@ -302,13 +319,13 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#search = new MemberSearch(this, candidates, pauseMs);
   }
 
-  /** Each call gets an error of its own, which names the line that made the call. */
+  /** Fails the waiters. Each gets its own error object, since the stack is later set to its call site. */
   #refuse(error: () => StoreError, waiters: readonly Waiter[] = [...this.#waiters]): void {
     for (const waiter of waiters) this.#waiters.delete(waiter);
     for (const waiter of waiters) waiter.memberRefused(error());
   }
 
-  /** Closes the connection when its last call has ended. */
+  /** Closes the member's connection after its last call has finished. */
   #retire(member: Member): void {
     this.#retired.set(member, null);
     const look = (): void => {
@@ -322,7 +339,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.platform.timers.nextTurn(look);
   }
 
-  /** Asks `member` who else there is, now and again. `failures`: how often that has just failed in succession. */
+  /** Refreshes the member list from `member` periodically. `failures` is the number of consecutive failed refreshes. */
   async #learn(member: Member, failures: number = 0): Promise<void> {
     const { random, timers } = this.platform;
     const markerLease = this.#markerLease;
@@ -338,7 +355,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       this.#directory.learn(learned, random);
       if (learned.length > 0) await markerLease.keep(member);
     } catch {
-      // The addresses that are known still hold. After another member was found at a given address, there are none.
+      // Keep the endpoints discovered so far. There are none if a member was just found at a configured endpoint.
       [nextFailures, pauseMs] = [failures + 1, LIST_BACKOFF.delayMs(failures + 1)];
     }
     if (!this.#isServing(member)) return;
@@ -346,11 +363,11 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   }
 }
 
-/** What a member advertises, without the addresses that nobody can use. */
+/** Parses a member's advertised client URLs, skipping unusable ones. */
 function advertised(urls: readonly string[], isSecure: boolean): Endpoint[] {
   return urls.flatMap((url) => {
     try {
-      // A password that was meant for TLS must not be sent without it.
+      // Never mix schemes: a password meant for TLS must not be sent in plaintext.
       return readEndpoints(url).filter((endpoint) => endpoint.isSecure === isSecure);
     } catch {
       return [];

@@ -1,7 +1,7 @@
 /**
- * Looks for a member that can serve. The first attempts begin a little after each other, or at once when the one before has failed,
- * so neither a dead host nor a slow one holds up the others. An address that fails is tried again, after pauses that grow, for as
- * long as somebody needs a member. The first member that is ready wins, and the other attempts are dropped.
+ * Finds an available member by racing connection attempts. Attempts are staggered, and the next starts immediately when
+ * one fails, so a dead or slow host delays no others. A failed endpoint is retried with backoff while any call waits.
+ * The first ready member wins, and the other attempts are canceled.
  */
 import type { Timer } from "@quorate/platform";
 import { jitteredBackoffMs } from "./abortable-wait.ts";
@@ -14,33 +14,36 @@ const NEXT_ATTEMPT_MS = 250;
 
 export interface MemberSearchCallbacks {
   readonly platform: ClientPlatform;
-  /** Somebody waits for a member. */
+  /** True if a call or stream is waiting for a member. */
   readonly isNeeded: boolean;
-  /** Members without a leader are found, too, and learners. */
+  /** True if learners and members without a leader are acceptable. */
   readonly takesAny: boolean;
   /**
-   * Makes a connected member ready for calls. Rejects if it cannot be used. `isLastCandidate`: every other address has failed since the
-   * search began.
+   * Verifies a connected member and authenticates. Rejects if the member cannot be used. `isLastCandidate`: every other
+   * endpoint has failed during this search.
    */
   prepare(member: Member, isLastCandidate: boolean): Promise<void>;
-  /** The connection of a member was lost, at whatever time. */
+  /** Called when a member's connection is lost, during or after the search. */
   memberLost(member: Member): void;
-  /** The search is over. */
+  /** Called with the winning member, when the search is over. */
   found(member: Member): void;
-  /** An attempt has failed, and will be made again. `isHopeless`: none can succeed until somebody changes a setting. */
+  /**
+   * Called when an attempt has failed; it will be retried. `isHopeless`: every endpoint has a permanent configuration
+   * problem.
+   */
   attemptFailed(endpoint: Endpoint, reason: Error, isHopeless: boolean): void;
 }
 
 export class MemberSearch {
   readonly #callbacks: MemberSearchCallbacks;
   readonly #attempts: readonly Attempt[];
-  /** How many attempts have been begun at least once. */
+  /** The number of endpoints that have been tried at least once. */
   #begunCount = 0;
-  /** Begins the next attempt. */
+  /** Starts the attempt on the next endpoint. */
   #timer: Timer | null = null;
   #isOver = false;
 
-  /** Begins with the first of `endpoints`, after `pauseMs`. */
+  /** Starts with the first of `endpoints`, after `pauseMs`. */
   constructor(callbacks: MemberSearchCallbacks, endpoints: readonly Endpoint[], pauseMs: number) {
     this.#callbacks = callbacks;
     this.#attempts = endpoints.map((endpoint) => new Attempt(endpoint));
@@ -48,7 +51,7 @@ export class MemberSearch {
     else this.#timer = callbacks.platform.timers.after(pauseMs, () => this.#beginNext());
   }
 
-  /** Why each address has not served, for the error of a call whose time is up. */
+  /** The last failure of each endpoint, for the error message of a call that times out. */
   get problems(): string {
     const begun = this.#attempts.slice(0, this.#begunCount);
     return begun
@@ -59,21 +62,21 @@ export class MemberSearch {
       .join("; ");
   }
 
-  /** No address has taken a connection when it was last tried. */
+  /** True if the last attempt failed to connect on every endpoint. */
   get isRefused(): boolean {
     return this.#attempts.every(
       ({ member, reason }) => member === null && reason instanceof ConnectionProblem && !reason.isSilence,
     );
   }
 
-  /** Goes on with the attempts that were not made again because nobody needed a member. */
+  /** Resumes the retries that were suspended while no call was waiting. */
   wake(): void {
     for (const attempt of this.#attempts) {
       if (attempt.isAsleep) this.#try(attempt);
     }
   }
 
-  /** Drops all attempts; nobody is told. */
+  /** Cancels all attempts, without any callback. */
   stop(): void {
     this.#isOver = true;
     this.#timer?.cancel();
@@ -138,17 +141,17 @@ function isHopeless({ reason }: Attempt): boolean {
   return reason instanceof ConnectionProblem && reason.isPermanent;
 }
 
-/** What a search knows of one address. */
+/** The search's state for one endpoint. */
 class Attempt {
   readonly endpoint: Endpoint;
   /** The connection that is being tried; null between attempts. */
   member: Member | null = null;
-  /** Why it failed the last time. */
+  /** The error of the last attempt. */
   reason: Error | null = null;
   failures = 0;
-  /** Begins the next attempt. */
+  /** Starts the next attempt on this endpoint. */
   timer: Timer | null = null;
-  /** It would have been tried again, but nobody needed a member. */
+  /** True if a retry is due, but suspended because no call is waiting. */
   isAsleep = false;
 
   constructor(endpoint: Endpoint) {

@@ -1,4 +1,4 @@
-/** etcd's methods with their messages, and whether a call changes the store. */
+/** The table of etcd's RPC methods, with their message types and retry properties. */
 
 import type * as messages from "@quorate/api/messages";
 import { MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
@@ -9,15 +9,18 @@ export interface Method<Request extends object, Response extends object> {
   readonly path: string;
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
-  /** The call changes something, so it is repeated only if no member has carried it out. */
+  /** True if the call changes state, so that it is retried only when it was certainly not applied. */
   readonly isWrite: boolean;
-  /** A member answers as soon as the write was applied. If it has applied a later one and is silent, it never will. */
+  /**
+   * True if a member responds as soon as the write is applied. If a later write was applied first, no response will
+   * come.
+   */
   readonly isPrompt: boolean;
-  /** A member answers for itself alone, so it needs no leader and may be a learner. */
+  /** True if a member serves the call locally, so that it needs no leader and may be a learner. */
   readonly isLocal?: boolean;
 }
 
-/** A method by the names of its messages: `Rpc<"Put">` takes a PutRequest and answers with a PutResponse. */
+/** A method by the names of its messages: `Rpc<"Put">` takes a PutRequest and returns a PutResponse. */
 type Rpc<Asked extends string, Answered extends string = Asked> = Method<
   MessageOf<`${Asked}Request`>,
   MessageOf<`${Answered}Response`>

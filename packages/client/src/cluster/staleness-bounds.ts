@@ -1,6 +1,7 @@
 /**
- * Holds reads and streams to a bound on their age and revision (api/src/staleness-bounds.ts). Quorate's members keep the bound themselves, and
- * say so by a header. etcd and earlier releases ignore it, so there a linearizable read takes its place, which is within any bound.
+ * Bounded staleness for reads and streams: a maximum age and a minimum revision (api/src/bounds.ts). Quorate's members
+ * enforce the bound and confirm that in a response header. etcd and earlier releases ignore it, so the client falls
+ * back to a linearizable read, which satisfies any bound.
  */
 import { AGE, type Bound, ERRORS, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import { type Init, RangeRequest, type RangeResponse } from "@quorate/api/messages";
@@ -13,20 +14,20 @@ import { range } from "./rpc-methods.ts";
 
 export const UNBOUNDED: Bound = { maxAgeMs: Number.POSITIVE_INFINITY, minRevision: 0 };
 
-/** What a client knows of the revisions that it has seen. */
+/** The client's state for monotonic reads. */
 export interface Seen {
-  /** Its reads are never from before this revision; 0 for a client that does not ask for that. */
+  /** Reads never return a revision older than this; 0 if the client does not require monotonic reads. */
   seenRevision: number;
 }
 
-/** One Range with a bound, through all its attempts. */
+/** The state of one Range with a staleness bound, across all its attempts. */
 export class BoundedRead {
   readonly #request: Init<RangeRequest>;
   readonly #bound: Bound;
   readonly #seen: Seen;
-  /** What the client had seen when the read began. */
+  /** The client's `seenRevision` when the read started. */
   readonly #seenRevision: number;
-  /** What a member must have to answer alone. */
+  /** The revision that a member must have to serve the read locally. */
   readonly #leastRevision: number;
   #isSerializable: boolean;
 
@@ -39,26 +40,32 @@ export class BoundedRead {
     this.#isSerializable = request.serializable === true;
   }
 
-  /** False once only a linearizable read will do. */
+  /** False once the read has fallen back to linearizable. */
   get isSerializable(): boolean {
     return this.#isSerializable;
   }
 
-  /** The request for the next attempt, which goes to `member`. `asked` is the one that the caller has made. */
+  /** Returns the encoded request for the next attempt, on `member`. `asked` is the caller's original request. */
   messageFor(member: Member, asked: Uint8Array): Uint8Array {
     if (member.ignoresBounds && this.#hasAge) this.#isSerializable = false;
     const isAsAsked = this.#isSerializable === (this.#request.serializable === true);
     return isAsAsked ? asked : RangeRequest.encode({ ...this.#request, serializable: false });
   }
 
-  /** A revision that the member is known to have is left out, so that the headers of most calls are the same. */
+  /**
+   * Adds the bound's headers. The minimum revision is omitted if the member is known to have it, so that most calls
+   * share the same headers.
+   */
   metadataFor(member: Member, metadata: Metadata): Metadata {
     if (!this.#isSerializable) return metadata;
     const aged = withMaxAge(metadata, this.#bound.maxAgeMs);
     return member.revision >= this.#leastRevision ? aged : [...aged, [MIN_REVISION, `${this.#leastRevision}`]];
   }
 
-  /** Whether the answer is within the bound. If not, the next attempt is linearizable; if it was already, this is the call's error. */
+  /**
+   * Returns true if the response satisfies the bound, false to retry linearizably, or the call's error if the attempt
+   * was already linearizable.
+   */
   judge(member: Member, { header }: RangeResponse, headers: ReadonlyMap<string, string> | null): boolean | RpcError {
     const revision = header?.revision ?? 0;
     if (this.#isSerializable) {
@@ -66,12 +73,15 @@ export class BoundedRead {
       this.#isSerializable = revision >= this.#leastRevision && !(this.#hasAge && member.ignoresBounds);
       return this.#isSerializable;
     }
-    // The store was restored from a backup, and what the client has seen is gone.
+    // The store was restored from a backup, so the revision that the client has seen no longer exists.
     if (revision < this.#seenRevision) this.#seen.seenRevision = revision;
     return revision >= this.#bound.minRevision || futureRevision(this.#bound.minRevision, revision);
   }
 
-  /** Whether a linearizable attempt may succeed where the last one has failed: only that can tell that a revision is in the future. */
+  /**
+   * Switches to linearizable after a FutureRevision error, which a lagging member may return wrongly. Returns true if
+   * it switched.
+   */
   shouldRetryLinearizable(error: RpcError): boolean {
     if (!this.#isSerializable || kindOf(error) !== "FutureRevision") return false;
     this.#isSerializable = false;
@@ -88,9 +98,12 @@ export function futureRevision(asked: number, newest: number): RpcError {
   return new RpcError(ERRORS.FutureRevision.code, text);
 }
 
-/** A connection encodes headers once for each object, so the same age gives the same object. It belongs to the process: it only remembers. */
+/**
+ * A process-wide cache. A connection encodes headers once per metadata object, so the same age must yield the same
+ * object.
+ */
 const AGED: WeakMap<Metadata, { readonly maxAgeMs: number; readonly metadata: Metadata }> = new WeakMap();
-/** Go's durations end at 292 years. */
+/** Go's durations overflow at 292 years. */
 const AGE_MS_MAX = 9e12;
 
 export function withMaxAge(metadata: Metadata, maxAgeMs: number): Metadata {
@@ -103,21 +116,21 @@ export function withMaxAge(metadata: Metadata, maxAgeMs: number): Metadata {
   return aged.metadata;
 }
 
-/** How old the member of a watch stream may become. */
+/** The staleness bound of a watch stream. */
 export interface StreamAge {
   readonly maxAgeMs: number;
   /** A key that the client may read. */
   readonly key: Uint8Array;
 }
 
-/** As at members with the default election timeout, a stream's bound counts as this at least. */
+/** The minimum staleness bound of a stream, as on members with the default election timeout. */
 const STREAM_AGE_MS_MIN = 1_000;
 /** A timer cannot wait for longer than 24 days. */
 const STREAM_AGE_MS_MAX = 24 * 3_600_000;
 
 /**
- * Does for a stream what a member that ignores its bound does not: makes a linearizable read there at each quarter of the bound, and
- * calls `behind` if one takes the other three.
+ * Enforces a stream's staleness bound on a member that ignores it. Sends a linearizable read every quarter of the
+ * bound, and calls `behind` if a read takes longer than the other three quarters.
  */
 export class StalenessChecks {
   readonly #platform: ClientPlatform;
@@ -149,7 +162,7 @@ export class StalenessChecks {
     const options = { metadata: this.#metadata(), deadlineMs: beganMs + 3 * quarterMs };
     const isLate = await this.#member.ask(range, { key: this.#age.key, countOnly: true }, options).then(
       () => false,
-      // etcd gives a read up by itself after 7 s. Other errors, such as that of an old token, say nothing about the member.
+      // etcd times a read out after 7 s. Other errors, such as an expired token, do not indicate lag.
       (error: RpcError) => error.code === StatusCode.DeadlineExceeded || kindOf(error) === "Timeout",
     );
     if (this.#isStopped) return;

@@ -1,6 +1,6 @@
 /**
- * One unary call, from its first attempt to its end. It waits for a member, and is made again on another one if the first could not
- * serve: reads always, writes only if nobody has carried them out.
+ * One unary call with its retries. It waits for a member, and fails over if that member cannot serve it. Reads are
+ * always retried; writes only if they were certainly not applied.
  */
 import type { Bound } from "@quorate/api";
 import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
@@ -24,15 +24,18 @@ import type { Method } from "./rpc-methods.ts";
 import type { BoundedRead } from "./staleness-bounds.ts";
 
 export interface CallLimits extends WaitLimits {
-  /** The call may be answered by a member without a leader, from what that member has. */
+  /** A member without a leader may serve the call from its local data. */
   readonly isSerializable?: boolean | undefined;
-  /** For a Range: how old its answer may be. Default: as old as its request allows. */
+  /** The staleness bound of a Range. Default: none beyond the request's `serializable` flag. */
   readonly bound?: Bound | undefined;
-  /** With `takesAny`: if no member has a leader, one is asked all the same, since it can say more than that. */
+  /**
+   * With `takesAny`: if no member has a leader, send the call anyway, since the response is more informative than "no
+   * leader".
+   */
   readonly mayLackLeader?: boolean | undefined;
 }
 
-/** What a call needs of its method when its request is encoded. */
+/** The parts of a Method that are still needed after the request is encoded. */
 type UnaryMethod<Response extends object> = Pick<
   Method<never, Response>,
   "path" | "response" | "isWrite" | "isPrompt" | "isLocal"
@@ -47,7 +50,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   readonly #resolve: (response: Response) => void;
   readonly #reject: (reason: unknown) => void;
   failFastAtMs = 0;
-  /** Set before `begin` for a Range with a bound. */
+  /** Set before `begin` for a Range with a staleness bound. */
   read: BoundedRead | null = null;
   #deadlineMs = 0;
   #attempt: ClientCall | null = null;
@@ -55,7 +58,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   #metadata: Metadata = [];
   #waitTimer: Timer | null = null;
   #tokensRefused = 0;
-  /** How many members have refused the call because they have no leader, or are learners. */
+  /** The number of members that rejected the call because they have no leader or are learners. */
   #aloneCount = 0;
   #isOver = false;
   #lastError: RpcError | null = null;
@@ -134,7 +137,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     }
     const rejection = responseSizeError(response!.length, this.#members);
     if (rejection !== null) {
-      // The member has done what it was asked to do.
+      // The call succeeded on the member, so its outcome is known even for a write.
       this.#fail(toStoreError(rejection, this.#member!.endpoint.url, false));
       return;
     }
@@ -158,7 +161,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       return;
     }
     if (this.read?.shouldRetryLinearizable(error) === true) return this.#next();
-    // The time has run out while a member was catching up. The refusal before says more.
+    // The call timed out while a member was catching up. The earlier rejection for lag is the more informative error.
     if (error.code === StatusCode.DeadlineExceeded && isBehind(this.#lastError)) return this.#late();
     const decision = retryDecisionFor(error);
     if (this.#members.takesAny && isNoLeaderOrLearner(error)) {
@@ -187,7 +190,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     this.#fail(reason);
   }
 
-  /** The time is up, and nobody has carried out the call. */
+  /** Fails the call on timeout, when it was certainly not applied. */
   #late(): void {
     const { current } = this.#members;
     const error = this.#lastError;
@@ -208,14 +211,14 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   }
 }
 
-/** Marks a method for writes that do no harm if they are carried out twice: the cluster repeats them as it does reads. */
+/** Returns `method` marked as idempotent, so that it is retried like a read. */
 export function repeatable<Request extends object, Response extends object>(
   method: Method<Request, Response>,
 ): Method<Request, Response> {
   return { ...method, isWrite: false };
 }
 
-/** Each change of users makes all tokens void, and programs may make several in a row. */
+/** Each change to users invalidates all tokens, and programs may make several changes in a row. */
 const TOKEN_RETRIES_MAX = 5;
-/** The pause before a member is asked again that could not take the call just then. */
+/** The delay before a retry on the same member, after a transient rejection. */
 const RETRY_MS = 50;

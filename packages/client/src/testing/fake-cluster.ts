@@ -1,12 +1,13 @@
 /**
- * A cluster for tests of watches, which does everything in time and order that etcd's members may do, as a seed decides:
+ * A fake cluster for watch tests. Driven by a seed, it produces every timing and ordering that etcd's members may:
  *
- * - answers to requests and events wait in two queues, and either may be sent first, except that the events of a watcher never come
- *   before the answer that it was created;
- * - a watcher that begins in the past gets many revisions in one message, or in fragments, or a revision cut in two by a lost stream;
- * - events are told again that were told before, as old versions do;
- * - a request for progress gets no answer while a watcher lags, or waits for a revision that has not come;
- * - streams end, or fall silent, and the next member may be behind.
+ * - responses and events are in separate queues, and either may be sent first, except that a watcher's events never
+ *   precede its "created" response;
+ * - a watcher that starts in the past gets many revisions in one message, or fragments, or half a revision before the
+ *   stream is lost;
+ * - events are delivered twice, as by old versions;
+ * - a progress request gets no response while a watcher lags or waits for a future revision;
+ * - streams close or go silent, and the next member may be lagging.
  */
 import { CompareTarget, SortTarget } from "@quorate/api";
 import {
@@ -33,15 +34,15 @@ interface FakeWatcher {
   readonly end: Buffer | null;
   readonly startRevision: number;
   readonly filters: readonly number[];
-  /** The next revision that it has not been told. */
+  /** The next revision to send to this watcher. */
   next: number;
 }
 
-/** What a seed makes happen; tests of one thing turn the others off. */
+/** The optional faults to inject. Tests of a single behavior turn them off. */
 export interface Faults {
-  /** Tell events again. */
+  /** Deliver some events twice. */
   readonly repeats: boolean;
-  /** Watchers get ids of the member's own choice, as from a proxy. */
+  /** The member assigns its own watcher IDs, as a proxy does. */
   readonly choosesIds: boolean;
 }
 
@@ -58,15 +59,15 @@ export class FakeCluster {
   clusterId = 7n;
   raftTerm = 2;
   version = "3.7.1";
-  /** The changes of each revision; none before the third. */
+  /** The events of each revision. Revisions 0 and 1 have none. */
   history: Event[][] = [[], []];
-  /** How many revisions the member that answers streams is behind. */
+  /** The replication lag of the member that serves streams, in revisions. */
   lag = 0;
   isDown = false;
-  /** Why watchers are not created, one after the other. */
+  /** The cancel reasons with which the next create requests are rejected, in order. */
   refusals: string[] = [];
   tokensRefused = 0;
-  /** How many revisions came after a new watcher was there and before the answer that says so. */
+  /** The number of revisions committed between a watcher's creation and its "created" response. */
   beforeAnswer = 0;
 
   constructor(platform: ManualPlatform, seed: number, faults: Faults = { repeats: false, choosesIds: false }) {
@@ -75,7 +76,7 @@ export class FakeCluster {
     this.platform = { clock: platform, timers: platform, random: this.random, dial: () => Promise.reject() as never };
   }
 
-  /** What there is at a revision. */
+  /** Returns the keys at a revision. */
   state(revision: number = this.revision): Map<string, KeyValue> {
     const state = new Map<string, KeyValue>();
     for (const events of this.history.slice(0, revision + 1)) {
@@ -87,7 +88,7 @@ export class FakeCluster {
     return state;
   }
 
-  /** One transaction: texts to write, and null to delete. A deletion of nothing is no change. */
+  /** Commits one transaction: strings are written, and null deletes. Deleting a missing key is not a change. */
   write(changes: Readonly<Record<string, string | null>>): void {
     const before = this.state();
     const modRevision = this.revision + 1;
@@ -109,13 +110,13 @@ export class FakeCluster {
     this.compactRevision = Math.max(this.compactRevision, revision);
   }
 
-  /** Another store takes the place of this one, with the history up to a revision. */
+  /** Simulates a restore from a backup taken at `revision`. */
   restore(revision: number): void {
     for (const stream of [...this.streams]) stream.break();
     this.history = this.history.slice(0, revision + 1);
     this.revision = revision;
     this.compactRevision = Math.min(this.compactRevision, revision);
-    // A store with the same ids and term as the last one can't be told from it.
+    // Change the term or the cluster ID, since a store with the same ones could not be told from the old store.
     if (this.raftTerm === 1) this.clusterId++;
     else this.raftTerm = 1;
     this.lag = 0;
@@ -138,7 +139,7 @@ export class FakeCluster {
     return stream as never;
   };
 
-  /** Lets one of the things happen that can happen now. */
+  /** Advances each stream by a few random steps. */
   step(): void {
     for (const stream of [...this.streams]) stream.step();
     if (this.lag > 0 && this.random.oneIn(3)) this.lag--;
@@ -170,9 +171,9 @@ export class FakeCluster {
 export class FakeStream {
   readonly endpoint = "http://fake:2379";
   readonly watchers: Map<bigint, FakeWatcher> = new Map();
-  /** It gets no more answers, but does not end. */
+  /** If true, the stream stays open but sends nothing. */
   isSilent = false;
-  /** Requests for progress that were answered. */
+  /** The number of progress responses sent. */
   progressCount = 0;
   readonly saw = (): void => {};
   readonly #cluster: FakeCluster;
@@ -207,7 +208,7 @@ export class FakeStream {
     this.#cluster.tokensRefused++;
   }
 
-  /** Ends all watchers without saying why. */
+  /** Cancels all watchers without a reason. */
   cancelAll(): void {
     for (const id of this.watchers.keys())
       this.#events.push({ header: this.#cluster.header(), watchId: id, canceled: true });
@@ -318,7 +319,10 @@ function isWithin(key: Uint8Array, from: Uint8Array, end: Buffer | null): boolea
   return Buffer.compare(key, from) >= 0 && (isOpen || Buffer.compare(key, end) < 0);
 }
 
-/** Carries out the transactions of the recipes' lines on a fake cluster: equality of revisions, texts, and lists by age. */
+/**
+ * Applies a wait-queue transaction to a fake cluster. Supports only revision equality, string values, and ranges sorted
+ * by creation.
+ */
 export function carryOut(cluster: FakeCluster, request: Init<TxnRequest>): Init<TxnResponse> {
   const before = cluster.state();
   const succeeded = (request.compare ?? []).every(({ key, target, createRevision, modRevision }) => {
@@ -345,7 +349,7 @@ export function carryOut(cluster: FakeCluster, request: Init<TxnRequest>): Init<
   return { header: cluster.header(), succeeded, responses };
 }
 
-/** The selected keys that were created last, the latest first. */
+/** Returns the selected keys, newest first by create revision. */
 function latest(all: readonly KeyValue[], { key, rangeEnd, maxCreateRevision, limit }: Init<RangeRequest>): KeyValue[] {
   const end = endOf(rangeEnd);
   return all

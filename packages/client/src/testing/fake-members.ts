@@ -1,6 +1,5 @@
 /**
- * Members of a cluster that answer as a test says, at addresses of a network that exists only here. Time passes when the test lets
- * it, so a claim about seconds takes no longer than the code that it is about.
+ * Scriptable fake members on an in-memory network, with a manual clock, so that tests of long timeouts run instantly.
  */
 
 import type { Duplex } from "node:stream";
@@ -14,8 +13,8 @@ import type { Endpoint } from "../cluster/endpoints.ts";
 import * as methods from "../cluster/rpc-methods.ts";
 
 /**
- * What a member does with a call: answers with a message or with bytes as they are, refuses it, keeps it for ever, or loses the
- * connection over it.
+ * How a fake member handles a call: respond with a message or raw bytes, return an error, never respond, or drop the
+ * connection.
  */
 export type Answer = object | ErrorKind | "nothing" | "hang up";
 
@@ -24,12 +23,12 @@ export class FakePlatform extends ManualPlatform implements ClientPlatform {
   readonly clock: this = this;
   readonly timers: this = this;
   readonly members: Map<string, FakeMember> = new Map();
-  /** The leases in the store to which members belong. */
+  /** The leases of the store that the members share. */
   readonly leases: Set<bigint> = new Set();
-  /** Every address that was dialled, in order. */
+  /** Every URL that was dialed, in order. */
   readonly dials: string[] = [];
 
-  /** The timers of members, which are not counted among the client's. */
+  /** The members' timers, which `clientTimerCount` excludes. */
   readonly memberTimers: Timers = {
     after: (delayMs, fire) => {
       const timer = this.after(delayMs, () => {
@@ -48,7 +47,7 @@ export class FakePlatform extends ManualPlatform implements ClientPlatform {
   };
   readonly #ofMembers: Set<Timer> = new Set();
 
-  /** How many timers the client has set. */
+  /** The number of the client's pending timers. */
   get clientTimerCount(): number {
     return this.timerCount - this.#ofMembers.size;
   }
@@ -76,33 +75,33 @@ export class FakePlatform extends ManualPlatform implements ClientPlatform {
     return near.asDuplex();
   }
 
-  /** Lets time pass, with everything that promises do in between. */
+  /** Advances the clock, running promise callbacks between timers. */
   async passes(ms: number): Promise<void> {
     const untilMs = this.nowMs + ms;
     do await this.settles();
     while (this.fireNext(untilMs));
   }
 
-  /** Runs everything that needs no time. */
+  /** Runs all pending work without advancing the clock. */
   async settles(): Promise<void> {
     do await new Promise((resolve) => setImmediate(resolve));
     while (this.runTurn());
   }
 }
 
-/** A member that has a leader and accepts everything. A test replaces what it answers to a method. */
+/** A member that has a leader and accepts every call. Tests override its responses per method. */
 export class FakeMember {
   readonly url: string;
   isUp = true;
-  /** Its connections stay open, and nothing gets through. */
+  /** If true, connections stay open but no data passes. */
   isPaused = false;
-  /** How long a round trip to it takes. */
+  /** The round-trip time to this member. */
   tripMs = 0;
   clusterId = 7n;
   memberId: bigint;
-  /** The leases of its store. A member of another store gets a set of its own. */
+  /** The leases of this member's store. Assign a separate set to simulate a different store. */
   leases: Set<bigint>;
-  /** The methods that were called, by their last names, such as "Put". */
+  /** The short names of the methods called so far, such as "Put". */
   readonly calls: string[] = [];
   readonly answers: Map<string, Answer | ((token: string | undefined, needsLeader: boolean) => Answer)> = new Map();
   readonly #platform: FakePlatform;
@@ -128,14 +127,14 @@ export class FakeMember {
     this.#server.accept(socket.asDuplex());
   }
 
-  /** The process has ended, and its connections with it. */
+  /** Simulates a crash, which drops all connections. */
   async kill(): Promise<void> {
     this.isUp = false;
     for (const socket of this.#sockets) socket.destroy();
     await this.#platform.settles();
   }
 
-  /** The process ends as it should: it takes no more calls, and answers those that it has. */
+  /** Simulates a graceful shutdown: rejects new calls and finishes those in flight. */
   drain(): void {
     this.isUp = false;
     this.#server.drain(5_000, () => {});
@@ -146,7 +145,7 @@ export class FakeMember {
     return method.startsWith("Lease") ? { ID, TTL: this.leases.has(ID!) ? (TTL ?? 60) : -1 } : {};
   }
 
-  /** How many clients are connected. */
+  /** The number of open client connections. */
   get connectionCount(): number {
     return this.#sockets.size;
   }

@@ -1,4 +1,4 @@
-/** Stores without members, for tests of what reads, watches and waits. */
+/** Fake stores without members, for tests of reads, watches and recipes. */
 import type { Init, KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Method } from "../cluster/rpc-methods.ts";
@@ -11,7 +11,7 @@ import { Store } from "../store.ts";
 import { WatchStreams } from "../watch/watch-streams.ts";
 import { FakeCluster, type Faults } from "./fake-cluster.ts";
 
-/** A store on a {@link FakeCluster}. It knows the transactions of lines alone, and no leases. */
+/** A store on a {@link FakeCluster}. It supports only the transactions of wait queues, and no leases. */
 export class FakeStore {
   readonly platform: ManualPlatform = new ManualPlatform();
   readonly cluster: FakeCluster;
@@ -23,7 +23,7 @@ export class FakeStore {
     this.store = new Store(core, new KeySpace(""));
   }
 
-  /** Lets requests, answers and events arrive. */
+  /** Advances the fake cluster, so that requests, responses and events are delivered. */
   async settle(steps = 60): Promise<void> {
     for (let i = 0; i < steps; i++) {
       this.cluster.step();
@@ -33,17 +33,17 @@ export class FakeStore {
   }
 }
 
-/** About what an answer takes. */
+/** The approximate latency of a call. */
 const ROUND_TRIP_MS = 2;
 
-/** A store in which several programs change the same keys, each over a connection of its own. Time passes when the test lets it. */
+/** A fake store with a manual clock, in which several clients contend for the same keys. */
 export class ContendedStore {
   readonly platform: ManualPlatform = new ManualPlatform();
   readonly random: SeededRandom = new SeededRandom(1);
   readonly #keys: Map<string, KeyValue> = new Map();
   #revision = 1;
 
-  /** The store as one program has it, over a connection of its own. */
+  /** Returns a client with its own simulated connection. */
   connected(): Store {
     const { platform, random } = this;
     const travel = (): Promise<void> =>
@@ -74,7 +74,7 @@ export class ContendedStore {
     return kv === undefined ? [] : [kv];
   }
 
-  /** Knows conditions on revisions only; others hold. */
+  /** Evaluates only comparisons of the modification revision; all others count as true. */
   #transact({ compare = [], success = [], failure = [] }: Init<TxnRequest>): Init<TxnResponse> {
     const succeeded = compare.every(
       ({ key, modRevision }) => modRevision === undefined || modRevision === (this.#read(key!)[0]?.modRevision ?? 0),
@@ -95,16 +95,19 @@ export class ContendedStore {
   }
 }
 
-/** What happens to a transaction: its answer is lost, or nothing is known of it until the test carries it out; or it is refused. */
+/**
+ * A fault for one transaction: its response is lost, it is delayed until the test applies it, or it fails with an
+ * error.
+ */
 export type Fault = "answer lost" | "late" | Error;
 
-/** Leases and places in a line on a fake cluster, whose transactions go wrong as a test says. */
+/** Leases and a wait queue on a fake cluster, with fault injection for transactions. */
 export class FakeWaitQueue extends FakeStore {
-  /** For the next transactions, one after the other; null for none. */
+  /** The faults for the next transactions, in order; null for no fault. */
   faults: (Fault | null)[] = [];
-  /** Leases that the store has ended. */
+  /** The leases that have expired in the store. */
   readonly ended: Set<bigint> = new Set();
-  /** All transactions that were asked for. */
+  /** All transactions requested so far. */
   readonly asked: Init<TxnRequest>[] = [];
 
   constructor() {
@@ -124,18 +127,18 @@ export class FakeWaitQueue extends FakeStore {
     Object.assign(this.cluster, { call: faulty });
   }
 
-  /** A lease whose renewals are only answered if the store has ended it. */
+  /** Returns a lease whose renewals get a response only once it is in `ended`. */
   lease(id: bigint, ttlSeconds = 1_000): Lease {
     const leases = { add() {}, remove() {}, renew: (lease: Lease) => this.ended.has(lease.id) && lease.renewed(0, 0) };
     return new Lease({ cluster: this.cluster, leases } as never, id, ttlSeconds, this.platform.nowMs, { ttl: 0 });
   }
 
-  /** Takes a place in the line of the lock or election "jobs". */
+  /** Joins the wait queue of the lock or election "jobs". */
   join(lease: Lease, options: WaitQueueOptions = {}): Promise<QueuePosition> {
     return joinWaitQueue(this.store, "jobs/", lease, undefined, options);
   }
 
-  /** Waits for the turn of each place, and tells how far that is: "T" has its turn, "." waits, "x" is none any more. */
+  /** Starts waiting at each position. The result reports one letter for each: "T" holds, "." waits, "x" failed. */
   async turns(places: readonly QueuePosition[]): Promise<() => Promise<string>> {
     const letters = places.map(() => ".");
     places.forEach((place, i) => {
@@ -158,7 +161,7 @@ export class FakeWaitQueue extends FakeStore {
     return [...this.cluster.state().keys()].sort();
   }
 
-  /** The first keys of all that is watched. */
+  /** The start keys of all active watchers. */
   get watched(): string[] {
     return this.cluster.streams.flatMap(({ watchers }) => [...watchers.values()].map(({ key }) => String(key))).sort();
   }

@@ -1,9 +1,9 @@
 /**
- * The changes of some keys without end. When the history that a watch needs is gone, it ends with an error; or, if it was asked to
- * resync, lists the keys anew and tells the difference to what it has told before as changes. For that it remembers which keys
- * there are, with the revision of each.
+ * An endless feed of the changes to a key range. If the history that it needs is compacted, it fails; or, with resync,
+ * it lists the keys again and delivers the difference as changes. For that it remembers each key with its modification
+ * revision.
  *
- *     listing what is known ──▶ watching ──▶ history gone ──▶ listing anew ──▶ watching
+ *     initial listing ──▶ watching ──▶ compacted ──▶ listing again ──▶ watching
  */
 import { type Bound, keyAfter } from "@quorate/api";
 import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
@@ -17,14 +17,17 @@ import { CompactedError, type StoreError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
 import { isBefore, isOtherCluster, type Receiver, Subscription } from "./subscription.ts";
 
-/** Events that came together. */
+/** Events that arrived together. */
 export interface Changes {
   readonly events: readonly Event[];
-  /** If these are differences found by listing keys: the revision that was listed. 0 for events as they happened. */
+  /** The revision of the listing, if these are differences found by a listing; 0 for ordinary watch events. */
   readonly listedAt: number;
-  /** With the changes of the same listing before them, these are all keys: it was not known which there had been. */
+  /**
+   * True if these and the earlier changes of the same listing are all existing keys, because the previous keys were
+   * unknown.
+   */
   readonly isWhole: boolean;
-  /** No more events of the last one's revision, or of the listing, will come. */
+  /** True if these events complete their last revision, or the listing. */
   readonly endsRevision: boolean;
   readonly sizeBytes: number;
 }
@@ -32,23 +35,25 @@ export interface Changes {
 export interface FeedReceiver {
   /** `changes.events` may be empty. */
   changed(changes: Changes): void;
-  /** Everything up to this revision was told. `isListed`: by a listing of the keys, perhaps of another store than before. */
+  /** All changes up to `revision` were delivered. `isListed`: by a listing, possibly of a replaced store. */
   progressed(revision: number, isListed: boolean): void;
   failed(error: StoreError): void;
 }
 
 export interface FeedOptions {
-  /** The first revision whose changes are told; 0 for the next one. */
+  /** The first revision to deliver; 0 for the next revision. */
   readonly from: number;
   readonly prevKv?: boolean | undefined;
   readonly only?: "put" | "delete" | undefined;
-  /** What to do when the history is gone. "from nothing" also begins with a listing of all keys. */
+  /** Whether to list the keys again after a compaction. "from nothing" also starts by delivering all keys. */
   readonly resync?: boolean | "from nothing" | undefined;
-  /** How old the member may become, and the least revision at which a feed of the next changes begins. Listings are linearizable. */
+  /**
+   * The member's maximum staleness, and the minimum start revision if `from` is 0. Listings are always linearizable.
+   */
   readonly bound?: Bound | undefined;
 }
 
-/** A revision, and the store in which it was read. */
+/** A revision, with the response header that identifies the store in which it was read. */
 interface Position {
   readonly revision: number;
   readonly store: ResponseHeader | null;
@@ -57,7 +62,7 @@ interface Position {
 const PUT = 0;
 const DELETE = 1;
 const PAGE_SIZE = 500;
-/** The pause after a listing that could not be finished. */
+/** The delay before a failed listing is retried. */
 const PAUSE_MS = 250;
 
 export class Feed implements Receiver {
@@ -66,14 +71,14 @@ export class Feed implements Receiver {
   readonly #options: FeedOptions;
   readonly #receiver: FeedReceiver;
   readonly #subscription: Subscription;
-  /** The revision of each key that was told or was there before, by the key in Latin-1. Null for who does not resync. */
+  /** The modification revision of each existing key, by the key in Latin-1. Null without resync. */
   readonly #known: Map<string, number> | null;
-  /** It is not known which keys the receiver has, so only a listing of all will tell it which are gone. */
+  /** True if the receiver's keys are unknown, so that only a full listing can show it which were deleted. */
   #needsFullListing: boolean;
   #isPaused = false;
   #isListing = false;
   #isClosed = false;
-  /** Continues a listing that waits for its reader. */
+  /** Resumes a listing that is paused by backpressure. */
   #resumed: (() => void) | null = null;
 
   constructor(core: ClientCore, keys: ByteRange, options: FeedOptions, receiver: FeedReceiver) {
@@ -84,7 +89,7 @@ export class Feed implements Receiver {
     this.#receiver = receiver;
     this.#known = resync === false ? null : new Map();
     this.#needsFullListing = resync === "from nothing";
-    // Who resyncs has to hear of all changes to know which keys there are.
+    // A resyncing feed needs all events to track which keys exist, so it filters on the client.
     const filters = resync !== false || only === undefined ? [] : [only === "put" ? DELETE : PUT];
     this.#subscription = new Subscription(
       core.watches.within(bound.maxAgeMs),
@@ -98,7 +103,7 @@ export class Feed implements Receiver {
     else void this.#list(resync === true ? () => this.#learn() : () => this.#compare());
   }
 
-  /** Nothing more is asked for. What is under way may still come. */
+  /** Stops requesting changes. Those in flight may still be delivered. */
   pause(): void {
     this.#isPaused = true;
     if (!this.#isListing) this.#subscription.stop();
@@ -117,7 +122,7 @@ export class Feed implements Receiver {
     this.#subscription.askProgress();
   }
 
-  /** False if `header` comes certainly from another store than what was told. */
+  /** False if `header` certainly comes from a different store than the delivered changes. */
   isIn(header: ResponseHeader): boolean {
     return this.#subscription.isIn(header);
   }
@@ -144,7 +149,7 @@ export class Feed implements Receiver {
       this.failed(error);
       return;
     }
-    // The revisions of another store can't be compared, so every key counts as changed.
+    // The revisions of a replaced store are not comparable, so every key counts as changed.
     if (isOtherStore) for (const key of this.#known.keys()) this.#known.set(key, 0);
     void this.#list(() => this.#compare());
   }
@@ -154,12 +159,12 @@ export class Feed implements Receiver {
     this.#receiver.failed(error);
   }
 
-  /** Somebody waits for the first listing, and rather hears of an error than waits for ever. */
+  /** True during the initial listing of a replica, whose caller should get an error rather than wait forever. */
   get #isOpening(): boolean {
     return this.#options.resync === "from nothing" && this.#subscription.next === 0;
   }
 
-  /** Reads keys by `read`, which returns where it did, until it succeeds. Then watches on from there. */
+  /** Retries the listing `read` until it succeeds, and then watches from the position that it returns. */
   async #list(read: () => Promise<Position>): Promise<void> {
     this.#isListing = true;
     let attempt = read;
@@ -177,7 +182,7 @@ export class Feed implements Receiver {
       } catch (thrown) {
         const error = thrown as StoreError;
         if (this.#isClosed) return;
-        // The revision was compacted while it was read, or before; or the store has never been there.
+        // The revision was compacted before or during the listing, or the store has never reached it.
         if (error.code === "OUT_OF_RANGE") attempt = () => this.#compare();
         else if (!error.retryable || this.#isOpening) {
           this.failed(error);
@@ -188,12 +193,12 @@ export class Feed implements Receiver {
     }
   }
 
-  /** Learns which keys there are before the first change that is told. */
+  /** Lists the keys that exist just before the first revision to deliver. */
   async #learn(): Promise<Position> {
     const { from } = this.#options;
     if (from === 1) return { revision: 0, store: null };
     const learned = new Map<string, number>();
-    // Until all are known, none is.
+    // If this listing fails, none of the keys count as known.
     this.#needsFullListing = from > 0;
     const position = await this.#read(from === 0 ? 0 : from - 1, true, ({ key, modRevision }) => {
       learned.set(nameOf(key), modRevision);
@@ -203,7 +208,7 @@ export class Feed implements Receiver {
     return position;
   }
 
-  /** Lists all keys and tells what has changed. */
+  /** Lists all keys and delivers the differences from the known ones. */
   async #compare(): Promise<Position> {
     const known = this.#known!;
     const gone = new Set(known.keys());
@@ -227,7 +232,7 @@ export class Feed implements Receiver {
         if (this.#isPaused) await new Promise<void>((resolve) => (this.#resumed = resolve));
       },
     );
-    // Keys that were not listed any more are not gone.
+    // An interrupted listing is incomplete, so unlisted keys must not be reported as deleted.
     if (this.#isClosed) return position;
     const { revision } = position;
     for (const name of gone) {

@@ -1,15 +1,17 @@
 /**
- * The events of some keys from one revision on, each once and in order, whichever members tell them. It knows the position up to
- * which events were passed on, and each new watcher begins there.
+ * Delivers the events of a key range exactly once and in order, across member failures. It tracks the position up to
+ * which events were delivered, and starts each new watcher there.
  *
- * A transaction changes many keys at one revision, and its events may come in several messages. If the stream is lost between
- * them, the next watcher begins with that revision again, and as many events are left out as were passed on.
+ * The events of one transaction may span several messages. If the stream is lost between them, the next watcher
+ * restarts at that revision, and the events already delivered are skipped.
  *
- * A member that has seen less than the position is behind the others, or the store was restored from a backup or made anew. A
- * linearizable read tells these apart: in the second case the position means nothing any more, and a watcher would wait in vain.
+ * A member whose revision is below the position is either lagging, or its store was restored from a backup or
+ * recreated. A linearizable read distinguishes the two: in the second case the position is meaningless, and a watcher
+ * would wait forever.
  *
- * `awaitsStart` allows for a position that no store has reached. Its watcher begins with the next change, and what comes before the
- * position is left out: one that began in the future would keep the others on its stream from hearing of their progress.
+ * `awaitsStart` allows a position in the future. The watcher then starts at the next change, and events before the
+ * position are skipped, because a watcher with a future start revision would block progress notifications for its whole
+ * stream.
  */
 import { watchCancelReasons } from "@quorate/api";
 import type { Event, Init, ResponseHeader, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
@@ -20,31 +22,39 @@ import type { ByteRange } from "../keys/key-space.ts";
 import type { Subscriber, Watcher, WatchStreams } from "./watch-streams.ts";
 
 export interface Receiver {
-  /** `endsRevision`: no more events of the last one's revision will come. There may be no events if that is all there is to say. */
+  /**
+   * Delivers events. `endsRevision` is true if they complete their last revision; `events` may be empty in order to
+   * report just that.
+   */
   received(events: readonly Event[], endsRevision: boolean, sizeBytes: number): void;
-  /** Everything up to this revision was received. */
+  /** Called when all events up to `revision` have been delivered. */
   progressed(revision: number): void;
-  /** The history from the position on is gone. `isOtherStore`: so is the store that the position was in. */
+  /** Called when the history at the position is unavailable. `isOtherStore`: because the store was replaced. */
   lost(error: CompactedError, isOtherStore: boolean): void;
   failed(error: StoreError): void;
 }
 
 export interface SubscriptionOptions {
   readonly prevKv?: boolean | undefined;
-  /** FilterType: what the member leaves out. */
+  /** The FilterType values of the events that the member should omit. */
   readonly filters?: readonly number[] | undefined;
 }
 
 export interface SubscriptionStart {
-  /** The position may be one that the store has yet to reach, instead of one that was reached in another store. Default: false. */
+  /**
+   * Treat a position beyond the store's revision as a future revision, rather than as a sign of a replaced store.
+   * Default: false.
+   */
   readonly awaitsStart?: boolean | undefined;
-  /** A subscription to the next changes does not begin before this revision, and fails if the store lacks it. Default: 0. */
+  /**
+   * Without a start revision: do not start before this revision, and fail if the store has not reached it. Default: 0.
+   */
   readonly minRevision?: number | undefined;
 }
 
-/** Tokens that are refused one after the other, before the client gives up. */
+/** The number of consecutive rejected tokens after which the watch fails. */
 const TOKEN_RETRIES_MAX = 3;
-/** The pause after a member has ended the watcher without a reason, as a proxy may do again and again. */
+/** The delay before recreating a watcher that was canceled without a reason, which a proxy may do repeatedly. */
 const PAUSE_MS = 100;
 
 export class Subscription implements Subscriber {
@@ -53,26 +63,32 @@ export class Subscription implements Subscriber {
   readonly #options: SubscriptionOptions;
   readonly #receiver: Receiver;
   #watcher: Watcher | null = null;
-  /** The first revision that was not passed on completely; 0 for the next one there will be. */
+  /** The first revision that has not been delivered completely; 0 for the store's next revision. */
   #next: number;
-  /** How many events of revision `#next` were passed on. */
+  /** The number of events of revision `#next` that were delivered to the receiver. */
   #passed = 0;
-  /** How many of them this watcher has told. */
+  /** The number of events of revision `#next` that the current watcher has received. */
   #told = 0;
-  /** The store and term in which the position was reached; null for a position that the caller gave. */
+  /** The cluster ID and term in which the position was reached; null for a position given by the caller. */
   #store: ResponseHeader | null = null;
-  /** The next watcher is to begin one revision sooner, whose events are left out. */
+  /** True if the next watcher starts one revision early, and skips that revision's events. */
   #overlaps = false;
   #tokensRefused = 0;
   #isRunning = false;
-  /** The first events tell where the watch began: the member may have seen changes before it answered that the watcher is there. */
+  /**
+   * True until the first events, which determine the real start: the watcher may have seen changes before its "created"
+   * response.
+   */
   #isBeginning = false;
-  /** The position may be one that the store has yet to reach. */
+  /** True while the position may be a future revision. */
   #awaitsStart: boolean;
-  /** The store has not reached the position, and the next watcher is to begin with the next change. */
+  /** True if the store has not reached the position, so that the next watcher starts at the next change. */
   #isEarly = false;
   readonly #minRevision: number;
-  /** To a member that is behind this revision, the next changes would include some that the client knows to be past. */
+  /**
+   * A revision that the client knows to be committed. A watcher must not start on a member that lags behind it, since
+   * it would deliver old changes.
+   */
   #pastRevision: number;
 
   constructor(
@@ -93,7 +109,7 @@ export class Subscription implements Subscriber {
     this.#pastRevision = next === 0 ? Math.max(minRevision, streams.cluster.seenRevision) : 0;
   }
 
-  /** Everything before this revision was passed on; 0 while the first watcher is not created. */
+  /** All revisions before this one were delivered; 0 until the first watcher is created. */
   get next(): number {
     return this.#next;
   }
@@ -104,14 +120,14 @@ export class Subscription implements Subscriber {
     this.#watch();
   }
 
-  /** Nothing is left on the member. `start` goes on from the same position. */
+  /** Cancels the watcher. `start` resumes from the same position. */
   stop(): void {
     this.#isRunning = false;
     this.#watcher?.close();
     this.#watcher = null;
   }
 
-  /** Goes on from another position, which was read in `store`. */
+  /** Moves to a new position, which was read in `store`. */
   moveTo(next: number, store: ResponseHeader | null): void {
     this.#next = next;
     this.#passed = 0;
@@ -122,7 +138,7 @@ export class Subscription implements Subscriber {
     this.#watcher?.askProgress();
   }
 
-  /** False if `header` comes certainly from another store than the position. */
+  /** False if `header` certainly comes from a different store than the position. */
   isIn(header: ResponseHeader): boolean {
     return !isOtherCluster(header, this.#store) && !isBefore(header, this.#store);
   }
@@ -134,12 +150,15 @@ export class Subscription implements Subscriber {
     return { ...this.#keys, ...this.#options, startRevision, fragment: true, progressNotify: true };
   }
 
-  /** Returns whether the watcher is one to go on with: it is closed if its member or its start is the wrong one. */
+  /**
+   * Handles the "created" response. Returns false, and closes the watcher, if its member or its start revision is
+   * unsuitable.
+   */
   created(header: ResponseHeader): boolean {
     this.#tokensRefused = 0;
     this.#told = 0;
     const isEarly = this.#awaitsStart && header.revision < this.#next - 1;
-    // If the store has passed the position meanwhile, it may have done so before an early watcher began.
+    // If the store has reached the position meanwhile, a watcher that starts at the next change may have missed events.
     if (isEarly ? !this.#isEarly : this.#isEarly && header.revision >= this.#next) {
       this.#isEarly = isEarly;
       this.#replace();
@@ -195,7 +214,7 @@ export class Subscription implements Subscriber {
       this.#told = this.#passed;
     }
     first += repeated;
-    // Even if all its events are repeated, the end of a revision is news.
+    // Report the end of the revision even if all its events were duplicates.
     this.#receiver.received(first === 0 ? events : events.slice(first), endsRevision, sizeBytes);
   }
 
@@ -256,18 +275,18 @@ export class Subscription implements Subscriber {
 
   #replace(): void {
     const watcher = this.#watcher;
-    // First the new one, as the stream ends without any.
+    // Create the new watcher first, since a stream closes when it has none.
     this.#watch();
     watcher!.close();
   }
 
-  /** The store has reached the position. From now on, one that has not is another. */
+  /** Records that the store has reached the position. From now on, a store with a lower revision is a replaced one. */
   #reached(): void {
     this.#awaitsStart = false;
     this.#isEarly = false;
   }
 
-  /** The member has ended the watcher for a reason of its own. Without a reason, another watcher may do. */
+  /** Handles a watcher that the member canceled. Without a reason it is recreated; otherwise the subscription fails. */
   #ended(reason: string, endpoint: string): void {
     if (reason === "") {
       this.#streams.cluster.platform.timers.after(PAUSE_MS, () => {
@@ -283,7 +302,7 @@ export class Subscription implements Subscriber {
     } else this.failed(new StoreError(message, { code: "UNKNOWN", endpoint }));
   }
 
-  /** Finds out whether the member is behind the others or the store is another one. */
+  /** Determines by a linearizable read whether the member is lagging or the store was replaced. */
   async #checkStore(): Promise<void> {
     try {
       const limits = this.#next === 0 ? { bound: { ...UNBOUNDED, minRevision: this.#minRevision } } : {};
@@ -297,7 +316,7 @@ export class Subscription implements Subscriber {
       } else this.#watch();
     } catch (error) {
       if (!this.#isRunning || this.#watcher !== null) return;
-      // Without an answer the question stays open, and comes up again with the next watcher.
+      // If the check cannot be completed, the next watcher triggers it again.
       if (error instanceof TimeoutError || error instanceof UnavailableError) this.#watch();
       else this.failed(error as StoreError);
     }
@@ -315,12 +334,15 @@ const STALE_TOKEN: ReadonlySet<string> = new Set([
   watchCancelReasons.UserEmpty,
 ]);
 
-/** Whether a position in `store` means nothing where `header` comes from. */
+/** True if `header` has a different cluster ID than `store`. */
 export function isOtherCluster({ clusterId }: ResponseHeader, store: ResponseHeader | null): boolean {
   return store !== null && store.clusterId !== clusterId;
 }
 
-/** Whether the term is lower, which means a member that is behind or, in the answer to a linearizable read, another store. */
+/**
+ * True if `header` has a lower term than `store`. That means a lagging member or, for a linearizable read, a replaced
+ * store.
+ */
 export function isBefore({ raftTerm }: ResponseHeader, store: ResponseHeader | null): boolean {
   return store !== null && raftTerm < store.raftTerm;
 }

@@ -1,6 +1,6 @@
 /**
- * All watchers of a client. Those that allow the same age share one stream, opened when the first watcher needs it and closed after
- * the last. If it is lost, or its member is, the watchers go on by another; if that fails too, after a pause that grows.
+ * Manages all watchers of a client. Watchers with the same staleness bound share one stream, which is open while it has
+ * any. If the stream or its member fails, the watchers resume on a new stream, with backoff after repeated failures.
  */
 
 import {
@@ -19,13 +19,13 @@ import { AccessError, ClosedError, type StoreError } from "../errors.ts";
 
 export class WatchStreams {
   readonly cluster: Pick<Cluster, "call" | "seenRevision" | "stream" | "platform">;
-  /** How old the member of these streams may become, in milliseconds. */
+  /** The staleness bound of these streams, in milliseconds. */
   readonly maxAgeMs: number;
   readonly #byAge: Map<number, WatchStreams> = new Map();
-  /** Takes new watchers. */
+  /** The stream to which new watchers are added. */
   #stream: SharedStream | null = null;
   #pause: Timer | null = null;
-  /** How many streams in succession have ended before a member had answered. */
+  /** The number of consecutive streams that closed before any response. */
   #failures = 0;
   readonly #waiting: Set<Watcher> = new Set();
 
@@ -34,7 +34,7 @@ export class WatchStreams {
     this.maxAgeMs = maxAgeMs;
   }
 
-  /** The streams for watchers that allow this age. A member knows one age for a whole stream. */
+  /** Returns the streams for watchers with this staleness bound. A member applies one bound to a whole stream. */
   within(maxAgeMs: number): WatchStreams {
     if (maxAgeMs === this.maxAgeMs) return this;
     const streams = this.#byAge.get(maxAgeMs) ?? new WatchStreams(this.cluster, maxAgeMs);
@@ -42,7 +42,7 @@ export class WatchStreams {
     return streams;
   }
 
-  /** Creates a watcher, on the next member if there is none now. */
+  /** Creates a watcher, as soon as a member is available. */
   watch(subscriber: Subscriber): Watcher {
     const watcher = new Watcher(subscriber);
     if (this.#pause === null) this.#add(watcher);
@@ -52,17 +52,17 @@ export class WatchStreams {
 
   // Called by streams.
 
-  /** A member has answered. */
+  /** Resets the backoff, because a member has responded. */
   worked(): void {
     this.#failures = 0;
   }
 
-  /** `stream` takes no more watchers. */
+  /** Stops adding new watchers to `stream`. */
   retire(stream: SharedStream): void {
     if (this.#stream === stream) this.#stream = null;
   }
 
-  /** `stream` was lost with these watchers. */
+  /** Called when `stream` is lost, with the watchers that it had. */
   ended(stream: SharedStream, watchers: readonly Watcher[], error: StoreError | null): void {
     this.retire(stream);
     const isFinal = error !== null && isPermanent(error);
@@ -80,7 +80,7 @@ export class WatchStreams {
     this.#stream.add(watcher);
   }
 
-  /** Puts off new watchers, but not the first time after a member has answered. */
+  /** Delays new watchers by a backoff, which is zero for the first failure after a response. */
   #rest(): void {
     const { timers, random } = this.cluster.platform;
     const failures = this.#failures++;
@@ -94,10 +94,12 @@ export class WatchStreams {
   }
 }
 
-/** Watchers with yet another age have a stream each. */
+/**
+ * The maximum number of distinct staleness bounds with a shared stream. Beyond it, each watcher gets its own stream.
+ */
 const SHARED_AGES_MAX = 64;
 
-/** Whether no member and no later time will help. */
+/** True if neither failover nor retrying will help. */
 function isPermanent(error: StoreError): boolean {
   return (
     error instanceof ClosedError ||
@@ -107,49 +109,53 @@ function isPermanent(error: StoreError): boolean {
   );
 }
 
-/** How often the member is asked for progress. A stream that says nothing is given up after two to three times this. */
+/** The interval between progress requests. A silent stream is abandoned after two to three intervals. */
 export const ASK_MS = 10_000;
 
-/** The id in answers that concern no watcher, or all. */
+/** The watch ID in responses that apply to no watcher, or to all. */
 const NO_ID = -1n;
 
-/** FilterType: neither puts nor deletions. */
+/** The FilterType values that suppress both puts and deletions. */
 const NOTHING: readonly number[] = [0, 1];
 
 /**
- * The stream that all watches of a client share on one member. A member pays for each stream, and proxies allow few.
+ * One stream that multiplexes a client's watchers. Each stream costs the member resources, and proxies allow few.
  *
- *     waiting ──▶ asked ──▶ created ──▶ cancelled
+ *     waiting ──▶ requested ──▶ created ──▶ canceled
  *
- * Answers to requests come in the order of the requests. A refused watcher has no id, so that order is all that says which one is
- * meant. A proxy may give ids of its own and answer out of order: then one watcher is created at a time.
+ * Responses arrive in request order. A rejected watcher has no ID, so only that order identifies it. A proxy may assign
+ * its own IDs and respond out of order; watchers are then created one at a time.
  *
- * The stream is asked for progress again and again. The answer tells that no events are under way up to its revision, which keeps
- * idle watchers from falling behind a compaction, and that the stream is alive. Members do not answer while one of the stream's
- * watchers lags. Therefore a silent stream is asked to create a watcher, which is always answered, before it is given up.
+ * The client sends progress requests periodically. A response shows that the stream is alive and that no events up to
+ * its revision are in flight, which keeps idle watchers ahead of compaction. Members do not respond while any watcher
+ * of the stream lags. So before a silent stream is abandoned, it is probed with a create request, which always gets a
+ * response.
  */
 class SharedStream implements StreamHandler {
   readonly #streams: WatchStreams;
   readonly #call: ClusterStream<WatchRequest>;
   readonly #order: ProgressOrder;
-  /** Watchers that the member was not asked for yet. */
+  /** The watchers whose create request has not been sent yet. */
   readonly #waiting: Set<Watcher> = new Set();
-  /** Watchers that the member was asked for and has not answered, in order. Null for one that only shows whether the stream lives. */
+  /** The watchers that await their "created" response, in order. Null stands for a liveness probe. */
   #asked: (Watcher | null)[] = [];
   readonly #created: Map<bigint, Watcher> = new Map();
-  /** How many watchers somebody cares about. */
+  /** The number of watchers that have a subscriber. */
   #count = 0;
   #lastId = 0n;
-  /** The member gives watchers the ids that it is asked for. False until one has come back. */
+  /** True if the member uses the watch IDs that the client requests. False until the first response. */
   #keepsIds = false;
   #timer: Timer | null = null;
   #hasHeard = true;
   #isProbed = false;
   #isProgressOwed = false;
-  /** Requests for progress that may still be answered: those since the last look, and those of the time before. */
+  /**
+   * The number of outstanding progress requests: `#owed` since the last liveness check, and `#owedBefore` from the
+   * interval before.
+   */
   #owed = 0;
   #owedBefore = 0;
-  /** The newest revision of the store that the member has told. */
+  /** The highest revision that the member has reported. */
   #revision = 0;
   #isOver = false;
 
@@ -174,7 +180,7 @@ class SharedStream implements StreamHandler {
     this.#createNext();
   }
 
-  /** Nobody cares about `watcher` any more. */
+  /** Called when `watcher` is closed by its subscriber. */
   dropped(watcher: Watcher): void {
     if (this.#isOver) return;
     this.#waiting.delete(watcher);
@@ -182,9 +188,7 @@ class SharedStream implements StreamHandler {
     this.#gone();
   }
 
-  /**
-   * Asks the member how far it has told everything, sooner than that is done anyway. Nothing comes back while one of the watchers lags.
-   */
+  /** Sends a progress request ahead of schedule. There is no response while any watcher lags. */
   askProgress(): void {
     if (this.#isOver) return;
     if (this.#isProgressOwed) this.#unblockProgress();
@@ -193,7 +197,9 @@ class SharedStream implements StreamHandler {
     this.#call.send({ progressRequest: {} });
   }
 
-  /** The member has refused the token of this stream, which still serves the watchers that it has. */
+  /**
+   * Called when the member has rejected this stream's token. Existing watchers continue, and new ones use a new stream.
+   */
   tokenRefused(): void {
     this.#call.tokenRefused();
     this.#streams.retire(this);
@@ -264,7 +270,8 @@ class SharedStream implements StreamHandler {
     const watcher = this.#created.get(response.watchId);
     if (watcher === undefined) return;
     this.#created.delete(watcher.id);
-    // A member keeps the id of a watcher that has lost its history, and tells no progress until that is cancelled too.
+    // A member keeps the ID of a compacted watcher, and sends no progress notifications until the client cancels it
+    // too.
     this.#cancel(watcher.id);
     const { subscriber } = watcher;
     watcher.subscriber = null;
@@ -276,7 +283,7 @@ class SharedStream implements StreamHandler {
     this.#call.send({ cancelRequest: { watchId } });
   }
 
-  /** One watcher less. Without any, the stream ends, and with it all that the member still has of it. */
+  /** Counts one watcher less. Closes the stream after the last, which releases its state on the member. */
   #gone(): void {
     this.#count--;
     if (this.#count > 0 || this.#isOver) return;
@@ -286,9 +293,9 @@ class SharedStream implements StreamHandler {
   }
 
   /**
-   * The answer may have left the member before it created the newest watchers, since answers to other requests can overtake it. Then
-   * it does not speak for them. It does if the store has moved on since they were created, or if all answers that were owed at that
-   * time have come.
+   * Handles a progress response. Create responses can overtake it, so it may predate the newest watchers and not apply
+   * to them. It does apply to a watcher if the revision has advanced since its creation, or if all progress responses
+   * outstanding at that time have arrived.
    */
   #progressed({ revision, memberId }: ResponseHeader): void {
     this.#isProgressOwed = false;
@@ -304,8 +311,8 @@ class SharedStream implements StreamHandler {
   }
 
   /**
-   * Members tell no progress while the store has not reached the revision with which one of the watchers is to begin. Such watchers
-   * are created again, to begin with the store's last revision.
+   * Members send no progress responses while any watcher has a future start revision. This recreates such watchers to
+   * start at the store's current revision.
    */
   #unblockProgress(): void {
     for (const watcher of [...this.#created.values()]) {
@@ -320,7 +327,7 @@ class SharedStream implements StreamHandler {
   #checkLiveness(): void {
     if (this.#hasHeard) {
       this.#isProbed = false;
-      // What a living stream has not answered by now, it never will.
+      // Assume that progress requests older than one interval will never get a response on a live stream.
       this.#owedBefore = this.#owed;
       this.#owed = 0;
     } else if (this.#isProbed || this.#asked.length > 0) {
@@ -334,7 +341,7 @@ class SharedStream implements StreamHandler {
     if (this.endpoint !== "") this.askProgress();
   }
 
-  /** Asks for a watcher without events on keys that the client may read. */
+  /** Probes the stream by creating a watcher that filters out all events, on keys that the client may read. */
   #probe(): void {
     this.#isProbed = true;
     const [watcher] = this.#created.values();
@@ -342,7 +349,7 @@ class SharedStream implements StreamHandler {
     this.#create(null, { key, rangeEnd, filters: NOTHING });
   }
 
-  /** All watchers that somebody cares about. */
+  /** Marks the stream as closed, and returns the watchers that still have a subscriber. */
   #end(): Watcher[] {
     this.#isOver = true;
     this.#timer?.cancel();
@@ -354,41 +361,41 @@ class SharedStream implements StreamHandler {
   }
 }
 
-/** The receiver of what happens to a watcher. After `refused`, `canceled`, `interrupted` and `failed` nothing more comes. */
+/** The callbacks of a watcher. `refused`, `canceled`, `interrupted` and `failed` are final. */
 export interface Subscriber {
   readonly request: Init<WatchCreateRequest>;
   created(header: ResponseHeader): void;
-  /** The member could not create it. */
+  /** The member rejected the create request. */
   refused(response: WatchResponse, endpoint: string): void;
   /** `sizeBytes` is the size of the message. */
   events(response: WatchResponse, sizeBytes: number): void;
-  /** All events up to this revision have come. */
+  /** All events up to this revision have arrived. */
   progressed(revision: number): void;
-  /** The member has ended it. */
+  /** The member canceled the watcher. */
   canceled(response: WatchResponse, endpoint: string): void;
-  /** The stream was lost. Another watcher can go on where this one ended. */
+  /** The stream was lost. A new watcher can resume at the same position. */
   interrupted(): void;
   /**
-   * The watcher keeps others from hearing of their progress, since the store has not reached its start. It is to be replaced by one
-   * that begins with the store's last revision.
+   * The watcher's future start revision blocks progress notifications for the stream. The subscriber must replace it
+   * with one that starts at the store's current revision.
    */
   hinders(): void;
-  /** No member will ever serve this client again. */
+  /** The watch has failed permanently. */
   failed(error: StoreError): void;
 }
 
-/** One watcher on a member, from the request to create it until it is cancelled or its stream ends. */
+/** One watcher on a member, from its create request until it is canceled or its stream closes. */
 export class Watcher {
-  /** Null once nobody cares about it any more. */
+  /** Null once the watcher is closed. */
   subscriber: Subscriber | null;
   stream: SharedStream | null = null;
-  /** What the member calls this watcher, once it has created it. */
+  /** The watch ID, set when the member has created the watcher. */
   id = 0n;
-  /** The store's revision when the member created it. */
+  /** The store revision at which the member created the watcher. */
   createdRevision = 0;
-  /** How many answers about progress may still come that left the member before it had created this watcher. */
+  /** The number of progress responses that may still arrive from before this watcher was created. */
   staleAnswers = 0;
-  /** The revision that it was asked to begin with; 0 for the next one. */
+  /** The requested start revision; 0 for the next revision. */
   readonly startRevision: number;
 
   constructor(subscriber: Subscriber) {
@@ -402,15 +409,15 @@ export class Watcher {
     this.stream?.dropped(this);
   }
 
-  /** Asks the member how far it has told everything, sooner than that is done anyway. */
+  /** Sends a progress request ahead of schedule. */
   askProgress(): void {
     this.stream?.askProgress();
   }
 }
 
 /**
- * Whether a member's answers to progress requests keep their place among the events. Before 3.4.25 and 3.5.8, etcd's answers
- * overtake events that are still under way, so they say that a stream is alive and no more.
+ * Determines whether a member's progress responses are ordered with its events. In etcd before 3.4.25 and 3.5.8 they
+ * can overtake events in flight, so they show only that the stream is alive.
  */
 class ProgressOrder {
   isKept = false;
@@ -421,7 +428,10 @@ class ProgressOrder {
     this.#cluster = cluster;
   }
 
-  /** Asks the member for its version, unless that is under way or was in vain. `kept` is called if the order turns out to be kept. */
+  /**
+   * Requests the member's version, unless a request is in flight or has shown an old version. Calls `kept` if responses
+   * are ordered.
+   */
   find(memberId: bigint, kept: () => void): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
