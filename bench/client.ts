@@ -5,7 +5,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { goClient } from "../tests/harness/clients.ts";
+import { goClient } from "../tests/harness/third-party-clients.ts";
 import { type ClientLoad, type ClientWork, EVENTS } from "./load/client-process.ts";
 import { preload } from "./load/closed-loop.ts";
 import { figure, median, roundsOr } from "./load/compare.ts";

@@ -22,11 +22,11 @@ import {
   RangeResponse,
 } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
-import { Etcdctl } from "./harness/clients.ts";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 const isEtcd = process.env.QUORATE_TEST_SUBJECT === "etcd";
 

@@ -1,8 +1,8 @@
 /** `quorate ctl lease keep-alive` while its member fails. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Etcdctl } from "./harness/clients.ts";
 import { MAIN, NODE, ServerProcess } from "./harness/processes.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 test("a lease that no member renews in time is told to have ended", async (t) => {
   const server = await ServerProcess.quorate();

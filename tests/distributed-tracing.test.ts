@@ -27,10 +27,10 @@ import {
 import { freePort } from "@quorate/local-cluster/free-ports";
 import type { CallOptions } from "@quorate/rpc";
 import { SpanExporter } from "../packages/server/src/tracing/span-exporter.ts";
-import { type CollectedSpan, Collector } from "./harness/collector.ts";
 import { ServerProcess, type StartOptions, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, machineClock, machineTimers, send } from "./harness/rpc.ts";
+import { type CollectedSpan, Collector } from "./harness/trace-collector.ts";
 
 const TRACE = "4bf92f3577b34da6a3ce929d0e0e4736";
 const SPAN = "00f067aa0ba902b7";

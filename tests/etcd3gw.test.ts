@@ -8,11 +8,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
-import { startPython } from "./harness/clients.ts";
 import { withCluster } from "./harness/cluster.ts";
 import { freePorts, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { enableUsers } from "./harness/rpc.ts";
+import { startPython } from "./harness/third-party-clients.ts";
 
 const PYTHON = "python3-etcd3gw";
 const isEtcd = process.env.QUORATE_TEST_SUBJECT === "etcd";

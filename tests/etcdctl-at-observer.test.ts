@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Etcdctl } from "./harness/clients.ts";
 import { Cluster, type ClusterMember } from "./harness/cluster.ts";
 import { runQuorate, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 describe("etcdctl at an observer", { skip: without("etcdctl 3.6") }, () => {
   let cluster: Cluster;

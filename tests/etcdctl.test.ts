@@ -7,9 +7,9 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { Etcdctl } from "./harness/clients.ts";
 import { ServerProcess, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 interface Header {
   readonly revision?: number;

@@ -16,10 +16,10 @@ import { after, before, describe, it } from "node:test";
 import { PutRequest, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { StatusCode } from "@quorate/rpc";
-import { Etcdctl } from "./harness/clients.ts";
 import { PATIENCE_MS, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 describe("HTTP/1.1 on the client port", () => {
   let server: ServerProcess;

@@ -36,10 +36,10 @@ import {
   UnlockResponse,
 } from "@quorate/api/messages";
 import type { CallOptions, RpcError } from "@quorate/rpc";
-import { Etcdctl } from "./harness/clients.ts";
 import { PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, machineClock, send } from "./harness/rpc.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 /** Long enough for a call that waits to have said so. */
 const WAITS_MS = 150;

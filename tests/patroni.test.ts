@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { startPython } from "./harness/clients.ts";
 import { withCluster } from "./harness/cluster.ts";
 import { without } from "./harness/programs.ts";
+import { startPython } from "./harness/third-party-clients.ts";
 
 const EXPECTED = `\
 the member's API has the prefix: "/v3"

@@ -8,7 +8,7 @@
  *   node tests/run.ts FILE…       these, by their paths from the repository's root, where all of this runs
  *   node tests/run.ts --times     also prints how long each process took, to stderr
  *
- * Tests that start or measure processes have one for each file. The others share one for each package (harness/together.ts), because
+ * Tests that start or measure processes have one for each file. The others share one for each package (harness/shared-process-runner.ts), because
  * starting Node and loading the package takes longer than most of their files. These only compute, so they run beside the former at a
  * low priority, in the time that those spend waiting.
  *
@@ -133,7 +133,7 @@ function lengthOf(path: string): number {
 /** Makes the file by which a process runs all these. */
 function sharedProcess(name: string, files: readonly string[]): string {
   const path = join(directory, `${name}.test.mjs`);
-  const together = pathToFileURL(join(import.meta.dirname, "harness/together.ts"));
+  const together = pathToFileURL(join(import.meta.dirname, "harness/shared-process-runner.ts"));
   const call = `runTogether(${JSON.stringify(files)}, ${JSON.stringify(noteOf(path))});`;
   writeFileSync(path, `import { runTogether } from "${together}";\n${call}\n`);
   return path;

@@ -15,10 +15,10 @@ import { PutRequest, PutResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { RpcClient } from "@quorate/rpc";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
-import { Etcdctl } from "./harness/clients.ts";
 import { freePorts, freeSeats, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { machineClock, machineTimers } from "./harness/rpc.ts";
+import { Etcdctl } from "./harness/third-party-clients.ts";
 
 interface Rejection {
   readonly error: string;

@@ -24,8 +24,8 @@ import {
 } from "@quorate/client";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { PATIENCE_MS } from "../harness/processes.ts";
-import { ModelStore } from "./model.ts";
-import { endpointsOf, onBothStores } from "./stores.ts";
+import { ModelStore } from "./reference-model.ts";
+import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
 onBothStores({ size: 1 }, (clusters) => {
   /** Runs `use` with an empty namespace of its own. */

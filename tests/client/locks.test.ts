@@ -13,10 +13,10 @@ import {
   whileLeader,
   writeLock,
 } from "@quorate/client/recipes";
-import { goClient, withoutGoClient } from "../harness/clients.ts";
 import type { Cluster } from "../harness/cluster.ts";
 import { NODE, RunningCommand } from "../harness/processes.ts";
-import { endpointsOf, onBothStores } from "./stores.ts";
+import { goClient, withoutGoClient } from "../harness/third-party-clients.ts";
+import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
 /** Before any cluster runs, which would starve meanwhile. */
 const MISSING = withoutGoClient();
@@ -28,7 +28,7 @@ onBothStores({ size: 3 }, (clusters) => {
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       using holder = new RunningCommand(NODE, [
-        join(import.meta.dirname, "holder.ts"),
+        join(import.meta.dirname, "lock-holder-process.ts"),
         endpointsOf(cluster).join(","),
         "paused",
       ]);

@@ -5,7 +5,7 @@ import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
 import { CompactedError, connect, put, type Store } from "@quorate/client";
 import type { Cluster } from "../harness/cluster.ts";
 import { sleep } from "../harness/processes.ts";
-import { endpointsOf, onBothStores } from "./stores.ts";
+import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
 async function compact(cluster: Cluster, revision: number): Promise<void> {
   const { calls } = await cluster.leader();

@@ -20,7 +20,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { PATIENCE_MS, sleep } from "../harness/processes.ts";
 import { type ProgramName, pathOf, without } from "../harness/programs.ts";
-import { FIND, type Role } from "./find.ts";
+import { FIND, type Role } from "./element-locators.ts";
 
 const FLAGS = [
   "--headless=new",

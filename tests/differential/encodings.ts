@@ -5,7 +5,7 @@
  * nobody knows. Both servers must agree on what such texts and bytes mean, and on refusing bytes that end too early.
  */
 import type { Field, MessageType } from "@quorate/api/messages";
-import type { Seeded } from "./seeded.ts";
+import type { Seeded } from "./seeded-random.ts";
 
 /** Field 1000 as a varint of 5 and as a group, field 1001 as two bytes. */
 const UNKNOWN_FIELDS: readonly Buffer[] = ["c03e05", "c33e0805c43e", "ca3e020102"].map((hex) =>

@@ -9,7 +9,7 @@ import { fromJson, MESSAGE_TYPES, type MessageType } from "@quorate/api/messages
 import type { Metadata } from "@quorate/rpc";
 import { Connection, type Ending, Stream } from "./connection.ts";
 import { jsonForm } from "./encodings.ts";
-import { Seeded } from "./seeded.ts";
+import { Seeded } from "./seeded-random.ts";
 
 const ROWS: ReadonlyMap<string, MethodRow> = new Map(
   METHODS.filter(({ http }) => http.length > 0).map((row) => [row.path, row]),

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
-import { Writer } from "../days/machines.ts";
 import { type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { RelayedNetwork } from "../harness/network.ts";
 import { runQuorate, until } from "../harness/processes.ts";
+import { Writer } from "../operations/simulated-machines.ts";
 
 const SLOW = { delayMs: 700, jitterMs: 0, stallShare: 0, stallMs: 0 };
 

@@ -1,5 +1,5 @@
 /**
- * Ten thousand watchers move between voters and observers while these are killed, paused, cut off and replaced. audience.ts says what
+ * Ten thousand watchers move between voters and observers while these are killed, paused, cut off and replaced. watcher-load.ts says what
  * must hold afterwards. In each round one voter and one observer have a fault, and four rounds bring each of them every kind.
  *
  * QUORATE_WATCHERS_SECONDS asks for more rounds than those four, for so long. QUORATE_WATCHERS_SEED repeats the faults and the keys;
@@ -11,7 +11,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
-import { Audience, WATCHERS } from "./audience.ts";
+import { Audience, WATCHERS } from "./watcher-load.ts";
 
 const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
 const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;

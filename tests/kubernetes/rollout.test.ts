@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { chmodSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Writer } from "../days/machines.ts";
 import { until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
-import { release, withoutReleases } from "../upgrades/release.ts";
+import { Writer } from "../operations/simulated-machines.ts";
+import { release, withoutReleases } from "../upgrades/release-builder.ts";
 import { line } from "./container.ts";
 import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 

@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { connect } from "@quorate/client";
-import { Writer } from "../days/machines.ts";
 import { until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
+import { Writer } from "../operations/simulated-machines.ts";
 import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
 describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 480_000 }, () => {

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { freeSeats, RunningCommand, ServerProcess, until } from "../harness/processes.ts";
-import { LAST_RELEASE, release, withoutReleases } from "./release.ts";
+import { LAST_RELEASE, release, withoutReleases } from "./release-builder.ts";
 
 const madeBy = (member: ServerProcess): string[] => member.logged("made a backup").map(({ name }) => String(name));
 

@@ -20,7 +20,7 @@ import { sameHash, verify } from "../faults/verify.ts";
 import { type Cluster, type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";
 import { send } from "../harness/rpc.ts";
-import { FIRST_RELEASE, LAST_RELEASE, release, withoutReleases } from "./release.ts";
+import { FIRST_RELEASE, LAST_RELEASE, release, withoutReleases } from "./release-builder.ts";
 
 const LEASE = { ID: 7n, TTL: 600 };
 const KEY = "leased";

@@ -81,6 +81,6 @@ export const SNAPSHOTS: readonly KnownFault[] = [
   {
     id: "SN-09",
     outside:
-      "`snapshot status` is an offline tool. tests/exchange-data.test.ts and bbolt/src/corruption.test.ts cover it.",
+      "`snapshot status` is an offline tool. tests/etcd-import-export.test.ts and bbolt/src/corruption.test.ts cover it.",
   },
 ];

@@ -13,7 +13,7 @@ import { promisify } from "node:util";
 import { Etcd3 as MovedEtcd3, EtcdLockFailedError as MovedLockFailedError } from "@quorate/etcd3-api";
 import { Etcd3, EtcdLockFailedError } from "etcd3";
 import { PATIENCE_MS } from "../../harness/processes.ts";
-import { endpointsOf, onBothStores } from "../stores.ts";
+import { endpointsOf, onBothStores } from "../test-clusters.ts";
 
 interface Program {
   run(hosts: string[], print: (...words: unknown[]) => void): Promise<void>;

@@ -7,7 +7,7 @@ import { nodePlatform } from "@quorate/client/machine";
 import { Etcd3, type IKeyValue } from "@quorate/etcd3-api";
 import { Namespace } from "../../../packages/etcd3-api/src/client.ts";
 import { Pool } from "../../../packages/etcd3-api/src/pool.ts";
-import { endpointsOf, onBothStores } from "../stores.ts";
+import { endpointsOf, onBothStores } from "../test-clusters.ts";
 
 const WRITES = 60;
 

@@ -15,8 +15,8 @@ import { Cluster, THIS_PROGRAM } from "../../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../../harness/network.ts";
 import { sleep } from "../../harness/processes.ts";
 import { pathOf } from "../../harness/programs.ts";
-import { endpointsOf } from "../stores.ts";
-import { contend, Guarded, keepLease, Report, Writers } from "./work.ts";
+import { endpointsOf } from "../test-clusters.ts";
+import { contend, Guarded, keepLease, Report, Writers } from "./workload.ts";
 
 const WRITERS = 8;
 const WATCHERS = 4;

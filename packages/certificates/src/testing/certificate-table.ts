@@ -1,6 +1,6 @@
 /**
  * A table of certificates of every kind, and whether etcd 3.7 accepts each. packages/server/src/tls/go-compatibility.test.ts checks
- * our own rules against it, and tests/certificates-beside-etcd.test.ts checks the table against a real etcd.
+ * our own rules against it, and tests/certificates-vs-etcd.test.ts checks the table against a real etcd.
  */
 import { generateKeyPairSync } from "node:crypto";
 import { element, objectId, Tag } from "../der.ts";

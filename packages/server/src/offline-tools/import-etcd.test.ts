@@ -1,5 +1,5 @@
 /**
- * Tests imports of synthetic etcd directories. tests/exchange-data.test.ts uses the directories of real etcd servers.
+ * Tests imports of synthetic etcd directories. tests/etcd-import-export.test.ts uses the directories of real etcd servers.
  */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";

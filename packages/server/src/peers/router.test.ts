@@ -1,5 +1,5 @@
 /**
- * Tests every route in the table. tests/days/observers.test.ts does the same against a real member, with an observer's
+ * Tests every route in the table. tests/operations/observers.test.ts does the same against a real member, with an observer's
  * certificate.
  */
 import assert from "node:assert/strict";

@@ -15,7 +15,7 @@ import { TlsAcceptor } from "./acceptor.ts";
 import { Credentials } from "./credentials.ts";
 import { dialMember } from "./dial.ts";
 
-// tests/certificates-beside-etcd.test.ts runs the same certificates against a real etcd.
+// tests/certificates-vs-etcd.test.ts runs the same certificates against a real etcd.
 describe("certificates are accepted exactly where etcd accepts them", () => {
   const directory = mkdtempSync(join(tmpdir(), "go-rules-"));
   const [, , own] = rows[0]!;

@@ -3,7 +3,7 @@ import { type TestContext, test } from "node:test";
 import { Metadata } from "@grpc/grpc-js";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { StatusCode } from "@quorate/rpc";
-import { Collector } from "../../../../tests/harness/collector.ts";
+import { Collector } from "../../../../tests/harness/trace-collector.ts";
 import { SpanExporter } from "./span-exporter.ts";
 
 /** An exporter, and a collector which it reaches by a socket. Time passes only in {@link until}. */

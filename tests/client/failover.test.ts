@@ -1,0 +1,144 @@
+/** The client finds members that can serve, on real clusters whose members are killed, paused, replaced and restarted. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  LeaseLeasesRequest,
+  LeaseLeasesResponse,
+  LeaseRevokeRequest,
+  LeaseRevokeResponse,
+} from "@quorate/api/messages";
+import { type ConnectOptions, connect, type Store, UnavailableError, UnknownOutcomeError } from "@quorate/client";
+import { Etcd3 } from "@quorate/etcd3-api";
+import type { ClusterMember } from "../harness/cluster.ts";
+import { RelayedNetwork } from "../harness/network.ts";
+import { ServerProcess, until } from "../harness/processes.ts";
+import { endpointsOf, onBothStores } from "./test-clusters.ts";
+
+/**
+ * Writes one key over and over while something happens to the cluster, and until writes succeed again after that. The key's version
+ * tells how many writes there were: each that was answered, and perhaps some of those whose outcome is unknown.
+ */
+async function writesThrough(store: Store, happens: () => Promise<unknown>): Promise<void> {
+  const key = store.key(`written-${performance.now()}`);
+  let answered = 0;
+  let doubtful = 0;
+  let isOver = false;
+  const write = async (): Promise<void> => {
+    try {
+      await key.put("x");
+      answered++;
+    } catch (error) {
+      // Any other error says that nothing was written, and none of these calls may end with such a one.
+      if (!(error instanceof UnknownOutcomeError)) throw error;
+      doubtful++;
+    }
+  };
+  const writers = Array.from({ length: 10 }, async () => {
+    while (!isOver) await write();
+  });
+  await until("writes are answered", () => answered > 0);
+  await happens();
+  const before = answered;
+  await until("writes are answered again", () => answered > before + 10);
+  isOver = true;
+  await Promise.all(writers);
+  const { version } = await key.get();
+  assert.ok(version >= answered, `${answered} writes were answered, and ${version} made`);
+  assert.ok(version <= answered + doubtful, `${version} writes were made of ${answered} and ${doubtful} in doubt`);
+}
+
+/**
+ * A client that was given one member, and the lease that it has left in the store, by which it tells other members of this store from
+ * those of another with the same ids.
+ */
+async function connected(
+  member: ClusterMember,
+  port: number,
+  options: ConnectOptions = {},
+): Promise<{ readonly store: Store; readonly mark: bigint }> {
+  const leases = async (): Promise<bigint[]> => {
+    const method = "etcdserverpb.Lease/LeaseLeases";
+    return (await member.calls.unary(method, LeaseLeasesRequest, LeaseLeasesResponse, {}, {})).leases.map(
+      ({ ID }) => ID,
+    );
+  };
+  const before = await leases();
+  const store = connect(`http://127.0.0.1:${port}`, options);
+  await store.count("");
+  let mark: bigint | undefined;
+  await until("the client has a lease", async () => {
+    mark = (await leases()).find((lease) => !before.includes(lease));
+    return mark !== undefined;
+  });
+  return { store, mark: mark! };
+}
+
+onBothStores({ size: 3 }, (clusters) => {
+  test("members that nobody gave serve a client if they know its lease, and no client whose lease they do not know", () =>
+    clusters.with(async (cluster) => {
+      const member = cluster.members[0]!;
+      const tunnel = new RelayedNetwork();
+      const port = await tunnel.relayTo(member.host.ports.client);
+      const own = await connected(member, port);
+      const foreign = await connected(member, port);
+      const request = { ID: foreign.mark };
+      await member.calls.unary("etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, LeaseRevokeResponse, request, {});
+      tunnel.dispose();
+      await own.store.count("");
+      await assert.rejects(foreign.store.count("", { timeout: "1s" }), /did not prove to be of the same store/);
+      await Promise.all([own.store.close(), foreign.store.close()]);
+    }));
+
+  test("no write is lost or made twice when the leader is killed", () =>
+    clusters.with(async (cluster) => {
+      await using store = connect(endpointsOf(cluster));
+      await writesThrough(store, async () => (await cluster.leader()).end("SIGKILL"));
+    }));
+
+  test("a client leaves a member that is paused", () =>
+    clusters.with(async (cluster) => {
+      const member = await cluster.follower();
+      await using store = (await connected(member, member.host.ports.client)).store;
+      await writesThrough(store, async () => member.pause()).finally(() => member.resume());
+    }));
+
+  test("a client goes on after all members were restarted, and while the one it was given is gone for good", () =>
+    clusters.with(async (cluster) => {
+      const given = await cluster.follower();
+      await using store = (await connected(given, given.host.ports.client, { timeout: "1m" })).store;
+      await writesThrough(store, async () => {
+        await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
+        await Promise.all(cluster.members.map((member) => member.start()));
+      });
+      await cluster.untilHealthy();
+      await writesThrough(store, () => cluster.remove(given));
+    }));
+});
+
+test("a client whose tunnel breaks does not go on with the store of this machine", async (t) => {
+  // Both were started as the manual says, on two machines: they have the same ids, and advertise the same address.
+  const flags = [
+    "--initial-advertise-peer-urls=http://localhost:2380",
+    "--initial-cluster=default=http://localhost:2380",
+  ];
+  const near = await ServerProcess.quorate({ flags });
+  t.after(() => near.dispose());
+  const advertised = `http://localhost:${near.ports.client}`;
+  const far = await ServerProcess.quorate({ flags: [...flags, `--advertise-client-urls=${advertised}`] });
+  t.after(() => far.dispose());
+  const tunnel = new RelayedNetwork();
+  const address = `http://127.0.0.1:${await tunnel.relayTo(far.ports.client)}`;
+  await using store = connect(address);
+  const etcd3 = new Etcd3({ hosts: address });
+  await Promise.all([store.put("a", "far"), etcd3.put("b").value("far")]);
+  // The clients have asked for the members by then.
+  for (const _ of "again") await Promise.all([store.get("a"), etcd3.get("b")]);
+  tunnel.dispose();
+  // Reads are repeated wherever a member is found.
+  const late = { deadline: Date.now() + 1000 };
+  await Promise.all([
+    assert.rejects(store.get("a", { timeout: "1s" }), UnavailableError),
+    assert.rejects(etcd3.get("b").options(late).exec(), /no member can serve/),
+  ]);
+  etcd3.close();
+});

@@ -1,0 +1,19 @@
+/**
+ * A program that holds the lock NAME, to be paused by a test: node lock-holder-process.ts ENDPOINTS NAME. For each line on its standard input it
+ * tells whether it believes in the lock, and what the store says when it writes.
+ */
+import { createInterface } from "node:readline";
+import { connect, put } from "@quorate/client";
+import { lock } from "@quorate/client/recipes";
+
+const [endpoints = "", name = ""] = process.argv.slice(2);
+const store = connect(endpoints);
+const held = await lock(store, name, { ttl: "2s" });
+console.log("holds", held.token);
+for await (const _line of createInterface({ input: process.stdin })) {
+  console.log(held.signal.aborted ? "lost" : "believes");
+  const { succeeded } = await store.txn().if(held.held).then(put("guarded", "the holder's")).commit();
+  console.log(succeeded ? "written" : "refused");
+}
+await held.close();
+await store.close();

@@ -1,0 +1,121 @@
+/**
+ * Real volumes that fill up. A member raises the alarm NOSPACE in time, the advice of `cluster status` makes room, and nothing that was
+ * acknowledged is lost. Skipped, with a warning, where file systems cannot be mounted.
+ */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { statfsSync } from "node:fs";
+import { describe, it } from "node:test";
+import { type ClusterMember, THIS_PROGRAM, withCluster, withoutMounts } from "../harness/cluster.ts";
+import { runQuorate, until } from "../harness/processes.ts";
+import { release, withoutReleases } from "../upgrades/release-builder.ts";
+import { Load } from "./load.ts";
+import { verify } from "./verify.ts";
+
+const DISK_MEGABYTES = 100;
+/** The last release that kept no reserve. */
+const WITHOUT_RESERVE = "f942494b";
+const KEY_COUNT = 20;
+
+async function onSmallDisk(member: ClusterMember): Promise<void> {
+  await member.end("SIGTERM");
+  member.limitDisk(DISK_MEGABYTES);
+  await member.start();
+  await member.untilHealthy();
+}
+
+/** Rewrites some keys, all at once, until a put fails. Returns that error, and for each key the values that it may have. */
+async function fillWithHistory({ calls }: ClusterMember): Promise<{ error: unknown; values: string[][] }> {
+  let error: unknown = null;
+  const rewrite = async (key: number): Promise<string[]> => {
+    let acknowledged = "";
+    while (error === null) {
+      const value = randomBytes(75_000).toString("base64");
+      try {
+        await calls.put(`k${key}`, value);
+        acknowledged = value;
+      } catch (thrown) {
+        error ??= thrown;
+        return [acknowledged, value];
+      }
+    }
+    return [acknowledged];
+  };
+  const values = await Promise.all(Array.from({ length: KEY_COUNT }, (_, key) => rewrite(key)));
+  return { error, values };
+}
+
+async function statusOf({ clientUrl }: ClusterMember): Promise<string> {
+  return (await runQuorate(["cluster", "status", `--endpoints=${clientUrl}`])).stdout;
+}
+
+/** Runs the command that `cluster status` prints, and checks that the space is back and every key has its value. */
+async function followAdvice(full: ClusterMember, values: readonly string[][]): Promise<void> {
+  let command: string | undefined;
+  await until("the status advises freeing the history", async () => {
+    command = /NOSPACE.*volume of the data directory.*\n.* (space free --history .*)/.exec(await statusOf(full))?.[1];
+    return command !== undefined;
+  });
+  const { code, stdout, stderr } = await runQuorate([...command!.split(" "), "--yes"]);
+  assert.equal(code, 0, stdout + stderr);
+  await until("half of the volume is free", () => {
+    const { bavail, blocks } = statfsSync(full.directory);
+    return bavail > blocks / 2;
+  });
+  for (const [key, allowed] of values.entries()) {
+    assert.ok(allowed.includes((await full.calls.get(`k${key}`)) ?? ""), `k${key}`);
+  }
+}
+
+describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
+  it("of one follower raises the alarm under fast writers, and the advice makes room", () =>
+    withCluster({ size: 3 }, async (cluster) => {
+      const member = await cluster.follower();
+      await onSmallDisk(member);
+      const { error, values } = await fillWithHistory(await cluster.leader());
+      assert.match(String(error), /database space exceeded/);
+      await followAdvice(member, values);
+      assert.equal(member.hasExited, false);
+    }));
+
+  it(
+    "that an earlier release has left is started on, and the advice makes room",
+    { skip: withoutReleases(WITHOUT_RESERVE) },
+    () =>
+      withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
+        const member = cluster.members[0]!;
+        await onSmallDisk(member);
+        const { values } = await fillWithHistory(member);
+        assert.notEqual((await member.ended()).code, 0);
+        member.program = THIS_PROGRAM;
+        await member.start();
+        await followAdvice(member, values);
+      }),
+  );
+
+  for (const role of ["follower", "leader"] as const) {
+    it(`that another program causes at a ${role} raises the alarm, which outlasts a kill and ends when there is room`, () =>
+      withCluster({ size: 3 }, async (cluster) => {
+        const member = role === "leader" ? await cluster.leader() : await cluster.follower();
+        await onSmallDisk(member);
+        await cluster.untilHealthy();
+        if (role === "leader") await cluster.lead(member);
+
+        const load = new Load(cluster, { valueBytes: 16_000 });
+        await load.untilAnswered(100);
+        member.fillDisk();
+        const isAlarmed = async (): Promise<boolean> =>
+          /NOSPACE.*deleting keys is not enough/.test(await statusOf(member));
+        await until("the status tells of the alarm", isAlarmed);
+        await load.untilAnswered(50);
+        assert.equal(member.hasExited, false);
+        await member.end("SIGKILL");
+        await member.start();
+        await until("it runs on the full disk", isAlarmed);
+        member.freeDisk();
+        await cluster.untilHealthy();
+        await load.untilAnswered(100);
+        await verify(cluster, load);
+      }));
+  }
+});

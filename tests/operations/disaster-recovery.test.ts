@@ -1,0 +1,289 @@
+/**
+ * The bad days of a cluster that began with --address, one after the other and under load. Nothing is typed but what the manual and
+ * the commands say. No acknowledged write is lost, and while there is a majority no day costs more than one election.
+ */
+import assert from "node:assert/strict";
+import { createPublicKey, X509Certificate } from "node:crypto";
+import {
+  closeSync,
+  cpSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it, type TestContext } from "node:test";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { withoutNamespaces } from "../harness/network.ts";
+import { until } from "../harness/processes.ts";
+import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+
+const VOTES = /this member votes now/;
+const DAY_MS = 86_400_000;
+
+describe("a cluster with an authority of its own", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
+  let machines: Machines;
+  let writer: Writer;
+  /** In the order in which they came. */
+  let a: Machine, b: Machine, c: Machine, d: Machine, e: Machine;
+  before(async () => {
+    machines = new Machines();
+    [a, b, c, d, e] = [
+      await machines.add(),
+      await machines.add(),
+      await machines.add(),
+      await machines.add(),
+      await machines.add(),
+    ];
+  });
+  after(async () => {
+    await writer?.stop();
+    await machines.dispose();
+  });
+
+  /** `at`: a machine that lasts. `voters`: who should vote in the evening. */
+  function day(
+    name: string,
+    at: () => Machine,
+    voters: () => Machine[],
+    elections: number,
+    scene: (t: TestContext) => Promise<void>,
+  ) {
+    it(name, (t) =>
+      machines.during(async () => {
+        const { term } = await untilWell(at());
+        await scene(t);
+        const evening = await untilWell(at());
+        assert.deepEqual(evening.voters, addressesOf(voters()));
+        assert.ok(evening.term - term <= elections, `from term ${term} to ${evening.term}`);
+        await writer.verify(t);
+      }),
+    );
+  }
+
+  it("grows from one machine to three by one command", (t) =>
+    machines.during(async () => {
+      await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
+      const file = (name: string): string => readFileSync(join(a.dataDirectory, "authority", name), "latin1");
+      const tls = { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") };
+      writer = new Writer(
+        [a, b, c, d, e].map(({ address }) => `https://${address}:2379`),
+        { tls },
+      );
+      await writer.untilWritten();
+      const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
+      await Promise.all([b.serveAsTold(resize), c.serveAsTold(resize)]);
+      assert.match(
+        await ended(resize),
+        /Done: 3 of 3 voters answer, and 2 are needed.\nClients find the cluster at (https:\S+){3}/,
+      );
+      await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
+      await writer.verify(t);
+    }));
+
+  day(
+    "tells the first machine that it has lost its disk, and takes it back by an invitation",
+    () => b,
+    () => [a, b, c],
+    1,
+    async () => {
+      await a.loseDisk();
+      assert.match(
+        await a.serve().untilEnded(),
+        /has no data, but a member at \S+ calls it as one of its cluster.*cluster invite/,
+      );
+      await (await a.serveAsTold(b.type("cluster", "invite"))).untilLogged(VOTES);
+    },
+  );
+
+  day(
+    "replaces a burnt machine, also if the command is interrupted",
+    () => b,
+    () => [b, c, d],
+    1,
+    async () => {
+      await machines.burn(a);
+      await writer.untilWritten();
+      const words = ["cluster", "replace", a.address, "--with", d.address];
+      assert.match(
+        await ended(b.type(...words, "--dry-run")),
+        /1\. add .* as a learner.*\n.*2\. wait.*\n.*3\. remove \S+ after this step 2 of 2 voters answer.*\n.*4\. give .* its vote/,
+      );
+      const first = b.type(...words, "--yes");
+      await first.said("... wait");
+      await first.stop("SIGINT");
+      const second = b.type(...words, "--yes");
+      await d.serveAsTold(first);
+      assert.match(await ended(second), new RegExp(`Clients find the cluster at .*${d.address}:2379`));
+      assert.match(await ended(b.type(...words, "--yes")), /^Nothing is left to do/);
+      await d.untilLogged(VOTES);
+    },
+  );
+
+  day(
+    "has a member with a damaged log keep it aside, and get its data from the others",
+    () => b,
+    () => [b, c, d],
+    1,
+    async () => {
+      await c.member.end("SIGTERM");
+      const wal = join(c.dataDirectory, "member/wal");
+      const segment = openSync(join(wal, readdirSync(wal).find((name) => name.endsWith(".wal"))!), "r+");
+      writeSync(segment, "rot", 10);
+      closeSync(segment);
+      await c.serve().untilLogged(VOTES);
+      assert.match(readdirSync(join(c.dataDirectory, "aside")).join(), /^\d+T[\d.]+Z-damaged$/);
+    },
+  );
+
+  day(
+    "lets no member vote that was put back from an old copy, and heals it",
+    () => b,
+    () => [b, c, d],
+    1,
+    async () => {
+      const { leader } = await untilWell(b);
+      const machine = leader === c.address ? d : c;
+      const [member, old] = ["member", "old"].map((name) => join(machine.dataDirectory, name)) as [string, string];
+      await machine.member.end("SIGTERM");
+      cpSync(member, old, { recursive: true });
+      await machine.serve().untilLogged(/ready to serve client requests/);
+      await writer.untilWritten();
+      await machine.kill();
+      rmSync(member, { recursive: true });
+      // Without any data it begins no cluster, though it has the authority's key.
+      const flags = machine.flags;
+      assert.match(
+        await machine.serve(["--address", machine.address]).untilEnded(),
+        /has been a member, and its data is gone/,
+      );
+      renameSync(old, member);
+      await machine.serve(flags).untilLogged(VOTES);
+      assert.match(machine.member.log, /has acknowledged and no longer has/);
+    },
+  );
+
+  day(
+    "renews certificates that ended last night by itself",
+    () => b,
+    () => [b, c, d],
+    0,
+    async () => {
+      const path = (machine: Machine): string => join(machine.dataDirectory, "authority/member.pem");
+      const lastYear = { wallMs: () => Date.now() - 366 * DAY_MS, monotonicMs: () => 0 };
+      for (const machine of [b, c, d]) {
+        const authority = new BuiltInCa(join(machine.dataDirectory, "authority"));
+        writeFileSync(
+          path(machine),
+          authority.certify(createPublicKey(authority.memberKey()), machine.address, lastYear),
+        );
+      }
+      const isGood = (machine: Machine): boolean =>
+        Date.parse(new X509Certificate(readFileSync(path(machine))).validTo) > Date.now();
+      await until("all are renewed", () => [b, c, d].every(isGood));
+    },
+  );
+
+  // covers: MB-20
+  day(
+    "goes on when two are gone for good, turns them away when they return, and grows to three again",
+    () => b,
+    () => [b, c, e],
+    Infinity,
+    async (t) => {
+      assert.match(await b.run("cluster rescue --yes"), /^There is nothing to rescue/);
+      // The one that is left has missed the last writes. A disk of the others can be read.
+      await b.member.end("SIGTERM");
+      await writer.untilWritten();
+      await Promise.all([c.kill(), d.kill()]);
+      cpSync(d.dataDirectory, join(b.directory, "copy"), { recursive: true, preserveTimestamps: true });
+      b.serve();
+      await b.untilLogged(/restarting local member/);
+      assert.match(
+        await b.run("cluster rescue --dry-run"),
+        /What \S+ and \S+ acknowledged without the others .* could be missing/,
+      );
+      const rescued = await b.run("cluster rescue copy --yes");
+      assert.match(
+        rescued,
+        /the best first:\n {2}copy \(\S+\): up to revision \d+, files dated .*\n.*\.etcd .*\n.*no acknowledged write is missing/,
+      );
+      await writer.verify(t);
+
+      for (const log of await Promise.all([c.serve().untilEnded(), d.serve().untilEnded()])) {
+        assert.match(log, /the cluster was rescued at .* goes on without this member. Keep its data directory/);
+        assert.doesNotMatch(log, /ready to serve client requests/);
+      }
+      assert.match(await d.serve().untilEnded(), /cannot start: the cluster was rescued/);
+      assert.match(await d.run("cluster rescue --yes", 1), /already recovered without this member, at/);
+      // The WAL of c may end with one write more than the copy's, which was never acknowledged.
+      await b.run("cluster merge --dismiss --yes");
+
+      const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
+      await Promise.all([c.serveAsTold(resize), e.serveAsTold(resize)]);
+      await ended(resize);
+      await Promise.all([c.untilLogged(VOTES), e.untilLogged(VOTES)]);
+    },
+  );
+
+  day(
+    "goes back to yesterday on all machines, and has old watches read anew",
+    () => c,
+    () => [b, c, e],
+    Infinity,
+    async () => {
+      const { store } = writer;
+      await store.put("day", "yesterday");
+      await c.run("ctl snapshot save backup.db");
+      const { revision } = await store.put("day", "today");
+      await writer.rest(async () => {
+        assert.match(await c.run("cluster restore backup.db --yes"), /Done: 3 of 3 voters answer/);
+      });
+      for (const machine of [b, c, e]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
+      assert.match(await e.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
+      // Its unit file still has the invitation to the cluster before.
+      await e.member.end("SIGTERM");
+      await e.serve().untilLogged(/ready to serve client requests/);
+    },
+  );
+
+  day(
+    "shrinks to one machine, whoever leads",
+    () => e,
+    () => [e],
+    1,
+    async () => {
+      const plan = await e.run(`cluster remove ${b.address} --dry-run --endpoints=https://${e.address}:2379`);
+      assert.match(plan, /remove \S+: after this step 2 of 2 voters answer/);
+      await e.run(`cluster resize ${e.address} --yes`);
+      for (const log of await Promise.all([b.untilEnded(), c.untilEnded()])) assert.match(log, /removed from/);
+    },
+  );
+});
+
+describe("a member that is left alone without the authority's key", {
+  skip: withoutNamespaces(),
+  timeout: 120_000,
+}, () => {
+  it("is rescued with an authority by which others can join", async (t) => {
+    const machines = new Machines();
+    t.after(() => machines.dispose());
+    const [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
+    await machines.during(async () => {
+      await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
+      await a.run("put k v");
+      await b.serveAsTold(a.type("cluster", "invite"));
+      await b.untilLogged(/ready to serve client requests/);
+      await Promise.all([a.kill(), b.kill()]);
+      rmSync(join(b.dataDirectory, "authority/authority.key"), { force: true });
+      assert.match(await b.run("cluster rescue --yes"), /create a new CA/);
+      await b.serve(["--address", b.address]).untilLogged(/ready to serve client requests/);
+      await (await c.serveAsTold(b.type("cluster", "invite"))).untilLogged(VOTES);
+      assert.equal(await c.run("get k --print-value-only"), "v\n");
+    });
+  });
+});

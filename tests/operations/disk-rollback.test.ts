@@ -1,0 +1,137 @@
+/** Machines that are reverted to an earlier snapshot, or lose power, while a client writes. */
+import assert from "node:assert/strict";
+import { closeSync, cpSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { readCachedMemberList } from "@quorate/server/recovery";
+import { withoutNamespaces } from "../harness/network.ts";
+import { until } from "../harness/processes.ts";
+import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+
+const VOTES = /this member votes now/;
+const READY = /ready to serve client requests/;
+const PROBE_PORT = 2381;
+
+/** Copies the data directory of a member that does not run. The result puts that copy back. */
+function snapshotOf(machine: Machine): () => void {
+  const [directory, copy] = [machine.dataDirectory, join(machine.directory, "snapshot")];
+  cpSync(directory, copy, { recursive: true, filter: (path) => !/\/lock[^/]*$/.test(path) });
+  return () => {
+    rmSync(directory, { recursive: true });
+    renameSync(copy, directory);
+  };
+}
+
+/** Repeats a write that an election has interrupted. */
+function acknowledged(write: () => Promise<unknown>): Promise<boolean> {
+  return until("a write is acknowledged", () =>
+    write().then(
+      () => true,
+      () => false,
+    ),
+  );
+}
+
+describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
+  let machines: Machines;
+  let writer: Writer;
+  let a: Machine, b: Machine, c: Machine;
+  before(async () => {
+    machines = new Machines();
+    [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
+    await a.serve(["--address", a.address]).untilLogged(READY);
+    const file = (name: string): string => readFileSync(join(a.dataDirectory, "authority", name), "latin1");
+    const tls = { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") };
+    writer = new Writer(
+      [a, b, c].map(({ address }) => `https://${address}:2379`),
+      { tls },
+    );
+    const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
+    await Promise.all([b.serveAsTold(resize), c.serveAsTold(resize)]);
+    await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
+    await ended(resize);
+    // A member whose WAL is corrupt knows the voters from this file alone.
+    await until(
+      "c has recorded the voters",
+      () => readCachedMemberList(c.dataDirectory)?.members.filter(({ isLearner }) => !isLearner).length === 3,
+    );
+  });
+  after(async () => {
+    await writer?.stop();
+    await machines.dispose();
+  });
+
+  it("has a member with a corrupt WAL wait after a power cut, answer probes, and rejoin when there is a leader", (t) =>
+    machines.during(async () => {
+      await writer.untilWritten();
+      await Promise.all([a.kill(), b.kill(), c.kill()]);
+      const wal = join(c.dataDirectory, "member/wal");
+      const segment = openSync(join(wal, readdirSync(wal).find((name) => name.endsWith(".wal"))!), "r+");
+      writeSync(segment, "corrupt", 10);
+      closeSync(segment);
+      c.serve([...c.flags, `--listen-metrics-urls=http://${c.address}:${PROBE_PORT}`]);
+      await c.untilLogged(/waiting for the other members to elect a leader/);
+      const statusOf = async (path: string): Promise<number> =>
+        (await fetch(`http://${c.address}:${PROBE_PORT}${path}`)).status;
+      assert.deepEqual([await statusOf("/livez"), await statusOf("/readyz")], [200, 503]);
+      a.serve();
+      b.serve();
+      await c.untilLogged(VOTES);
+      await writer.verify(t);
+    }));
+
+  it("keeps the only copy of writes that a reverted member has lost, and recovers them as status says", (t) =>
+    machines.during(async () => {
+      await acknowledged(() => writer.store.put("both", "before"));
+      await acknowledged(() => writer.store.put("deleted", "before"));
+      await writer.untilWritten();
+      // a lags, c is reverted, and b is off meanwhile.
+      await Promise.all([a.member.end("SIGTERM"), c.member.end("SIGTERM")]);
+      const revert = snapshotOf(c);
+      await c.serve().untilLogged(READY);
+      await writer.untilWritten();
+      await acknowledged(() => writer.store.put("both", "lost"));
+      await acknowledged(() => writer.store.delete("deleted"));
+      await acknowledged(() => writer.store.put("job", "lost"));
+      await writer.untilWritten(50);
+      await Promise.all([b.kill(), c.kill()]);
+      revert();
+      await Promise.all([a.serve().untilLogged(READY), c.serve().untilLogged(READY)]);
+      await writer.untilWritten();
+      await acknowledged(() => writer.store.put("both", "later"));
+      await acknowledged(() => writer.store.put("job", "later"));
+      await acknowledged(() => writer.store.delete("job"));
+
+      await b.serve().untilLogged(/holds committed entries that the leader lacks/);
+      for (const other of [a, c]) await other.untilLogged(/holds committed entries that this member lacks/);
+      // The others remember it while the member is off.
+      await Promise.all([b.kill(), a.kill()]);
+      await a.serve().untilLogged(READY);
+      const status = await until("the cluster has a leader", async () => {
+        const { code, stdout } = await a.type("cluster", "status").end();
+        return code === 1 && stdout;
+      });
+      assert.match(status, /holds acknowledged writes that the cluster has lost.*Keep its data directory/s);
+      assert.doesNotMatch(status, /cluster replace|replace it/);
+      await b.serve().untilLogged(/holds committed entries that the leader lacks/);
+      assert.match(await b.run("cluster status", 1), /Keep its data directory/);
+
+      const merge = /^ {2}.* (cluster merge.*)$/m.exec(status)![1]!;
+      const plan = await b.run(`${merge} --dry-run`);
+      assert.match(plan, /put +both +lost +\(conflict.*delete +deleted\n.*put +job +lost +\(conflict/s);
+      assert.match(await b.run(`${merge} --yes`, 1), /\d+ changes applied. Not merged: 2 keys in conflict/);
+      assert.match(
+        await a.run(`${merge} --dismiss --yes`, 1),
+        /no diverged member is here: run this on the machine of/,
+      );
+      await b.run(`${merge} --dismiss --yes`);
+      await b.untilLogged(VOTES);
+      await writer.verify(t);
+      const values = await Promise.all(
+        ["both", "deleted", "job"].map(async (key) => (await writer.store.get(key)).value),
+      );
+      assert.deepEqual(values, ["later", undefined, undefined]);
+      assert.deepEqual((await untilWell(a)).voters, addressesOf([a, b, c]));
+      assert.equal(readdirSync(join(b.dataDirectory, "aside")).length, 1);
+    }));
+});

@@ -1,0 +1,89 @@
+/** The program of docs/guides/embedded-cluster.md, as it stands there, on three machines. */
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { withoutNamespaces } from "../harness/network.ts";
+import { libraryModule, NODE, RunningCommand, until } from "../harness/processes.ts";
+import { stepsOf } from "../manual/page.ts";
+import { type Machine, Machines } from "./simulated-machines.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+const IS_COMPILED = libraryModule("index").endsWith(".js");
+const MODULES = {
+  quorate: libraryModule("index"),
+  "quorate/client": join(ROOT, IS_COMPILED ? "dist/client/index.js" : "packages/client/src/index.ts"),
+  "quorate/client/recipes": join(ROOT, IS_COMPILED ? "dist/client/recipes.js" : "packages/client/src/recipes/index.ts"),
+};
+const skip = withoutNamespaces();
+
+function launch(machine: Machine, text: string, variables: Readonly<Record<string, string>>): RunningCommand {
+  const program = text.replaceAll(
+    /"(quorate[/\w]*)"/g,
+    (_, name: keyof typeof MODULES) => `"${pathToFileURL(MODULES[name])}"`,
+  );
+  mkdirSync(machine.directory, { recursive: true });
+  writeFileSync(join(machine.directory, "app.mjs"), program);
+  const env = { ...process.env, ADDRESS: machine.address, ...variables };
+  return new RunningCommand(...machine.host.command(NODE, ["app.mjs"]), { cwd: machine.directory, env });
+}
+
+test("three copies have one leader and do the nightly job once, also when one is killed and replaced", {
+  skip,
+}, async (t) => {
+  const machines = new Machines();
+  const all = [await machines.add(), await machines.add(), await machines.add()];
+  const page = stepsOf(readFileSync(join(ROOT, "docs/guides/embedded-cluster.md"), "utf8"));
+  const { text } = page.find((step) => step.kind === "file")!;
+  const variables = { JOIN: all.map(({ address }) => address).join(), JOIN_SECRET: "a secret of the tests alone" };
+  const copies = all.map((machine) => launch(machine, text, variables));
+  t.after(async () => {
+    await Promise.all(copies.map((copy) => copy.stop()));
+    await machines.dispose();
+  });
+  const saying = (line: string): RunningCommand[] => copies.filter(({ printed }) => printed.includes(line));
+
+  for (const copy of copies) await copy.said("ready for the next night");
+  const leader = await until("one leads", () => saying("this copy leads")[0]);
+  assert.equal(saying("this copy leads").length, 1);
+
+  await leader.stop("SIGKILL");
+  const machine = all[copies.indexOf(leader)]!;
+  rmSync(machine.directory, { recursive: true });
+  const successor = launch(machine, text, variables);
+  copies.push(successor);
+  await successor.said("ready for the next night");
+  await until("another leads", () => saying("this copy leads").length === 2);
+  assert.equal(saying("this copy does the nightly job").length, 1);
+  assert.equal((await successor.stop("SIGTERM")).code, 0, successor.output);
+});
+
+const INVITED = `
+  import { startMember } from "quorate";
+  import { connect } from "quorate/client";
+  const { ADDRESS: address, JOIN: join } = process.env;
+  const aborting = new AbortController();
+  const log = ({ message }) => message.includes("waits to become a member") && aborting.abort(new Error("given up"));
+  const alone = { address, join: address, joinSecret: "a secret of the tests alone", log, signal: aborting.signal };
+  await startMember(alone).catch(({ message }) => console.log(message));
+
+  const member = await startMember({ address, join });
+  const store = connect(member.localUrl, { discover: false });
+  await store.put("greeting", "hello");
+  await store.close();
+  await member.close();
+  console.log(member.dataDir);
+`;
+
+test("a program gives up waiting for others, joins by an invitation, and keeps its data", { skip }, async (t) => {
+  const machines = new Machines();
+  t.after(() => machines.dispose());
+  const [first, second] = [await machines.add(), await machines.add()];
+  await first.serve(["--address", first.address]).untilLogged(/ready to serve client requests/);
+  const [code] = /q1-\S+/.exec(await first.run("cluster invite"))!;
+  using program = launch(second, INVITED, { JOIN: code });
+  const directory = join(second.directory, `${second.address}.etcd`);
+  assert.deepEqual(await program.end(), { code: 0, stdout: `given up\n${directory}\n`, stderr: "" });
+  assert.ok(existsSync(join(directory, "member/wal")));
+});

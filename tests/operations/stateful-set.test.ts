@@ -1,0 +1,102 @@
+/** The life of a StatefulSet whose pods all have the same command: it forms, grows, shrinks and heals one cluster. */
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { after, before, describe, it } from "node:test";
+import { withoutNamespaces } from "../harness/network.ts";
+import { until } from "../harness/processes.ts";
+import { Pods, SECRET, SERVICE } from "./simulated-pods.ts";
+
+describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
+  let pods: Pods;
+  before(() => {
+    pods = new Pods();
+  });
+  after(() => pods.dispose());
+  let isSpoilt = false;
+  const day = (claim: string, run: () => Promise<void>) =>
+    it(claim, async (t) => {
+      if (isSpoilt) return t.skip("the day before has failed");
+      isSpoilt = true;
+      await pods.during(run);
+      isSpoilt = false;
+    });
+
+  const statusOf = (ordinal: number, port: number, path: string): Promise<number | null> =>
+    fetch(`http://${pods.at(ordinal).host.address}:${port}${path}`).then(
+      ({ status }) => status,
+      () => null,
+    );
+  async function untilVote(...ordinals: number[]): Promise<void> {
+    for (const ordinal of ordinals) await pods.untilLogged(ordinal, /this member votes now|created a CA/);
+  }
+  async function assertMembers(...ordinals: number[]): Promise<void> {
+    await until(`the voters are ${ordinals}`, async () => {
+      const lines = (await pods.run(0, "ctl", "member", "list"))?.trim().split("\n");
+      const names = lines?.map((line) => (line.endsWith("false") ? line.split(", ")[2] : "a learner")).sort();
+      return names?.join() === ordinals.map((ordinal) => `db-${ordinal}`).join();
+    });
+    assert.equal(await until("a read", () => pods.run(0, "ctl", "get", "greeting")), "greeting\nhello\n");
+  }
+
+  day("wait alive until they are three, and then are one cluster", async () => {
+    await pods.start(1, 2);
+    await pods.untilLogged(1, /2 of the 3 machines that begin a cluster are there/);
+    assert.deepEqual([await statusOf(1, 2381, "/livez"), await statusOf(1, 2381, "/readyz")], [200, 503]);
+    await pods.start(0);
+    await untilVote(0, 1, 2);
+    await until("a write", () => pods.run(2, "ctl", "put", "greeting", "hello"));
+    await assertMembers(0, 1, 2);
+    await until("all is well", () => pods.run(2, "cluster", "status"));
+    assert.equal(await statusOf(1, 2381, "/readyz"), 200);
+    assert.equal(await statusOf(1, 2379, "/version"), null, "plain HTTP is for the pod itself");
+    const certificate = new X509Certificate(readFileSync(`${pods.volumeOf(1)}/authority/member.pem`));
+    for (const name of [`db-1.${SERVICE}`, SERVICE, "db.shop.svc"]) assert.equal(certificate.checkHost(name), name);
+    assert.ok(!pods.at(1).process.log.includes(SECRET));
+  });
+
+  day("begin no second cluster while those with data are away, and heal a lost volume", async () => {
+    pods.replicas = 0;
+    await pods.end("SIGTERM", 0, 1, 2);
+    rmSync(pods.volumeOf(0), { recursive: true });
+    pods.replicas = 5;
+    await pods.start(0, 3, 4);
+    for (const ordinal of [0, 3, 4]) await pods.untilLogged(ordinal, /no cluster begins without db-1, db-2/);
+    await pods.start(1, 2);
+    await untilVote(0, 3, 4);
+    await assertMembers(0, 1, 2, 3, 4);
+  });
+
+  day("leave when they are scaled away, several at once, and are removed if they were killed", async () => {
+    pods.replicas = 1;
+    await pods.end("SIGKILL", 4);
+    await assertMembers(0, 1, 2, 3);
+    const [, id] = /^(\w+), started, db-2,/m.exec((await pods.run(0, "ctl", "member", "list"))!)!;
+    await until("one that is about to leave leads", async () => {
+      for (const ordinal of [0, 1, 2, 3])
+        if ((await pods.run(ordinal, "ctl", "move-leader", id!)) !== null) return true;
+      return false;
+    });
+    await pods.end("SIGTERM", 1, 2, 3);
+    for (const ordinal of [1, 2, 3]) assert.match(pods.at(ordinal).process.log, /this member has left the cluster/);
+    assert.equal((await pods.at(3).process.ended()).code, 0, "close() resolves");
+    await assertMembers(0);
+  });
+
+  day("stay away while they are not wanted, and return with their old volumes", async () => {
+    await pods.start(1, 4);
+    for (const ordinal of [1, 4]) await pods.untilLogged(ordinal, /has 1 replicas, and this pod is none of them/);
+    await pods.end("SIGTERM", 4);
+    pods.replicas = 2;
+    await untilVote(1);
+    await assertMembers(0, 1);
+    assert.match(readdirSync(`${pods.volumeOf(1)}/aside`).join(), /^[^,]+-removed$/);
+  });
+
+  day("do not leave on the word of an API that fails", async () => {
+    pods.replicas = null;
+    await pods.end("SIGTERM", 1);
+    assert.match(pods.at(1).process.log, /cannot read the replicas of the StatefulSet, so no member leaves/);
+    assert.doesNotMatch(pods.at(1).process.log, /this member leaves the cluster/);
+  });
+});

@@ -1,0 +1,123 @@
+/**
+ * Programs written for earlier releases compile and run with what `npm run build` makes today. They are taken from the repository's
+ * history, so that nobody can adapt them to a change that would break a user's program.
+ */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { copyFileSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { after, describe, it } from "node:test";
+import { ServerProcess } from "../harness/processes.ts";
+import { without } from "../harness/programs.ts";
+import { stepsOf } from "../manual/page.ts";
+import { take, withoutProgramsOf } from "../manual/steps.ts";
+import { Checkout, Terminal, withoutOwnMachines } from "../manual/terminal.ts";
+import { extract, FIRST_RELEASE, LAST_RELEASE, withoutReleases } from "./release-builder.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+/** The earlier build of 0.1.0 whose `LeaseState` has no "closed". */
+const FIRST_CLIENT = "3edacfa7";
+const RELEASES = [LAST_RELEASE, FIRST_RELEASE, FIRST_CLIENT];
+
+/** Type tests: a file of the client's own, and a program that a test has as a constant. */
+const TXN_TYPES = "packages/client/src/txn/txn.test.ts";
+const PACKAGE_TEST = "tests/package-client.test.ts";
+const ETCD3_PROGRAMS = "tests/client/etcd3/programs";
+
+describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) }, async () => {
+  if (withoutReleases(...RELEASES)) return;
+  const checkout = new Checkout();
+  after(() => checkout.dispose());
+  const project = join(checkout.directory, "earlier");
+  installBuild(project, join(checkout.directory, "dist"));
+  for (const name of RELEASES) addPrograms(name, join(project, name));
+  copyFileSync(join(import.meta.dirname, "lock-loops.ts"), join(project, "lock-loops.ts"));
+
+  it("compile with today's declarations: the examples, the type tests, and loops over a lock's state", () => {
+    const { compilerOptions } = JSON.parse(readFileSync(join(ROOT, "tsconfig.json"), "utf8"));
+    const options = {
+      declaration: false,
+      isolatedDeclarations: false,
+      paths: { etcd3: ["../dist/client/etcd3.d.ts"] },
+    };
+    const settings = { compilerOptions: { ...compilerOptions, ...options }, exclude: ["*/examples/**/*.test.ts"] };
+    writeFileSync(join(project, "tsconfig.json"), JSON.stringify(settings));
+    const compiler = join(ROOT, "node_modules/typescript/bin/tsc");
+    const { status, stdout } = spawnSync(process.execPath, [compiler, "--listFiles"], {
+      cwd: project,
+      encoding: "utf8",
+    });
+    assert.equal(status, 0, stdout.replaceAll(/^\/.*\n/gm, ""));
+    assert.match(stdout, /\/dist\/client\/index\.d\.cts$/m);
+    assert.doesNotMatch(stdout, /\/packages\/(client|library)\/src\/index\.ts$/m);
+  });
+
+  it("stop their work when a lock, a lease or the store is closed", async () => {
+    const server = await ServerProcess.quorate();
+    try {
+      const printed = execFileSync(process.execPath, ["lock-loops.ts", server.endpoint], { cwd: project });
+      assert.equal(String(printed), "tried 18; the signal tells a close from a loss: true\n");
+    } finally {
+      await server.dispose();
+    }
+  });
+
+  // Side by side, each on a network of its own: they mostly wait.
+  describe("do what their pages say", { skip: withoutOwnMachines(), concurrency: 3 }, () => {
+    for (const { release, name, folder } of distinctExamples(project)) {
+      const page = readFileSync(join(folder, "README.md"), "utf8");
+      const steps = stepsOf(page.replaceAll("npx node ", "node "));
+      const skip = (name === "load-balancer" && without("haproxy")) || withoutProgramsOf(steps);
+      it(`${name} of ${release.slice(0, 8)}`, { skip }, async () => {
+        const terminal = new Terminal(checkout);
+        try {
+          await terminal.run(`cd earlier/${release}`, []);
+          for (const step of steps) await take(step, terminal);
+          terminal.assertNoneFailed();
+        } finally {
+          await terminal.dispose();
+        }
+      });
+    }
+  });
+});
+
+/** Makes `project` a folder in which the packages' names lead to the compiled files in `dist`, and not to the sources. */
+function installBuild(project: string, dist: string): void {
+  const scope = join(project, "node_modules/@quorate");
+  mkdirSync(join(scope, "library"), { recursive: true });
+  writeFileSync(join(project, "package.json"), '{ "type": "module" }');
+  symlinkSync(join(dist, "client"), join(scope, "client"));
+  writeFileSync(join(scope, "library/package.json"), '{ "type": "module", "exports": "./index.js" }');
+  for (const name of ["index.js", "index.d.ts"]) symlinkSync(join(dist, name), join(scope, "library", name));
+}
+
+function addPrograms(release: string, folder: string): void {
+  mkdirSync(folder);
+  extract(release, ["examples", TXN_TYPES, PACKAGE_TEST, ETCD3_PROGRAMS], folder);
+  const scripts = { example: "exec node examples/start.ts" };
+  writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module", scripts }));
+  // It starts kube-apiserver beside the command, and uses the repository's own scripts for that.
+  rmSync(join(folder, "examples/kubernetes"), { recursive: true });
+  const rewrite = (path: string, change: (text: string) => string): void =>
+    writeFileSync(join(folder, path), change(readFileSync(join(folder, path), "utf8")));
+  rewrite(TXN_TYPES, (text) => text.replaceAll(/from "\.[^"]*"/g, 'from "@quorate/client"'));
+  rewrite(PACKAGE_TEST, (text) => /^const TYPED_PROGRAM = `(.*?)^`;$/ms.exec(text)![1]!);
+}
+
+/** The examples of all releases, but only one of those that have the same programs. */
+function distinctExamples(project: string): { release: string; name: string; folder: string }[] {
+  const byDigest = new Map<string, { release: string; name: string; folder: string }>();
+  for (const release of RELEASES) {
+    const examples = join(project, release, "examples");
+    for (const name of globSync("*/show.ts", { cwd: examples }).map(dirname)) {
+      const hash = createHash("sha256");
+      const programs = globSync(["*.ts", `${name}/*.ts`], { cwd: examples, exclude: ["**/*.test.ts"] });
+      for (const path of programs.sort()) hash.update(readFileSync(join(examples, path)));
+      const digest = hash.digest("hex");
+      if (!byDigest.has(digest)) byDigest.set(digest, { release, name, folder: join(examples, name) });
+    }
+  }
+  return [...byDigest.values()];
+}
