@@ -32,7 +32,7 @@ import { BESIDE_THE_CODE, testFiles } from "./selection.ts";
 const APART = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Short files that last long: what they try stands elsewhere, or takes its time. */
 const LONG =
-  "{tests/{differential,etcdctl-alike,examples,kill,manual,stored-data,days/*,faults/*,kubernetes/{rollout,scaling},upgrades/*},packages/sim/mutants/commands}.test.ts";
+  "{tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling},upgrades/*},packages/sim/mutants/commands}.test.ts";
 
 /**
  * So many files run at once beyond one for each core: processes also wait for each other, for timers and for the disk. With more,

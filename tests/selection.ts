@@ -25,7 +25,7 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   observers: ["etcdctl-at-observer"],
   "the client": ["client/data"],
   locks: ["locks"],
-  "the quota and compaction": ["space"],
+  "the quota and compaction": ["space-quota"],
   embedding: ["embedding"],
   compatibility: ["promises"],
   "this list": ["selection"],
