@@ -1,4 +1,7 @@
-/** gRPC servers and clients, with HTTP/2 (RFC 9113) and HPACK (RFC 7541), on any duplex socket. Knows no service. */
+/**
+ * gRPC server and client, with HTTP/2 (RFC 9113) and HPACK (RFC 7541), on any duplex socket. Independent of any
+ * particular service.
+ */
 export { ClientCall, type ClientStreamHandler, type UnaryDone } from "./client/call.ts";
 export { type CallOptions, RpcClient, type RpcClientOptions } from "./client/client.ts";
 export { InvalidMetadata, type Metadata } from "./grpc/headers.ts";

@@ -1,63 +1,75 @@
 /**
- * All limits of HTTP/2 and gRPC connections, with their defaults and reasons. Servers and clients share the type; a limit that
- * only one of them uses says so. Limits are per connection unless their comment says otherwise.
+ * All limits of HTTP/2 and gRPC connections, with their defaults and rationale. Servers and clients share the type; a
+ * limit that applies to only one side is marked. Limits are per connection unless noted.
  *
- * Hostile connections can make a server hold, at most,
- *   maxTornBytes                                  messages that are incomplete or paused (512 MiB), and
- *   maxUnsentBytes                                answers that are not read (1 GiB), on all connections together, of which
+ * Hostile connections can make a server hold at most:
+ *   maxTornBytes                                  incomplete or paused messages (512 MiB), and
+ *   maxUnsentBytes                                unread responses (1 GiB), across all connections, of which
  *                                                 one connection can hold half;
- *   maxConcurrentStreams × what a call takes      about half a kilobyte here (50 MiB), more in its service, and
+ *   maxConcurrentStreams × memory per call        about half a kilobyte here (50 MiB), more in its service, and
  *   an incomplete header field and a dynamic table    (516 KiB), for each connection.
- * The listener decides how many connections there may be.
+ * The listener limits the number of connections.
  */
 export interface RpcLimits {
   /** The largest gRPC message accepted, after decompression. In etcd it is --max-request-bytes + 512 KiB. */
   readonly maxMessageBytes: number;
   /**
-   * The most streams a client may have open at once, announced as SETTINGS_MAX_CONCURRENT_STREAMS (server). Further ones are
-   * refused with REFUSED_STREAM, after which clients try again; refusals do not end the connection. A client that opens a
-   * stream for each of its watches has some thousands. The default allows far more, at a few kilobytes each.
+   * The maximum number of concurrent streams per client, announced as SETTINGS_MAX_CONCURRENT_STREAMS (server). Further
+   * streams are rejected with REFUSED_STREAM, which clients retry; the connection stays open. A client that opens a
+   * stream per watch has a few thousand. The default allows far more, at a few kilobytes each.
    */
   readonly maxConcurrentStreams: number;
 
   /**
-   * Decoded size of a header block at which the connection ends. A smaller block that exceeds `maxHeaderListBytes` is decoded
-   * to its end, so that only its request is refused and the connection can go on. The default is that of grpc-go's servers.
+   * The decoded header block size above which the connection is closed. A smaller block that exceeds
+   * `maxHeaderListBytes` is fully decoded, so that only its request is rejected. The default matches grpc-go's servers.
    */
   readonly maxHeaderBlockBytes: number;
   /** CONTINUATION frames in one block. The default suffices for the largest block in frames of 1 KiB; clients send 16 KiB. */
   readonly maxContinuations: number;
   /** The longest time from a HEADERS frame to the end of its header block. */
   readonly headerTimeoutMs: number;
-  /** Decoded size of a header list (name + value + 32 each), announced to the peer. A request with a larger one is refused. */
+  /**
+   * The maximum decoded size of a header list (name + value + 32 per field), announced to the peer. Larger requests are
+   * rejected.
+   */
   readonly maxHeaderListBytes: number;
 
-  /** Receive window of the connection. It is given back when half is used: 16 MiB take one WINDOW_UPDATE per 8 MiB. */
+  /**
+   * The connection's receive window. It is replenished when half is used, so 16 MiB needs one WINDOW_UPDATE per 8 MiB.
+   */
   readonly connectionWindowBytes: number;
   /** Receive window of a stream; at least 65535, so that announcing it never makes a window in use smaller. */
   readonly streamWindowBytes: number;
-  /** How many bytes of messages larger than the stream window may be on their way at once. Further ones wait. */
+  /**
+   * The total bytes of messages larger than the stream window that may be in flight concurrently. Further messages
+   * wait.
+   */
   readonly assemblyBudgetBytes: number;
 
   /**
-   * Memory for messages whose end has not arrived or whose stream is paused, and for large metadata of open calls, on all
-   * connections together (http2/connection-set.ts). A call whose message or metadata finds no room ends with UNAVAILABLE. The connection that holds
-   * the most is closed when others find no room.
+   * The memory budget, across all connections, for incomplete messages, messages of paused streams, and large metadata
+   * of open calls (http2/connection-set.ts). A call whose message or metadata does not fit fails with UNAVAILABLE. The
+   * connection that holds the most is closed when others need the memory.
    */
   readonly maxTornBytes: number;
 
-  /** `send` returns false while a stream has so much queued, and the client gets no window to ask for more on it. */
+  /**
+   * While a stream has this many bytes queued, `send` returns false and the client is granted no more window on the
+   * stream.
+   */
   readonly streamHighWaterBytes: number;
-  /** `send` returns false on every stream while the connection has so much queued. */
+  /** While the connection has this many bytes queued, `send` returns false on every stream. */
   readonly unsentHighWaterBytes: number;
   /**
-   * Memory for answers that wait to be read, on all connections together (http2/connection-set.ts). A call whose answer finds no
-   * room ends with UNAVAILABLE. The connection that holds the most is closed when others find no room.
+   * The memory budget, across all connections, for responses that clients have not read yet (http2/connection-set.ts).
+   * A call whose response does not fit fails with UNAVAILABLE. The connection that holds the most is closed when others
+   * need the memory.
    */
   readonly maxUnsentBytes: number;
   /**
-   * How many queued bytes are written to the socket in one turn, so that a large answer never blocks the event loop. While a
-   * full socket leaves so much to be written, nothing is read from the peer.
+   * The number of queued bytes written to the socket per event-loop turn, so that a large response never blocks the
+   * event loop. While the socket is full and this much is pending, nothing is read from the peer.
    */
   readonly turnBytes: number;
 
@@ -82,8 +94,9 @@ export interface RpcLimits {
   /** The longest time until the client's preface and first SETTINGS have arrived (server). */
   readonly prefaceTimeoutMs: number;
   /**
-   * A connection that has had no streams for this long is closed gracefully (server). By default it may stay, as in etcd: pools open
-   * connections long before they need them, and the listener closes those whose places others want.
+   * A connection without streams for this long is closed gracefully (server). The default is unlimited, as in etcd:
+   * pools open connections long before they need them, and the listener closes idle connections when it needs their
+   * slots.
    */
   readonly idleTimeoutMs: number;
   /** A ping that comes sooner than this after the last one is a strike: etcd's --grpc-keepalive-min-time (server). */
@@ -92,11 +105,11 @@ export interface RpcLimits {
    * Whether keepaliveMinTimeMs also holds for clients without open streams. If not, these may ping every two hours (server).
    */
   readonly keepaliveWithoutStream: boolean;
-  /** How many strikes are allowed. One more ends the connection with "too_many_pings" (server). */
+  /** The number of ping strikes allowed. One more closes the connection with "too_many_pings" (server). */
   readonly maxPingStrikes: number;
   /** A peer that has been silent for this long is sent a ping: etcd's --grpc-keepalive-interval. Infinity turns that off. */
   readonly keepaliveIntervalMs: number;
-  /** The connection is closed if the ping is not answered in this time: etcd's --grpc-keepalive-timeout. */
+  /** The connection is closed if the ping is not acknowledged within this time: etcd's --grpc-keepalive-timeout. */
   readonly keepaliveTimeoutMs: number;
   /** The most calls that may wait for a connection or a free stream (client). */
   readonly maxPendingCalls: number;

@@ -1,7 +1,7 @@
 /**
- * The part of an HTTP/2 connection (RFC 9113) that servers and clients share: it applies the peer's frames to streams, windows
- * and settings, and bounds everything that a peer can make this side do. transport.ts deals with the socket below;
- * server/server-connection.ts and client/client.ts extend this class and read the header blocks.
+ * The HTTP/2 connection logic (RFC 9113) shared by servers and clients. Applies the peer's frames to streams, windows
+ * and settings, and limits the work that a peer can cause. transport.ts handles the underlying socket;
+ * server/server-connection.ts and client/client.ts extend this class and decode the header blocks.
  *
  * Invariants: every stream leaves the table exactly once, with `isGone` set; windows never exceed 2^31-1.
  */
@@ -31,13 +31,13 @@ import type { Stream } from "./streams.ts";
 import { ClosedStreams } from "./streams.ts";
 import { type CloseReason, Transport, type TransportOwner } from "./transport.ts";
 
-/** What a connection needs from the server or client it belongs to. */
+/** A connection's dependencies on the server or client that owns it. */
 export interface ConnectionOwner extends TransportOwner {
-  /** The socket and all streams of the connection are gone. Called once. */
+  /** Called once, when the socket and all streams of the connection are closed. */
   connectionClosed(connection: Connection, reason: CloseReason): void;
 }
 
-/** What the peer's next frame must be. */
+/** Which frame type the peer must send next. */
 const Expect = { Anything: 0, Settings: 1, Continuation: 2 } as const;
 
 export abstract class Connection extends Transport implements FrameSink, WindowGranter {
@@ -52,7 +52,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   readonly #block: HeaderBlock;
   readonly #floods: FloodLimiter;
   #expect: number = Expect.Settings;
-  /** The stream that was looked up last, because DATA usually follows the HEADERS of the same stream. */
+  /** Caches the last stream looked up, because DATA usually follows the HEADERS of the same stream. */
   #latest: Stream | null = null;
   #streamsOpened = 0;
 
@@ -65,16 +65,22 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     this.#floods = new FloodLimiter(limits, this.nowMs);
   }
 
-  /** Bytes held for frames and header blocks that are not complete, and for what the socket has not taken yet. For tests. */
+  /**
+   * The bytes buffered for incomplete frames and header blocks, and for output not yet written to the socket. For
+   * tests.
+   */
   get heldBytes(): number {
     return this.#reader.heldBytes + this.scheduler.queuedBytes + this.output.bytes + this.#block.heldBytes;
   }
-  /** Assembly budget in use. For tests. */
+  /** The bytes of the message reassembly budget in use. For tests. */
   get admittedBytes(): number {
     return this.#windows.admittedBytes;
   }
 
-  /** A whole header block. It must be decoded even if it is not used, as that may change the table. May throw HpackError. */
+  /**
+   * Handles a complete header block. The block must be decoded even if unused, since it may change the HPACK table. May
+   * throw HpackError.
+   */
   protected abstract receiveHeaders(
     streamId: number,
     endsStream: boolean,
@@ -82,13 +88,19 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     start: number,
     end: number,
   ): void;
-  /** A header block in several frames begins. Returns the sink for its fields. */
+  /** Starts a header block that spans several frames. Returns the sink for its fields. */
   protected abstract headersBegin(streamId: number): FieldSink;
-  /** The sink has got all fields of that block. `listBytes` is the size of the header list. */
+  /**
+   * Finishes a multi-frame header block after the sink has received all fields. `listBytes` is the size of the header
+   * list.
+   */
   protected abstract headersEnd(streamId: number, endsStream: boolean, listBytes: number): void;
-  /** Whether the stream was never opened. No frame may come on it then, except HEADERS to a server. */
+  /** True if the stream was never opened. No frame is allowed on an idle stream, except HEADERS to a server. */
   protected abstract isIdle(streamId: number): boolean;
-  /** Reads what precedes the frames in the chunk. Returns where these begin, or -1 if the connection has failed. */
+  /**
+   * Consumes the connection preface. Returns the offset of the first frame in the chunk, or -1 if the connection has
+   * failed.
+   */
   protected abstract receivePreface(chunk: Buffer): number;
   protected abstract pingReceived(): void;
   protected abstract goAwayReceived(lastStreamId: number, code: number, debugText: string): void;
@@ -119,19 +131,19 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     this.localEnded(stream);
   }
 
-  /** END_STREAM has been written for `stream`. */
+  /** Called after END_STREAM has been written for `stream`. */
   localEnded(stream: Stream): void {
     stream.isLocalClosed = true;
     if (stream.isRemoteClosed) this.forgetStream(stream);
     else if (this.isServer && !stream.letsPeerFinish) {
-      // The answer is complete, so the client may as well stop sending its request (RFC 9113, section 8.1).
+      // The response is complete, so ask the client to stop sending its request (RFC 9113, section 8.1).
       this.closedStreams.linger(stream.id);
       this.writeReset(stream.id, ErrorCode.NoError);
       this.forgetStream(stream);
     }
   }
 
-  /** Resets a stream. It is not told by `aborted`, since the caller acts for it. */
+  /** Resets a stream. Does not call the stream's `aborted`, because the caller acts on its behalf. */
   resetStream(stream: Stream, code: ErrorCode): void {
     if (stream.isGone) return;
     this.writeReset(stream.id, code);
@@ -139,7 +151,10 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     this.forgetStream(stream);
   }
 
-  /** Ends a stream for which there is no {@link Stream}: with the header block `block`, or with a reset if that is null. */
+  /**
+   * Rejects a stream that has no {@link Stream} object: responds with the header block `block`, or resets the stream if
+   * `block` is null.
+   */
   protected rejectStream(streamId: number, endsStream: boolean, block: Buffer | null, code: ErrorCode): void {
     if (block !== null) this.writeHeaders(streamId, block, true);
     if (!endsStream) this.closedStreams.linger(streamId);
@@ -148,7 +163,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     this.writeReset(streamId, code);
   }
 
-  /** The peer sent a legal but useless frame. Too many of these end the connection. */
+  /** Counts a legal but useless frame from the peer. Too many close the connection. */
   protected glitch(): void {
     if (!this.#floods.glitch(this.nowMs, this.#streamsOpened)) {
       this.fail(ErrorCode.EnhanceYourCalm, "glitches", "too many useless frames");
@@ -231,7 +246,8 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
         this.#continuation(flags, buffer, start, end);
         break;
       default:
-        // Unknown types are ignored (RFC 9113, section 5.5). Inside a header block #isExpected has refused them.
+        // Unknown frame types are ignored (RFC 9113, section 5.5). Inside a header block, #isExpected has already
+        // rejected them.
         this.glitch();
     }
     return !this.isClosing;
@@ -313,16 +329,16 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     else this.offerWindow(stream);
   }
 
-  /** Lets the peer send more on a stream, unless its receiver holds it back. */
+  /** Grants the peer more flow-control window on a stream, unless the receiver has paused the stream. */
   offerWindow(stream: Stream): void {
     if (stream.isHeldBack || stream.isRemoteClosed) return;
     if (!this.isServer || stream.sending === null) this.#windows.topUp(stream);
-    // A client that does not read its answers gets no window to ask for more.
+    // A client that does not read its responses is granted no window for further requests.
     else if (stream.sending.bytes >= this.limits.streamHighWaterBytes) stream.sending.isPeerWaiting = true;
     else if (!stream.sending.isPeerWaiting) this.#windows.topUp(stream);
   }
 
-  /** The peer has closed its half of the stream. */
+  /** Handles the peer's half-close of the stream. */
   protected remoteEnded(stream: Stream): void {
     stream.isRemoteClosed = true;
     stream.remoteEnded();
@@ -341,10 +357,10 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     } else if (this.closedStreams.isLingering(streamId)) {
       if (endsStream) this.closedStreams.stopLingering(streamId);
     } else if (this.isServer && this.closedStreams.wasClosedRecently(streamId)) {
-      // A client's error. A client does not hold the same against its server.
+      // Only servers treat this as a protocol error. Clients tolerate it.
       this.fail(ErrorCode.StreamClosed, "protocol", "DATA on a closed stream");
     }
-    // Otherwise this side ended the stream, so long ago that it does not remember it.
+    // Otherwise this side closed the stream too long ago to remember it, so the frame is ignored.
   }
 
   #headers(flags: number, streamId: number, buffer: Buffer, start: number, end: number): void {
@@ -423,11 +439,12 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     const stream = this.#find(streamId);
     if (stream === undefined) {
       if (this.isIdle(streamId)) this.#protocolError("RST_STREAM on an idle stream");
-      // Legal: at a call's deadline the client's reset and the server's answer cross.
+      // This is legal: at a call's deadline, the client's reset can race with the server's response.
       else this.closedStreams.stopLingering(streamId);
       return;
     }
-    // There is no limit of resets. They cost the server no more than the calls did, and ReadingTurns bounds the time for both.
+    // Resets are not rate-limited. They cost the server no more than the calls did, and ReadScheduler limits the time
+    // spent on both.
     this.forgetStream(stream);
     stream.aborted("cancelled", code);
   }
@@ -462,10 +479,12 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     if (!this.isClosing) this.settingsApplied();
   }
 
-  /** All entries of a SETTINGS frame were applied. */
+  /** Called after all entries of a SETTINGS frame have been applied. */
   protected settingsApplied(): void {}
 
-  /** A change applies to every open stream and may make windows negative (RFC 9113, section 6.9.2). */
+  /**
+   * Applies a new initial window size to every open stream, which may make windows negative (RFC 9113, section 6.9.2).
+   */
   #setInitialWindow(value: number): boolean {
     if (value > WINDOW_BYTES_MAX) {
       this.fail(ErrorCode.FlowControlError, "flow-control", "SETTINGS_INITIAL_WINDOW_SIZE out of range");
@@ -524,7 +543,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     }
     const stream = this.#find(streamId);
     if (stream === undefined) {
-      // Legal for a stream that has ended, as the frame may have crossed its END_STREAM; not for one that never began.
+      // Legal on a closed stream, since the frame may have raced with END_STREAM, but not on an idle stream.
       if (this.isIdle(streamId)) this.#protocolError("WINDOW_UPDATE on an idle stream");
       return;
     }

@@ -63,7 +63,7 @@ export const STREAM_ID_MAX = 0x7fff_ffff;
 /** The first bytes that a client sends on a connection (RFC 9113, section 3.4). */
 export const clientPreface: Buffer = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
-/** Writes a frame header at `at`, where there must be room; returns the position after it. */
+/** Writes a frame header at `at`, which must have enough space. Returns the offset after it. */
 export function writeFrameHeader(
   into: Buffer,
   at: number,
@@ -92,7 +92,7 @@ export function writeUint32(into: Buffer, at: number, value: number): number {
   return at + 4;
 }
 
-/** The 32 bits at `at` without the reserved top bit. */
+/** Reads the 32-bit integer at `at`, without the reserved top bit. */
 export function readUint31(from: Uint8Array, at: number): number {
   return ((from[at]! & 0x7f) << 24) | (from[at + 1]! << 16) | (from[at + 2]! << 8) | from[at + 3]!;
 }
@@ -102,28 +102,30 @@ export function readUint32(from: Uint8Array, at: number): number {
 }
 
 export interface FrameSink {
-  /** One whole frame; the payload is borrowed until return. False stops the reader for good. */
+  /**
+   * Receives one complete frame; the payload is valid only during the call. Returning false stops the reader
+   * permanently.
+   */
   frame(type: number, flags: number, streamId: number, buffer: Buffer, start: number, end: number): boolean;
-  /** A frame's header breaks the rules. The reader has stopped. */
+  /** Called when a frame header is invalid. The reader has stopped. */
   frameRejected(code: ErrorCode, reason: string): void;
-  /** Asked now and then within a chunk. If it returns false, the rest of the chunk is left for later. */
+  /** Polled periodically within a chunk. If it returns false, the rest of the chunk is deferred. */
   mayReadOn(): boolean;
 }
 
 /**
- * Cuts the bytes that a socket receives into HTTP/2 frames. A frame that lies whole in one chunk is passed on in place, as
- * (chunk, start, end); only a frame that is torn across chunks is copied into a buffer. A frame whose nine header bytes are
- * already wrong is refused before its payload has arrived. Servers and clients use it.
+ * Splits the bytes from a socket into HTTP/2 frames, for servers and clients. A frame contained in one chunk is
+ * delivered without copying, as (chunk, start, end); only a frame that spans chunks is copied into a buffer. A frame
+ * with an invalid nine-byte header is rejected before its payload arrives.
  *
- * Invariants: frames reach the sink in order, each exactly once. Nothing more is read once the sink or a check has stopped
- * the reader. A chunk that arrives while another is being read, because the sink writes into a synchronous pipe, waits for
- * its turn.
+ * Invariants: frames reach the sink in order, each exactly once. Nothing more is read once the sink or a check has
+ * stopped the reader. A chunk that arrives reentrantly, because the sink writes to a synchronous pipe, is queued.
  *
- * This loop runs more often than any other in the server: bench/echo.ts.
+ * This is the server's hottest loop: see bench/echo.ts.
  */
 export class FrameReader {
   readonly #sink: FrameSink;
-  /** The beginning of a frame whose end has not arrived, in [0, #tornBytes). */
+  /** The received part of an incomplete frame, in [0, #tornBytes). */
   #torn: Buffer = NO_BYTES;
   #tornBytes = 0;
   #stopped = false;
@@ -134,14 +136,14 @@ export class FrameReader {
     this.#sink = sink;
   }
 
-  /** Bytes held of a frame that is not complete. */
+  /** The number of buffered bytes of an incomplete frame. */
   get heldBytes(): number {
     return this.#tornBytes;
   }
 
   /**
-   * Reads frames from `chunk[start, end)`, borrowed until return, as long as the sink's `mayReadOn` allows. Returns where it
-   * stopped; the bytes from there on must be given again before any others.
+   * Reads frames from `chunk[start, end)` while the sink's `mayReadOn` allows. The chunk is not retained. Returns the
+   * offset where reading stopped; the remaining bytes must be passed again before any others.
    */
   read(chunk: Buffer, start: number, end: number): number {
     if (this.#isReading) {
@@ -173,7 +175,10 @@ export class FrameReader {
     this.#waiting = null;
   }
 
-  /** Reads the frames of a chunk. From `lookAt` on it asks `mayReadOn`. Returns where it stopped for that, or `end`. */
+  /**
+   * Reads the frames of a chunk, polling `mayReadOn` from offset `lookAt` onward. Returns the offset where it yielded,
+   * or `end`.
+   */
   #cut(chunk: Buffer, start: number, end: number, lookAt: number): number {
     if (this.#stopped) return end;
     let at = start;
@@ -200,7 +205,7 @@ export class FrameReader {
       at = next;
       if (at >= nextLookAt && at < end) {
         nextLookAt = at + BYTES_PER_CLOCK_CHECK;
-        // Chunks that came meanwhile follow this one, so it must be read to its end if there are any.
+        // Do not yield if reentrant chunks are queued, because this chunk must be finished before them.
         if (this.#waiting === null && !this.#sink.mayReadOn()) return at;
       }
     }
@@ -208,7 +213,10 @@ export class FrameReader {
     return end;
   }
 
-  /** Completes the torn frame from the chunk. Returns where the next frame begins, or -1 if there is none to read. */
+  /**
+   * Completes the buffered partial frame from the chunk. Returns the offset of the next frame, or -1 if there is none
+   * to read.
+   */
   #completeTorn(chunk: Buffer, start: number, end: number): number {
     let at = start;
     if (this.#tornBytes < FRAME_HEADER_BYTES) {
@@ -259,7 +267,7 @@ export class FrameReader {
     this.#torn = grown;
   }
 
-  /** Checks the rules on sizes and stream ids that need no payload (RFC 9113, sections 4.2 and 6). */
+  /** Validates a frame's size and stream ID from its header alone (RFC 9113, sections 4.2 and 6). */
   #headerAllowed(type: number, flags: number, streamId: number, length: number): boolean {
     let code: ErrorCode = ErrorCode.FrameSizeError;
     let reason = "";
@@ -305,12 +313,14 @@ export class FrameReader {
   }
 }
 
-/** How many bytes are read between two looks at the clock, which cost a thousandth of what so many bytes can ask for. */
+/**
+ * The number of bytes read between clock checks. A check costs a thousandth of the work that this many bytes can cause.
+ */
 const BYTES_PER_CLOCK_CHECK = 4096;
-/** A larger buffer for torn frames is dropped once the frame is complete. */
+/** A partial-frame buffer larger than this is released once the frame is complete. */
 const KEPT_TORN_BYTES = 4096;
 
-// These functions write into a connection's output, and the caller must see to it that it is flushed.
+// The following functions write to a connection's output buffer. The caller must schedule the flush.
 
 export function putReset(output: Output, streamId: number, code: ErrorCode): void {
   output.reserve(FRAME_HEADER_BYTES + 4);
@@ -334,21 +344,21 @@ export function putSettingsAck(output: Output): void {
   output.used = writeFrameHeader(output.slab, output.used, 0, FrameType.Settings, FrameFlag.Ack, 0);
 }
 
-/** A ping, or the answer to one, with the eight bytes at `start`. */
+/** Writes a PING or its acknowledgement, with the eight payload bytes at `start`. */
 export function putPing(output: Output, flags: number, payload: Buffer, start: number): void {
   output.reserve(FRAME_HEADER_BYTES + 8);
   output.used = writeFrameHeader(output.slab, output.used, 8, FrameType.Ping, flags, 0);
   output.append(payload, start, start + 8);
 }
 
-/** `streamId` 0 stands for the connection's window. */
+/** Writes a WINDOW_UPDATE. `streamId` 0 means the connection's window. */
 export function putWindowUpdate(output: Output, streamId: number, increment: number): void {
   output.reserve(FRAME_HEADER_BYTES + 4);
   const at = writeFrameHeader(output.slab, output.used, 4, FrameType.WindowUpdate, 0, streamId);
   output.used = writeUint32(output.slab, at, increment);
 }
 
-/** `debugText` is Latin-1. */
+/** Writes a GOAWAY. `debugText` is Latin-1. */
 export function putGoAway(output: Output, lastStreamId: number, code: ErrorCode, debugText: string): void {
   const length = 8 + debugText.length;
   output.reserve(FRAME_HEADER_BYTES + length);

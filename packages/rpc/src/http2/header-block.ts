@@ -1,21 +1,22 @@
 /**
- * Decodes a header block that comes in several frames: HEADERS, then CONTINUATIONs. A connection has at most one at a time.
+ * Decodes a header block that spans several frames: HEADERS, then CONTINUATIONs. A connection has at most one such
+ * block at a time.
  *
- * The fields of each frame are decoded as it comes, so however large the block is, only one incomplete field is kept. A value
- * that is larger than any header list may be is not even kept: it is skipped, and the field gets a placeholder for it. The
- * dynamic table then stays the same as the peer's, so that only the request must be refused and not the connection ended.
+ * Fields are decoded as each frame arrives, so at most one incomplete field is buffered, however large the block is. A
+ * value larger than the header list limit is skipped and replaced with a placeholder. The dynamic table then stays in
+ * sync with the peer's, so only the request is rejected and the connection stays open.
  */
 import { NO_BYTES } from "@quorate/platform";
 import { type FieldSink, type HpackDecoder, HpackError } from "../hpack/decoder.ts";
 import type { RpcLimits } from "../limits.ts";
 
 export class HeaderBlock {
-  /** 0 while there is no block. */
+  /** The stream of the current block; 0 if no block is in progress. */
   streamId = 0;
   endsStream = false;
-  /** The clock's time when the HEADERS frame came. */
+  /** The monotonic time at which the HEADERS frame arrived. */
   sinceMs = 0;
-  /** How many CONTINUATION frames have come. */
+  /** The number of CONTINUATION frames received. */
   frames = 0;
   /** Size of the header list so far. A value that was skipped counts with its encoded length. */
   listBytes = 0;
@@ -26,7 +27,7 @@ export class HeaderBlock {
   /** The incomplete field, in `#buffer[0, #length)`. */
   #buffer: Buffer = NO_BYTES;
   #length = 0;
-  /** Bytes to come of a value that is being skipped. */
+  /** The remaining bytes of a value that is being skipped. */
   #bytesToSkip = 0;
 
   constructor(decoder: HpackDecoder, limits: RpcLimits) {
@@ -35,7 +36,7 @@ export class HeaderBlock {
     this.#maxFieldBytes = limits.maxHeaderListBytes * MOST_ENCODED_PER_BYTE;
   }
 
-  /** Memory held for the block, without what the sink keeps. */
+  /** The memory held for the block, excluding what the sink retains. */
   get heldBytes(): number {
     return this.#buffer.length;
   }
@@ -50,9 +51,9 @@ export class HeaderBlock {
   }
 
   /**
-   * Decodes the next piece, which is borrowed until return. Throws HpackError if it is broken. Returns false if the header
-   * list is larger than `maxHeaderBlockBytes`, or a name larger than any list may be. In both cases the dynamic table is not
-   * known any more, so the connection must end.
+   * Decodes the next fragment, which is not retained. Throws HpackError if it is malformed. Returns false if the header
+   * list exceeds `maxHeaderBlockBytes`, or a name exceeds the header list limit. In both cases the dynamic table is out
+   * of sync, so the connection must close.
    */
   receive(piece: Buffer, start: number, end: number): boolean {
     const passedBytes = Math.min(this.#bytesToSkip, end - start);
@@ -64,14 +65,14 @@ export class HeaderBlock {
     return this.#decode(this.#buffer, 0, this.#length);
   }
 
-  /** Ends the block after its last piece. Throws HpackError if a field is incomplete. */
+  /** Completes the block after its last fragment. Throws HpackError if a field is incomplete. */
   finish(): void {
     if (this.#bytesToSkip > 0) throw new HpackError("string cut short");
-    // Table size updates may come without a field; any other rest is an error.
+    // The remainder may consist of table size updates. Anything else is an error.
     this.#decodeWhole(this.#buffer, 0, this.#length);
   }
 
-  /** Forgets the block, whether complete or not. */
+  /** Discards the block's state, whether or not the block is complete. */
   end(): void {
     this.streamId = 0;
     this.#sink = null;
@@ -121,13 +122,16 @@ export class HeaderBlock {
   }
 }
 
-/** A Huffman code has at most 30 bits, so a string encoded in more than four times the bytes of a list does not fit into it. */
+/**
+ * A Huffman code has at most 30 bits, so a string whose encoding exceeds four times the header list limit cannot fit in
+ * the list.
+ */
 const MOST_ENCODED_PER_BYTE = 4;
 const LEAST_BYTES = 1024;
 
-/** Where a field lies in a header block. */
+/** The position of a field within a header block. */
 interface FieldExtent {
-  /** Where the field begins, behind any table size updates. */
+  /** The offset of the field, after any table size updates. */
   readonly at: number;
   /** Where the bytes of its value begin; null if the field is only an index, or its name is incomplete. */
   readonly valueAt: number | null;
@@ -136,9 +140,9 @@ interface FieldExtent {
 }
 
 /**
- * Finds the end of the field at `start` without decoding it: strings are skipped by their length, so it takes the same time for any
- * field. Table size updates may come before the field. Returns null if too little of it has arrived.
- * `buffer` is borrowed until return. Throws {@link HpackError} if the field is broken whatever follows.
+ * Finds the end of the field at `start` without decoding it. Strings are skipped by their length, so this takes
+ * constant time. Table size updates may precede the field. Returns null if too little of the field has arrived.
+ * `buffer` is not retained. Throws {@link HpackError} if the field is already known to be malformed.
  */
 function fieldExtent(buffer: Buffer, start: number, end: number): FieldExtent | null {
   const cursor = new Cursor(buffer, start, end);

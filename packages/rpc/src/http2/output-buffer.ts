@@ -1,21 +1,21 @@
 /**
- * What has yet to be sent: a connection's output, whose bytes go to the socket with the next flush, and the queue of a stream that
- * could not send at once.
+ * Buffers for outgoing data: a connection's output buffer, which the next flush writes to the socket, and the send
+ * queue of a stream that could not send immediately.
  */
 import type { Duplex } from "node:stream";
 import { copyBytes, NO_BYTES } from "@quorate/platform";
 
 /**
- * The bytes that a connection has yet to write to its socket. Frames are built in place in a slab, and a flush hands
+ * The bytes that a connection has yet to write to its socket. Frames are built in place in a slab, and a flush passes
  * everything to the socket in one write, or in one vectored write if there are large shared parts.
  *
  *    parts: │ sealed slab │ shared bytes │ sealed slab │ ...   then   slab: │ used ▓▓▓▓░░░░░░ free │
  *
- * Bytes given to `appendShared` must never change afterwards. The slab can be filled again as soon as the socket does not need
- * it any more. A TCP socket whose `writableLength` is 0 after a write has handed everything to the kernel, so with a peer that
- * reads, no flush makes garbage. Any other socket may keep what it is given until later. For these, small flushes are copied
- * into a buffer of the right size, and large ones give the slab away: giving it away always made a thousand connections three
- * times slower (bench/echo.ts -c 1000). Slabs of the largest size go back to the {@link SlabPool} when they are free.
+ * Bytes passed to `appendShared` must never be mutated. The slab is reused as soon as the socket has released it. A TCP
+ * socket whose `writableLength` is 0 after a write has passed everything to the kernel, so flushes allocate nothing
+ * while the peer keeps reading. Other sockets may retain the buffer. For those, small flushes are copied into an
+ * exactly sized buffer, and large flushes hand over the slab: always handing it over made a thousand connections three
+ * times slower (bench/echo.ts -c 1000). Free slabs of the largest size return to the {@link SlabPool}.
  */
 export class Output {
   /** To write a frame, call `reserve`, put it at `slab[used]`, and advance `used`. */
@@ -23,13 +23,13 @@ export class Output {
   used = 0;
   #parts: Buffer[] = [];
   #partBytes = 0;
-  /** The size of the next slab: that of the last one which was given away. */
+  /** The size of the next slab, based on the last slab handed to the socket. */
   #slabBytes: number = SMALLEST_SLAB_BYTES;
   readonly #spares: SlabPool | null;
   /** The slabs of the largest size among `#parts`. */
   readonly #sealed: Buffer[] = [];
 
-  /** Without `spares` an output keeps its last slab, whatever its size. */
+  /** Without a `spares` pool, the buffer retains its last slab, whatever its size. */
   constructor(spares: SlabPool | null = null) {
     this.#spares = spares;
   }
@@ -39,7 +39,7 @@ export class Output {
     return this.#partBytes + this.used;
   }
 
-  /** Makes room for `bytes` in the slab. */
+  /** Ensures that the slab has space for `bytes` more. */
   reserve(bytes: number): void {
     if (this.used + bytes > this.slab.length) this.#grow(bytes);
   }
@@ -60,8 +60,8 @@ export class Output {
   }
 
   /**
-   * Hands everything to the socket. Returns false if the socket is full and will emit "drain". `keepsNothing`: the socket has
-   * no reference to the bytes once its `writableLength` is 0.
+   * Writes everything to the socket. Returns false if the socket is full and will emit "drain". `keepsNothing` means
+   * that the socket holds no reference to the bytes once its `writableLength` is 0.
    */
   flush(socket: Duplex, keepsNothing: boolean): boolean {
     const used = this.used;
@@ -138,12 +138,13 @@ export class Output {
 const SMALLEST_SLAB_BYTES = 2048;
 const LARGEST_SLAB_BYTES = 65_536;
 const COPIED_FLUSH_BYTES = 8192;
-/** A turn's events for watchers fit into so many, even if each connection fills half a slab. */
+/** Enough slabs for one event-loop turn's watch events, even if each connection fills half a slab. */
 const SPARE_SLABS_MAX = 256;
 
 /**
- * Free slabs of the largest size, which the connections of a server or client share. Events for 100,000 watchers fill 35 MB of them.
- * As garbage, that much makes V8 collect the whole heap, which takes longer than the delivery (bench/observers.ts, fan-out).
+ * A pool of free slabs of the largest size, shared by the connections of a server or client. Events for 100,000
+ * watchers fill 35 MB of slabs. That much garbage would trigger a full V8 collection, which takes longer than the
+ * delivery (bench/observers.ts, fan-out).
  */
 export class SlabPool {
   readonly #slabs: Buffer[] = [];
@@ -154,14 +155,14 @@ export class SlabPool {
     return this.#slabs.pop();
   }
 
-  /** Takes over a slab that nothing else refers to; false if there are enough. */
+  /** Adds an unreferenced slab to the pool. Returns false if the pool is full. */
   give(slab: Buffer): boolean {
     if (this.#slabs.length >= SPARE_SLABS_MAX) return false;
     this.#slabs.push(slab);
     return true;
   }
 
-  /** Drops all slabs if none was asked for since the last call. */
+  /** Empties the pool if no slab was requested since the last call. */
   sweep(): void {
     if (!this.#wasTaken) this.#slabs.length = 0;
     this.#wasTaken = false;
@@ -173,17 +174,18 @@ export interface BodySource {
   /** Bytes of memory that the source holds until it is released. Default: not counted. */
   readonly heldBytes?: number;
   /**
-   * Returns the next piece, 1 to `maxBytes` long, borrowed until the next `read`; or null if there is none yet: the source is
-   * read again after `ServerCall.resume`. It may end its own call instead, but must not flush the connection.
+   * Returns the next chunk, 1 to `maxBytes` long and valid until the next `read`. Returns null if no data is ready; the
+   * source is then read again after `ServerCall.resume`. It may instead terminate its own call, but must not flush the
+   * connection.
    */
   read(maxBytes: number): Uint8Array | null;
-  /** Called once, when all was read or the call has ended before. No more reads follow. */
+  /** Called once, when the body has been fully read or the call has terminated early. No reads follow. */
   released?(): void;
 }
 
 /**
- * What one stream could not send at once, in order: copied or shared chunks, then perhaps a source that produces the rest piece
- * by piece, then perhaps the trailers. Only streams that need a queue have one.
+ * The data that one stream could not send immediately, in order: copied or shared chunks, then an optional source that
+ * produces the rest incrementally, then optional trailers. Created only for streams that need it.
  *
  *    chunks │ open block being filled │ source ─ ─ ─ ─ │ trailers
  */
@@ -194,14 +196,17 @@ export class SendQueue {
   ownBytes = 0;
   source: BodySource | null = null;
   sourceBytes = 0;
-  /** The source has returned null, and nothing is read from it until `resume`. */
+  /** True if the source returned null. It is not read again until `resume`. */
   isSourceWaiting = false;
-  /** The stream ends when everything was sent: with `trailers`, or with an empty DATA frame if that is null. */
+  /**
+   * True if the stream closes once the queue is empty: with `trailers`, or with an empty DATA frame if `trailers` is
+   * null.
+   */
   endsStream = false;
   trailers: Buffer | null = null;
-  /** The owner waits to be told that the queue is short again, because `send` has returned false. */
+  /** True if `send` returned false and the call's owner is waiting for the queue to drain. */
   isOwnerWaiting = false;
-  /** The peer gets no window to send more on this stream until the queue is short again. */
+  /** True if the peer is granted no window on this stream until the queue drains. */
   isPeerWaiting = false;
   #chunks: Buffer[] = [];
   #head = 0;
@@ -224,7 +229,8 @@ export class SendQueue {
     }
     if (this.#open === null || this.#openEnd + length > this.#open.length) {
       this.#seal();
-      // From Node's pool: very many streams may each have one small answer waiting, which is not worth a block.
+      // Allocate from Node's buffer pool: very many streams may each have one small response queued, which does not
+      // justify a full block.
       this.#open = Buffer.allocUnsafe(Math.max(this.#nextBlockBytes, length));
       this.#nextBlockBytes = Math.min(this.#nextBlockBytes * 4, OPEN_BLOCK_BYTES);
       this.#openStart = 0;
@@ -279,5 +285,5 @@ export class SendQueue {
 
 const FIRST_BLOCK_BYTES = 64;
 const OPEN_BLOCK_BYTES = 4096;
-/** From this size on, passing a piece to the socket by itself is cheaper than copying it. */
+/** Buffers of at least this size are cheaper to pass to the socket directly than to copy. */
 export const SHARED_PIECE_BYTES = 4096;

@@ -1,32 +1,34 @@
 /**
- * How much a peer may send: windows bound the bytes of its messages, and counters the frames that are legal but cost the receiver
- * more than the sender.
+ * Limits what an HTTP/2 peer may send: flow-control windows limit message bytes, and counters limit frames that are
+ * legal but cost the receiver more than the sender.
  */
 import type { RpcLimits } from "../limits.ts";
 import type { Stream } from "./streams.ts";
 
 export interface WindowGranter {
-  /** Tells the peer that it may send `bytes` more on the stream; stream 0 is the connection. */
+  /** Sends a WINDOW_UPDATE of `bytes` for the stream; stream 0 is the connection. */
   grantWindow(streamId: number, bytes: number): void;
 }
 
 /**
- * Decides how much the peer may send: keeps the receive windows of a connection and its streams, and admits messages that are
- * larger than a stream's window.
+ * Receive-side flow control. Tracks the windows of a connection and its streams, and admits messages larger than a
+ * stream's window.
  *
- * The connection's window is given back as soon as bytes arrive, half a window at a time; the streams' windows are what
- * bounds memory. For a message larger than its stream's window, the window is raised by what is missing of it. As many such
- * messages are admitted at once as `assemblyBudgetBytes` allows, and the others wait, so an admitted message can always be
- * completed.
+ * The connection window is replenished as bytes arrive, half a window at a time; the stream windows are what limits
+ * memory. For a message larger than its stream's window, the window is raised by the missing bytes. Only as many such
+ * messages are admitted concurrently as `assemblyBudgetBytes` allows, and the rest wait, so an admitted message can
+ * always complete.
  */
 export class ReceiveWindows {
   readonly #limits: RpcLimits;
   readonly #granter: WindowGranter;
-  /** Bytes that the peer may still send on the connection, and bytes it has sent since the window was last given back. */
+  /**
+   * The bytes that the peer may still send on the connection, and the bytes it has sent since the last WINDOW_UPDATE.
+   */
   #left: number;
   #used = 0;
   #assemblyLeft: number;
-  /** Streams with a large message that waits to be admitted, in the order they asked. */
+  /** Streams whose large message is waiting for admission, in FIFO order. */
   readonly #awaitingAdmission: Set<Stream> = new Set();
 
   constructor(limits: RpcLimits, granter: WindowGranter) {
@@ -41,7 +43,7 @@ export class ReceiveWindows {
     return this.#limits.assemblyBudgetBytes - this.#assemblyLeft;
   }
 
-  /** A DATA frame has come on any stream. False if it is larger than the connection's window. */
+  /** Accounts for a DATA frame on any stream. Returns false if it exceeds the connection's window. */
   received(frameBytes: number): boolean {
     if (frameBytes > this.#left) return false;
     this.#left -= frameBytes;
@@ -54,7 +56,10 @@ export class ReceiveWindows {
     return true;
   }
 
-  /** Called after DATA on a stream that goes on: gives its window back, or asks for admission of a large message. */
+  /**
+   * Called after DATA on a stream that stays open. Replenishes the stream's window, or requests admission for a large
+   * message.
+   */
   topUp(stream: Stream): void {
     const initial = this.#limits.streamWindowBytes;
     const missing = stream.missingBytes;
@@ -80,7 +85,7 @@ export class ReceiveWindows {
     this.#granter.grantWindow(stream.id, grant);
   }
 
-  /** The stream has ended. */
+  /** Releases the admission state of a closed stream. */
   forget(stream: Stream): void {
     if (stream.isAwaitingAdmission) {
       stream.isAwaitingAdmission = false;
@@ -89,7 +94,9 @@ export class ReceiveWindows {
     if (stream.admittedBytes > 0) this.#release(stream);
   }
 
-  /** The stream's large message is complete or given up: admits waiting ones, in order, as far as they fit. */
+  /**
+   * Releases the budget of a completed or abandoned large message, and admits waiting messages in order while they fit.
+   */
   #release(stream: Stream): void {
     this.#assemblyLeft += stream.admittedBytes;
     stream.admittedBytes = 0;
@@ -103,15 +110,16 @@ export class ReceiveWindows {
 }
 
 /**
- * How many streams' windows the peer's SETTINGS may change: at once, some 50 ms of work. Clients that measure their bandwidth
- * double their windows up to eight times, so eight changes are allowed however many streams there are.
+ * The number of stream windows that the peer's SETTINGS may change in a burst: about 50 ms of work. Clients that
+ * estimate their bandwidth double their windows up to eight times, so eight changes are allowed regardless of the
+ * stream count.
  */
 const WINDOW_CHANGE_BURST = 1_000_000;
 const WINDOW_CHANGE_PER_SECOND = 200_000;
 
 /**
- * Limits how many frames a peer may send that are legal but cost the receiver more than the sender. Each connection has one of
- * these; its methods return false when the peer has sent too many.
+ * Rate-limits frames that are legal but cost the receiver more than the sender. There is one limiter per connection;
+ * its methods return false when the peer has exceeded a limit.
  */
 export class FloodLimiter {
   readonly #limits: RpcLimits;
@@ -129,7 +137,10 @@ export class FloodLimiter {
     this.#windowChanges = new TokenBucket(WINDOW_CHANGE_BURST, WINDOW_CHANGE_PER_SECOND, nowMs);
   }
 
-  /** A legal but useless frame. One for each opened stream is free, as some clients send a PRIORITY with each. */
+  /**
+   * Counts a legal but useless frame. One per opened stream is free, since some clients send a PRIORITY for each
+   * stream.
+   */
   glitch(nowMs: number, streamsOpened: number): boolean {
     if (this.#freeGlitches < streamsOpened) {
       this.#freeGlitches++;
@@ -142,32 +153,32 @@ export class FloodLimiter {
     return this.#settings.take(nowMs) && entries <= this.#limits.maxSettingsEntries;
   }
 
-  /** SETTINGS that change the windows of `streams` open streams. */
+  /** Counts a SETTINGS frame that changes the windows of `streams` open streams. */
   windowChange(nowMs: number, streams: number): boolean {
     return this.#windowChanges.take(nowMs, Math.min(streams, WINDOW_CHANGE_BURST / 8));
   }
 
-  /** A WINDOW_UPDATE. The more was sent to the peer, the more of them it may send. */
+  /** Counts a WINDOW_UPDATE. The allowance grows with the number of frames sent to the peer. */
   windowUpdate(streamsOpened: number, framesSent: number): boolean {
     const { windowUpdateBase, windowUpdatePerStream, windowUpdatePerData } = this.#limits;
     const allowed = windowUpdateBase + windowUpdatePerStream * (streamsOpened + windowUpdatePerData * framesSent);
     return ++this.#windowUpdates <= allowed;
   }
 
-  /** An acknowledgement was queued for the peer while it does not read. */
+  /** Counts an acknowledgement that was queued while the peer is not reading. */
   unreadAck(): boolean {
     return ++this.#unreadAcks <= this.#limits.maxPendingAcks;
   }
 
-  /** The peer reads again. */
+  /** Resets the acknowledgement count when the peer resumes reading. */
   acksRead(): void {
     this.#unreadAcks = 0;
   }
 }
 
 /**
- * Limits how often something may happen: `burst` times at once, then `perSecond`. A connection has one for each kind of frame
- * that is legal in small numbers but an attack in large ones.
+ * A rate limiter that allows a burst of `burst`, then `perSecond`. A connection has one for each kind of frame that is
+ * legal in small numbers but an attack in large numbers.
  */
 class TokenBucket {
   readonly #burst: number;

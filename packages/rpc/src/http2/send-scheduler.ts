@@ -1,8 +1,8 @@
 /**
- * Decides which stream of a connection sends next. Streams that have something to send, and a window to send it in, take turns:
- * each sends one frame and goes to the end of the line. So a watch event waits behind one frame of each large answer, never
- * behind a whole one, and heavy reads can not starve watches. Streams without a window are not in the line; WINDOW_UPDATE,
- * SETTINGS or `resume` put them back. No operation takes time in proportion to the number of waiting streams.
+ * Round-robin scheduler for the streams of a connection. Each stream that has data and window sends one frame and moves
+ * to the back of the ready queue. A watch event therefore waits for one frame of each large response, never for a whole
+ * response, so heavy reads cannot starve watches. Streams without window leave the ready queue until WINDOW_UPDATE,
+ * SETTINGS or `resume`. No operation is linear in the number of waiting streams.
  *
  * The peer's windows are strictly obeyed, and nothing is divided by a number that the peer chose.
  */
@@ -14,17 +14,20 @@ import { type BodySource, SendQueue } from "./output-buffer.ts";
 import type { Stream } from "./streams.ts";
 
 /**
- * A smaller frame is hardly worth sending while more is queued and the window may grow. Some are allowed, because the last
- * bytes of a window are often that few. A peer that only ever opens tiny windows gets one small frame a second.
+ * Smaller frames are inefficient while more data is queued and the window may grow. A few are allowed, because the
+ * remainder of a window is often that small. A peer that only grants tiny windows receives one small frame per second.
  */
 const EFFICIENT_FRAME_BYTES = 1024;
 const LEAST_FRAME_BYTES = 64;
 const SMALL_FRAMES_MAX = 32;
 
 export interface SchedulerOwner {
-  /** All of `queue` was sent, and the stream's `sending` is null again. If the stream is to end, it must be ended now. */
+  /**
+   * Called when `queue` has been fully sent and the stream's `sending` is null again. Must close the stream if the
+   * queue requires it.
+   */
   queueEmptied(stream: Stream, queue: SendQueue): void;
-  /** The queue of a stream with `isPeerWaiting` is short again, so the peer may get a window to send more. */
+  /** Called when the queue of a stream with `isPeerWaiting` has drained, so the peer may be granted more window. */
   peerMaySend(stream: Stream): void;
 }
 
@@ -33,19 +36,19 @@ export class SendScheduler {
   window: number;
   /** Bytes in all queues, not counting what sources have yet to produce. */
   queuedBytes = 0;
-  /** How many HEADERS and DATA frames were sent. It decides how many WINDOW_UPDATEs and pings the peer may send. */
+  /** The number of HEADERS and DATA frames sent. Determines how many WINDOW_UPDATEs and pings the peer may send. */
   framesSent = 0;
   readonly #output: Output;
   readonly #owner: SchedulerOwner;
-  /** Memory that the queues alone hold: bytes that other streams share are not counted. */
+  /** Accounts for memory held only by these queues. Bytes shared with other streams are not counted. */
   readonly #unsent: BudgetShare;
   readonly #highWaterBytes: number;
   #head: Stream | null = null;
   #tail: Stream | null = null;
   #efficientBytes: number = EFFICIENT_FRAME_BYTES;
-  /** How many small frames may still be sent. Each larger frame earns one; without any, so does a second. */
+  /** The remaining allowance of small frames. Each larger frame adds one; at zero, one is added per second. */
   #smallFrames: number = SMALL_FRAMES_MAX;
-  /** Streams whose window has room for a small frame only, and that wait because no more of these may be sent. */
+  /** Streams whose window fits only a small frame, waiting because the small-frame allowance is used up. */
   readonly #throttled: Set<Stream> = new Set();
 
   constructor(output: Output, owner: SchedulerOwner, unsent: BudgetShare, window: number, highWaterBytes: number) {
@@ -56,12 +59,15 @@ export class SendScheduler {
     this.#highWaterBytes = highWaterBytes;
   }
 
-  /** SETTINGS have changed the window of new streams. If it is small by design, so may the frames be. */
+  /**
+   * Adapts the small-frame threshold after SETTINGS change the initial window, so that a deliberately small window is
+   * not throttled.
+   */
   initialWindowChanged(bytes: number): void {
     this.#efficientBytes = Math.max(LEAST_FRAME_BYTES, Math.min(EFFICIENT_FRAME_BYTES, bytes >>> 1));
   }
 
-  /** Streams are waiting in line, so that DATA must not be written past them. */
+  /** True if streams are in the ready queue, so new DATA must not bypass them. */
   get isBusy(): boolean {
     return this.#head !== null;
   }
@@ -76,18 +82,21 @@ export class SendScheduler {
     return this.#unsent.mayHold(bytes);
   }
 
-  /** Whether there is room for `bytes`; if not, connections that hold more are closed to make some. For answers that would otherwise be refused. */
+  /**
+   * Returns true if `bytes` fit in the memory budget, evicting larger connections if necessary. For responses that
+   * would otherwise be rejected.
+   */
   ensureCapacity(bytes: number): boolean {
     return this.#unsent.ensureCapacity(bytes);
   }
 
-  /** The stream's queue, made if it has none. After putting bytes into it, call `queued`. */
+  /** Returns the stream's send queue, creating it if needed. Call `queued` after appending to it. */
   queueOf(stream: Stream): SendQueue {
     if (stream.sending === null) stream.sending = new SendQueue();
     return stream.sending;
   }
 
-  /** `bytes` were put into the stream's queue, `sharedBytes` of them without being copied. */
+  /** Records that `bytes` were appended to the stream's queue, `sharedBytes` of them without copying. */
   queued(stream: Stream, bytes: number, sharedBytes = 0): void {
     this.queuedBytes += bytes;
     const queue = stream.sending!;
@@ -95,7 +104,7 @@ export class SendScheduler {
     if (stream.sendWindow > 0) this.wake(stream);
   }
 
-  /** `source` will produce `totalBytes` behind what is in the stream's queue. */
+  /** Attaches `source`, which will produce `totalBytes` after the data already in the stream's queue. */
   sourced(stream: Stream, source: BodySource, totalBytes: number): void {
     const queue = this.queueOf(stream);
     queue.source = source;
@@ -103,7 +112,7 @@ export class SendScheduler {
     this.#charge(queue, queue.ownBytes + (source.heldBytes ?? 0));
   }
 
-  /** Puts the stream in line if it has something to send. May be called at any time. */
+  /** Adds the stream to the ready queue if it has data to send. May be called at any time. */
   wake(stream: Stream): void {
     if (stream.isReady || stream.isGone || stream.sending === null) return;
     if (this.#throttled.size > 0) this.#throttled.delete(stream);
@@ -161,14 +170,14 @@ export class SendScheduler {
     this.#unsent.change(change);
   }
 
-  /** The connection's window has room for a small frame only, and no more of these may be sent. */
+  /** True if the connection's window fits only a small frame and the small-frame allowance is used up. */
   #waitsForWindow(stream: Stream): boolean {
     const queue = stream.sending;
     if (this.window >= this.#efficientBytes || this.#smallFrames > 0 || queue === null || stream.isGone) return false;
     return this.window < Math.min(stream.sendWindow, queue.bytes + queue.sourceBytes);
   }
 
-  /** Sends at most one frame, and returns its size. Puts the stream back in line if it has more to send. */
+  /** Sends at most one frame and returns its size. Requeues the stream if it has more to send. */
   #sendSome(stream: Stream, queue: SendQueue): number {
     const pending = queue.bytes + queue.sourceBytes;
     if (pending === 0) {
@@ -223,7 +232,7 @@ export class SendScheduler {
     return FRAME_HEADER_BYTES + length;
   }
 
-  /** The queue is short again: tells the call's owner and the peer, if they wait for that. */
+  /** Notifies the call's owner and the peer, if they are waiting, that the queue has drained. */
   #drained(stream: Stream, queue: SendQueue): void {
     const { isPeerWaiting } = queue;
     queue.isPeerWaiting = false;
@@ -231,7 +240,7 @@ export class SendScheduler {
       queue.isOwnerWaiting = false;
       if (!stream.isGone) stream.queueDrained();
     }
-    // If the owner has made the queue long again meanwhile, the peer goes on waiting.
+    // If the owner has refilled the queue meanwhile, the peer keeps waiting.
     if (isPeerWaiting && !stream.isGone && stream.sending?.isPeerWaiting !== true) this.#owner.peerMaySend(stream);
   }
 

@@ -1,14 +1,17 @@
-/** The streams of an HTTP/2 connection: what is known of each, the table of those that are open, and a memory of those that were. */
+/**
+ * The streams of an HTTP/2 connection: per-stream state, the table of open streams, and a record of recently closed
+ * streams.
+ */
 
 import { assert } from "@quorate/platform";
 import type { SendQueue } from "./output-buffer.ts";
 
-/** Why a stream ended before its time: it was reset, or the connection was lost. */
+/** Why a stream was aborted: it was reset, or the connection was lost. */
 export type AbortReason = "cancelled" | "connection";
 
 /**
- * The part of an HTTP/2 stream that servers and clients share: its id, its two windows, which halves are closed, and what is
- * queued. gRPC streams extend this class (grpc/grpc-stream.ts), so that a call is a single object.
+ * The HTTP/2 stream state shared by servers and clients: the ID, both flow-control windows, which halves are closed,
+ * and the send queue. gRPC streams extend this class (grpc/grpc-stream.ts), so that a call is a single object.
  *
  *            opened                    both halves closed, reset, or connection lost
  *    (idle) ───────▶ open / half closed ───────────────────────────────────────────▶ gone
@@ -31,13 +34,13 @@ export abstract class Stream {
   /** Bytes of the assembly budget that this stream uses (see peer-limits.ts). */
   admittedBytes = 0;
   isAwaitingAdmission = false;
-  /** The owner has no use for more bytes at the moment, so the peer gets no window to send them. */
+  /** True if the receiver has paused the stream, so the peer is granted no more window. */
   isHeldBack = false;
   readonly openedMs: number;
 
-  /** What waits to be sent; null if nothing does. */
+  /** The send queue; null if nothing is waiting to be sent. */
   sending: SendQueue | null = null;
-  /** Whether the stream is in the scheduler's line; `nextReady` is the next one there. */
+  /** True if the stream is in the scheduler's ready queue; `nextReady` links to the next stream there. */
   isReady = false;
   nextReady: Stream | null = null;
 
@@ -48,27 +51,36 @@ export abstract class Stream {
     this.openedMs = nowMs;
   }
 
-  /** Payload of a DATA frame, borrowed until return. `isRemoteClosed` is already true if the frame ends the stream. */
+  /**
+   * Receives the payload of a DATA frame, valid only during the call. `isRemoteClosed` is already true if the frame has
+   * END_STREAM.
+   */
   abstract receive(buffer: Buffer, start: number, end: number): void;
-  /** The peer has closed its half of the stream, and all it sent was received. */
+  /** Called when the peer has half-closed the stream and all its data has been received. */
   abstract remoteEnded(): void;
-  /** The stream has ended before its time; nothing more can be sent or received. `code` is that of the RST_STREAM. */
+  /** Called when the stream is aborted; nothing more can be sent or received. `code` is the RST_STREAM error code. */
   abstract aborted(reason: AbortReason, code: number): void;
-  /** The stream has ended, for whatever reason. Only for bookkeeping: the connection may be in the middle of other work. */
+  /**
+   * Called when the stream is closed for any reason. For bookkeeping only: the connection may be in the middle of other
+   * work.
+   */
   gone(): void {}
-  /** Whether a client may finish its request although it has the whole answer. If not, the server resets the stream. */
+  /**
+   * True if a client may finish sending its request after the response is complete. Otherwise the server resets the
+   * stream.
+   */
   get letsPeerFinish(): boolean {
     return false;
   }
-  /** The queue is shorter than half the high-water mark again, after `send` had returned false. */
+  /** Called when the queue falls below half the high-water mark after `send` returned false. */
   abstract queueDrained(): void;
 }
 
 /**
- * The open streams of a connection by id. A peer's stream ids only ever rise, so the streams are stored in the order of their
- * ids: adding one appends it, removing one leaves a gap, and finding one takes a single look if there are no gaps, else a
- * binary search. Whatever ids a peer chooses, no operation walks past other streams, except that the gaps are closed now and
- * then: at most once in half as many operations as there are places.
+ * The open streams of a connection by ID. Stream IDs only increase, so the streams are stored in a sorted array: adding
+ * appends, removing leaves a gap, and a lookup takes one probe if there are no gaps, otherwise a binary search.
+ * Whatever IDs a peer chooses, no operation scans other streams, except for compaction of the gaps: at most once in
+ * half as many operations as there are slots.
  *
  *    ids      │ 5 │ 7 │ 9 │ 11 │ 13 │ 15 │    │    │
  *    streams  │ · │ ▓ │ · │ ▓  │ ·  │ ▓  │    │    │      · gone
@@ -91,12 +103,12 @@ export class StreamTable {
     return at < 0 ? undefined : (this.#streams[at] ?? undefined);
   }
 
-  /** The stream with the highest id. */
+  /** The stream with the highest ID. */
   get newest(): Stream | undefined {
     return this.#end === 0 ? undefined : (this.#streams[this.#end - 1] ?? undefined);
   }
 
-  /** The stream's id must be higher than all in the table. */
+  /** Appends a stream, whose ID must be higher than all IDs in the table. */
   add(stream: Stream): void {
     if (this.#end === this.#ids.length) this.#closeGaps();
     const at = this.#end++;
@@ -106,7 +118,7 @@ export class StreamTable {
     this.size++;
   }
 
-  /** Does nothing if the id is not in the table. */
+  /** Removes a stream. Does nothing if the ID is not in the table. */
   remove(id: number): void {
     const at = this.#find(id);
     if (at < 0 || this.#streams[at] === null) return;
@@ -123,7 +135,7 @@ export class StreamTable {
     while (streams[this.#end - 1] === null) this.#end--;
   }
 
-  /** All streams in the order of their ids, in a new array, so the table may change while it is used. */
+  /** Returns all streams in ID order, as a copy, so the table may change during iteration. */
   all(): Stream[] {
     const streams: Stream[] = [];
     for (let at = this.#first; at < this.#end; at++) {
@@ -133,12 +145,12 @@ export class StreamTable {
     return streams;
   }
 
-  /** The place of the id, whose stream may be gone; -1 if it has none. */
+  /** Returns the slot of the ID, whose stream may already be removed, or -1 if there is none. */
   #find(id: number): number {
     const ids = this.#ids;
     let high = this.#end - 1;
     if (high < this.#first || id > ids[high]!) return -1;
-    // Ids rise by at least two, so the id is here or further on.
+    // IDs increase by at least two, which gives a lower bound for the slot.
     let low = Math.max(this.#first, high - ((ids[high]! - id) >>> 1));
     if (ids[low] === id) return low;
     while (low < high) {
@@ -149,7 +161,7 @@ export class StreamTable {
     return ids[low] === id ? low : -1;
   }
 
-  /** Makes room at the end: at least half of the places are free afterwards. */
+  /** Compacts the table, resizing it so that at least half of the slots are free. */
   #closeGaps(): void {
     let slots = MIN_SLOTS;
     while (slots < this.size * 2) slots *= 2;
@@ -178,7 +190,7 @@ export class StreamTable {
 }
 
 const MIN_SLOTS = 64;
-/** An empty table of up to this size keeps its places, because the next requests will need them. */
+/** An empty table of up to this many slots is not shrunk, because the next requests will need the slots. */
 const RETAINED_SLOTS = 512;
 
 /** How many lingering streams are remembered. */
@@ -187,21 +199,21 @@ const LINGERING_MAX = 1000;
 const RECENTLY_CLOSED_MAX = 64;
 
 /**
- * Remembers streams that have ended, to tell frames that were already on their way from a peer's errors. Streams that this
- * side ended while the peer could still be sending are "lingering": their frames are dropped. On the last few other closed
- * streams, a frame is an error.
+ * Tracks closed streams, to distinguish in-flight frames from protocol errors. Streams that this side closed while the
+ * peer could still be sending are "lingering": their frames are discarded. On other recently closed streams, a frame is
+ * an error.
  */
 export class ClosedStreams {
   readonly #lingering: Set<number> = new Set();
   readonly #recentlyClosed: Int32Array = new Int32Array(RECENTLY_CLOSED_MAX);
   #count = 0;
 
-  /** The stream has ended. */
+  /** Records a closed stream. */
   add(id: number): void {
     this.#recentlyClosed[this.#count++ % RECENTLY_CLOSED_MAX] = id;
   }
 
-  /** This side has ended or refused the stream, and the peer may still be sending. */
+  /** Records a stream that this side closed or rejected while the peer may still be sending. */
   linger(id: number): void {
     if (this.#lingering.size >= LINGERING_MAX) {
       for (const oldest of this.#lingering) {
@@ -217,7 +229,7 @@ export class ClosedStreams {
     return this.#lingering.has(id);
   }
 
-  /** The peer has ended the stream as well. */
+  /** Records that the peer has closed a lingering stream too. */
   stopLingering(id: number): void {
     this.#lingering.delete(id);
   }
@@ -226,7 +238,10 @@ export class ClosedStreams {
     return this.#recentlyClosed.indexOf(id) >= 0;
   }
 
-  /** Frames on a stream that lingered are legal, so it must not be taken for closed once it is not known to linger. */
+  /**
+   * Frames on a formerly lingering stream are legal, so a stream evicted from the lingering set must not count as
+   * recently closed.
+   */
   #forgetRecentlyClosed(id: number): void {
     const at = this.#recentlyClosed.indexOf(id);
     if (at >= 0) this.#recentlyClosed[at] = 0;

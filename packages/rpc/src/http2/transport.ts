@@ -1,20 +1,20 @@
 /**
- * The socket under an HTTP/2 connection: when to write to it, when to stop reading from it, and how to close it. connection.ts
- * extends this class and knows what the peer's frames mean.
+ * The socket layer of an HTTP/2 connection: when to write, when to stop reading, and how to close. connection.ts
+ * extends this class and interprets the peer's frames.
  *
- *                      ┌────────── draining: GOAWAY sent, streams run on ─────────┐
+ *                      ┌────────── draining: GOAWAY sent, streams finish ─────────┐
  *   open ──────────────┤                                                          ├─▶ closing ─▶ closed
- *                      └─ error, or told to close: GOAWAY, streams aborted ───────┘   (last bytes   (socket and
- *                                                                                      leave)        streams gone)
+ *                      └─ error or local close: GOAWAY, streams aborted ──────────┘   (last bytes   (socket and
+ *                                                                                      are sent)     streams gone)
  *
- * Writing: frames are put into `output`, and `touched` makes sure that a flush follows, at the end of the chunk being read or
- * when the owner flushes. One flush is one write to the socket. While the socket is full (`isBlocked`), DATA stays in the
- * streams' queues.
+ * Writing: frames are appended to `output`, and `touched` schedules a flush, at the end of the chunk being read or when
+ * the owner flushes. One flush is one socket write. While the socket is full (`isBlocked`), DATA stays in the streams'
+ * queues.
  *
- * A peer that does not read is not disconnected for it: what is queued for the peer stays for as long as the connection lives.
- * Three things bound its cost. Streams tell their owners to wait; {@link MemoryBudget} bounds what is queued nevertheless; and
- * while the socket is full and `turnBytes` more wait for it, nothing is read from the peer. TCP and keepalive pings find out if
- * the peer is gone.
+ * A peer is not disconnected for failing to read: its queued data stays for the life of the connection. Three things
+ * limit the cost. Streams apply backpressure to their owners; {@link MemoryBudget} limits what is queued regardless;
+ * and while the socket is full with `turnBytes` more pending, nothing is read from the peer. TCP and keepalive pings
+ * detect dead peers.
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "@quorate/platform";
@@ -39,7 +39,7 @@ import { headersFlags, type SchedulerOwner, SendScheduler } from "./send-schedul
 import type { Stream } from "./streams.ts";
 import { StreamTable } from "./streams.ts";
 
-/** Why a connection ended. Metrics count connections by it. */
+/** Why a connection was closed. Used as a metric label. */
 export type CloseReason =
   | "peer"
   | "local"
@@ -61,12 +61,12 @@ export type CloseReason =
   | "window-updates"
   | "memory";
 
-/** What a connection's socket side needs from the server or client it belongs to. */
+/** A transport's dependencies on the server or client that owns it. */
 export interface TransportOwner {
   readonly clock: Clock;
-  /** Bounds the answers that wait to be read. */
+  /** The memory budget for output that peers have not read yet. */
   readonly unsent: MemoryBudget;
-  /** Bounds the messages whose end has not arrived. */
+  /** The memory budget for partially received messages. */
   readonly torn: MemoryBudget;
   readonly reading: ReadScheduler;
   readonly spares: SlabPool;
@@ -77,7 +77,7 @@ export interface TransportOwner {
 
 /** How long a closing connection may take to send its last bytes. */
 const CLOSING_TIMEOUT_MS = 1000;
-/** The time between the two GOAWAYs of a graceful end, if the peer does not answer the ping. */
+/** The maximum time between the two GOAWAYs of a graceful shutdown, if the peer does not acknowledge the ping. */
 const DRAIN_PING_TIMEOUT_MS = 1000;
 
 export abstract class Transport implements SchedulerOwner {
@@ -85,7 +85,10 @@ export abstract class Transport implements SchedulerOwner {
   readonly limits: RpcLimits;
   readonly output: Output;
   readonly scheduler: SendScheduler;
-  /** The clock's time when the last chunk arrived. Code that does not run while a chunk is read must ask `owner.clock`. */
+  /**
+   * The monotonic time at which the last chunk arrived. Current only while a chunk is being read; otherwise use
+   * `owner.clock`.
+   */
   nowMs: number;
   /** The socket is full: nothing is written until it emits "drain". */
   isBlocked = false;
@@ -97,12 +100,12 @@ export abstract class Transport implements SchedulerOwner {
   socketError: Error | null = null;
   /** Whether the socket keeps no reference to bytes that it has written; see `Output.flush`. */
   socketKeepsNothing = false;
-  /** Memory held for messages whose end has not arrived. */
+  /** This connection's share of the memory budget for partially received messages. */
   readonly torn: BudgetShare;
   protected readonly streams: StreamTable = new StreamTable();
-  /** The highest id of the streams that the peer has opened; 0 for a client. */
+  /** The highest stream ID that the peer has opened; 0 on a client. */
   protected lastPeerStreamId = 0;
-  /** Since when there has been no stream, for the idle timeout. */
+  /** When the last stream closed. Used for the idle timeout. */
   idleSinceMs: number;
   protected readonly openedMs: number;
 
@@ -111,13 +114,13 @@ export abstract class Transport implements SchedulerOwner {
   #isReceiving = false;
   #isDirty = false;
   #isFlushing = false;
-  /** The connection must end because others need the memory that it holds. */
+  /** True if the memory budget has evicted this connection, which must then close. */
   #isEvicted = false;
-  /** Nothing is read until the socket has drained. */
+  /** True if reading is paused until the socket drains. */
   #isUnread = false;
-  /** Nothing is read until `readOn` is called, in a turn that has time for it. */
+  /** True if reading is paused until the read scheduler calls `readOn`. */
   #isYielding = false;
-  /** Bytes that arrived when there was no time to read them. Only this connection holds them. */
+  /** Received bytes deferred because the time budget for reading was used up. Owned by this connection. */
   #unread: Buffer | null = null;
   #isClosed = false;
   #closeReason: CloseReason = "peer";
@@ -160,25 +163,30 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   protected abstract readonly isServer: boolean;
-  /** Reads bytes of the peer, borrowed until return. Returns how many; the others are given again when there is time. */
+  /**
+   * Processes bytes from the peer without retaining them. Returns the number consumed; the rest are passed again later.
+   */
   protected abstract read(chunk: Buffer): number;
-  /** Nothing more will be read. */
+  /** Called when nothing more will be read. */
   protected abstract readingEnded(): void;
   /** Removes the stream from the connection. */
   abstract forgetStream(stream: Stream): void;
   abstract queueEmptied(stream: Stream, queue: SendQueue): void;
   abstract peerMaySend(stream: Stream): void;
-  /** The socket and all streams are gone. Called once. */
+  /** Called once, when the socket and all streams are closed. */
   protected abstract closed(reason: CloseReason): void;
 
-  /** Must be called after something was put into the output or a queue: makes sure that it is flushed. */
+  /** Schedules a flush. Must be called after appending to the output buffer or a send queue. */
   touched(): void {
     if (this.#isDirty || this.isClosing) return;
     this.#isDirty = true;
     if (!this.#isReceiving) this.#owner.scheduleFlush(this);
   }
 
-  /** Whether `bytes` of DATA may be put into the output at once. The stream's own window and queue are not checked. */
+  /**
+   * True if `bytes` of DATA can be written directly to the output buffer. Does not check the stream's own window or
+   * queue.
+   */
   canSendNow(bytes: number): boolean {
     return (
       bytes <= this.scheduler.window &&
@@ -189,8 +197,8 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   /**
-   * Whether more should be put into `queue`, which is in use. If not, its stream is told by `queueDrained` when it is short
-   * again, and the peer gets no window for the stream until then.
+   * True if `queue` can accept more data. If not, the stream's `queueDrained` is called once the queue drains, and the
+   * peer is granted no window on the stream until then.
    */
   mayQueueMore(queue: SendQueue): boolean {
     const { limits, scheduler } = this;
@@ -206,7 +214,7 @@ export abstract class Transport implements SchedulerOwner {
     return false;
   }
 
-  /** Takes from the queues what may be sent, and writes it to the socket together with the rest of the output. */
+  /** Moves sendable data from the streams' queues to the output buffer, and writes the buffer to the socket. */
   flush(): void {
     this.#isDirty = false;
     // A closing connection has already written its last bytes.
@@ -221,7 +229,8 @@ export abstract class Transport implements SchedulerOwner {
       if (this.output.bytes > 0 && !this.output.flush(this.socket, this.socketKeepsNothing)) this.isBlocked = true;
     }
     this.#isFlushing = false;
-    // What is left, or was written meanwhile by a synchronous peer, waits for the next turn: others want theirs as well.
+    // Remaining output, including any that a synchronous peer caused meanwhile, waits for the next event-loop turn, for
+    // fairness to other connections.
     if (!this.isBlocked && (this.output.bytes > 0 || this.scheduler.canPump)) this.touched();
   }
 
@@ -256,7 +265,7 @@ export abstract class Transport implements SchedulerOwner {
     this.touched();
   }
 
-  /** Ends this side's half of the stream with an empty DATA frame. */
+  /** Half-closes the stream with an empty DATA frame. */
   writeEmptyEnd(stream: Stream): void {
     const output = this.output;
     output.reserve(FRAME_HEADER_BYTES);
@@ -275,7 +284,7 @@ export abstract class Transport implements SchedulerOwner {
     this.touched();
   }
 
-  /** Ends the connection because of an error: sends GOAWAY with `code`, then closes it. */
+  /** Sends GOAWAY with the error `code`, then closes the connection. */
   fail(code: ErrorCode, reason: CloseReason, debugText: string): void {
     if (this.isClosing) return;
     this.#writeGoAway(this.lastPeerStreamId, code, debugText);
@@ -288,7 +297,7 @@ export abstract class Transport implements SchedulerOwner {
     if (reason === "local" || reason === "idle") this.#writeGoAway(this.lastPeerStreamId, ErrorCode.NoError, "");
     this.#closeAtMs = this.#owner.clock.monotonicMs() + CLOSING_TIMEOUT_MS;
     this.#beginClosing(reason);
-    // The last bytes are written even if the socket is full. If they do not leave in time, `sweep` destroys the socket.
+    // The last bytes are written even if the socket is full. If they are not sent in time, `sweep` destroys the socket.
     if (this.output.bytes > 0 && !this.socket.destroyed) this.output.flush(this.socket, this.socketKeepsNothing);
     this.#readAgain();
     this.socket.end();
@@ -310,9 +319,9 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   /**
-   * Ends gracefully, in the two steps of RFC 9113, section 6.8. The first GOAWAY announces the end, but streams that the peer
-   * opens before it reads that are still served. When the peer has answered the ping, or after a second, the final GOAWAY names
-   * the last of them, and the connection closes when all have ended.
+   * Shuts down gracefully in the two steps of RFC 9113, section 6.8. The first GOAWAY announces the shutdown, but
+   * streams that the peer opens before reading it are still served. After the ping is acknowledged, or after a second,
+   * the final GOAWAY names the last stream, and the connection closes when all streams have finished.
    */
   drain(): void {
     if (this.isClosing || this.#drainStep > 0) return;
@@ -322,7 +331,7 @@ export abstract class Transport implements SchedulerOwner {
     this.#writePing(drainPing);
   }
 
-  /** The peer has answered a ping. */
+  /** Handles a PING acknowledgement. */
   protected pingAnswered(payload: Buffer, start: number): void {
     if (this.#drainStep === 1 && payload.compare(drainPing, 0, 8, start, start + 8) === 0) this.#drainFinally();
   }
@@ -334,7 +343,7 @@ export abstract class Transport implements SchedulerOwner {
     if (this.streams.size === 0) this.close("drained");
   }
 
-  /** The last stream has left. */
+  /** Called when the last stream has closed. */
   protected becameIdle(): void {
     this.idleSinceMs = this.nowMs;
     if (this.#drainStep === 2) this.close("drained");
@@ -345,8 +354,8 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   /**
-   * Aborts up to `count` streams of a closed connection, the newest first: a service that keeps them in an array in the order
-   * they came can then remove each from its end.
+   * Aborts up to `count` streams of a closed connection, newest first, so a service that keeps them in an array in
+   * arrival order can remove each from the end.
    */
   endStreams(count: number): void {
     for (let ended = 0; ended < count; ended++) {
@@ -369,7 +378,10 @@ export abstract class Transport implements SchedulerOwner {
     this.receive(chunk, true);
   };
 
-  /** Reads bytes of the peer, now or when there is time. They are borrowed until return, unless `isOurs` gives them away. */
+  /**
+   * Processes bytes from the peer, now or when the time budget allows. The chunk is retained only if `isOurs` transfers
+   * ownership.
+   */
   receive(chunk: Buffer, isOurs = false): void {
     const nowMs = this.#owner.clock.monotonicMs();
     if (this.#unread !== null) this.#unread = Buffer.concat([this.#unread, chunk]);
@@ -393,7 +405,7 @@ export abstract class Transport implements SchedulerOwner {
     if (this.#isDirty) this.flush();
     if (this.isClosing) return;
     if (this.isBlocked && this.output.bytes >= this.limits.turnBytes) {
-      // Answers to further requests would only add to what the peer does not read.
+      // Stop reading: further responses would only add to the output that the peer is not reading.
       this.#isUnread = true;
       this.socket.pause();
     }
@@ -420,11 +432,11 @@ export abstract class Transport implements SchedulerOwner {
     if (!this.#isUnread && !this.#isYielding) this.socket.resume();
   }
 
-  /** Reads on after the socket has drained, or to see the peer close it. */
+  /** Resumes reading after the socket has drained, or to detect the peer's close. */
   #readAgain(): void {
     if (!this.#isUnread) return;
     this.#isUnread = false;
-    // The peer may have answered pings while nothing was read.
+    // Restart the keepalive timer: the peer may have acknowledged pings while reading was paused.
     this.#lastReceivedMs = this.#owner.clock.monotonicMs();
     if (!this.#isYielding) this.socket.resume();
   }
@@ -436,7 +448,7 @@ export abstract class Transport implements SchedulerOwner {
     if (this.output.bytes > 0 || this.scheduler.isBusy) this.touched();
   };
 
-  /** The socket is not full any more. */
+  /** Called when the socket can accept writes again. */
   protected abstract drained(): void;
 
   readonly #onError = (error: Error): void => {
@@ -473,7 +485,7 @@ export abstract class Transport implements SchedulerOwner {
         return;
       }
     }
-    // Servers end the connection of a client that pings them while it has no calls.
+    // Servers close the connection of a client that pings without active calls.
     if (!this.isServer && this.streams.size === 0) return;
     if (this.#pingSentMs < 0 && nowMs - this.#lastReceivedMs >= this.limits.keepaliveIntervalMs) {
       this.#pingSentMs = nowMs;

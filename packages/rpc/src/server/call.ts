@@ -1,10 +1,10 @@
 /**
- * One call on the server. The HTTP/2 stream and the {@link ServerCall} that the service sees are a single object: it is made
- * for every request, so it is small, has always the same shape, and needs no closures.
+ * A server-side gRPC call. The HTTP/2 stream and the {@link ServerCall} that the service sees are a single object. One
+ * is allocated per request, so it is small, keeps a stable V8 shape, and needs no closures.
  *
- *   message whole ─▶ handle ─▶ respond ──────────────▶ answered ─▶ (queue empty) ─▶ gone
- *   stream opened ─▶ open ─▶ send* ─▶ end / fail ────▶ answered
- *   deadline passes ────────▶ fail ─▶ owner.cancelled
+ *   message complete ─▶ handle ─▶ respond ───────────▶ responded ─▶ (queue empty) ─▶ gone
+ *   stream opened ─▶ open ─▶ send* ─▶ end / fail ────▶ responded
+ *   deadline expires ───────▶ fail ─▶ owner.cancelled
  *   reset, connection lost ─▶ gone ─▶ owner.cancelled
  */
 import { assert, copyBytes } from "@quorate/platform";
@@ -47,9 +47,9 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   deadlineAfter: Timed | null = null;
   readonly #head: RequestHead;
   readonly #method: Method;
-  /** Null unless the client streams. */
+  /** Null unless the method is client-streaming or bidirectional. */
   #inbox: Inbox | null = null;
-  /** A copy of a unary call's message that came before the end of its stream. */
+  /** A copy of a unary call's message that arrived before END_STREAM. */
   #held: Buffer | null = null;
   #messages = 0;
   #headersSent = false;
@@ -98,7 +98,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     return name.endsWith("-bin") ? decodeBinaryValue(value) : Buffer.from(value, "latin1");
   }
 
-  /** Called once the connection knows the stream. */
+  /** Starts the call, once the stream is registered with the connection. */
   begin(): void {
     const { keptBytes } = this.#head;
     if (keptBytes > 0) this.connection.torn.change(keptBytes);
@@ -113,7 +113,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     this.receivedBytes += end - start;
     this.connection.hooks?.messageReceived?.(this.path, end - start, this, buffer, start);
     this.#messages++;
-    // The service is not interested in messages that come after its answer.
+    // Messages that arrive after the response are not delivered to the service.
     if (this.#hasResponded) return;
     const method = this.#method;
     if (method.kind === "stream") this.#inbox!.message(this, buffer, start, end);
@@ -126,7 +126,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     else this.#held = Buffer.from(buffer.subarray(start, end));
   }
 
-  /** A stream's service has to hear of it: it may have much to give up, watchers for instance. */
+  /** Fails the call and notifies its owner, which may have resources to release, such as watchers. */
   protected override messageRejected(code: StatusCode, text: string): void {
     if (!this.isOpen) return;
     if (code === StatusCode.Unimplemented && !this.#headersSent && this.sending === null) {
@@ -197,7 +197,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     }
     this.#sent(connection, length, buffer, start);
     if (!this.#headersSent && isSentNow) {
-      // The common answer: three frames in one go. bench/echo.ts
+      // Fast path for the common response: headers, message and trailers in one step. See bench/echo.ts.
       const output = connection.output;
       output.reserve(RESPONSE_OVERHEAD_BYTES + framed);
       const slab = output.slab;
@@ -239,7 +239,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   cutOff(): void {
-    // Clients take the one reset, and no other, for UNAVAILABLE, and may take it to say that nothing was done.
+    // Clients map only REFUSED_STREAM to UNAVAILABLE, and may assume that such a call had no effect.
     const code = this.isCarriedOut ? ErrorCode.InternalError : ErrorCode.RefusedStream;
     if (!this.isGone) this.connection.resetStream(this, code);
   }
@@ -348,7 +348,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     this.connection.writeHeaders(this.id, responseHeaders, false);
   }
 
-  /** Answers with `block` alone; nothing was sent before. */
+  /** Sends a trailers-only response. Nothing may have been sent before. */
   #respondWith(block: Buffer, code: number, message: string): void {
     this.#headersSent = true;
     this.#answered(code, message);
@@ -387,7 +387,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
 }
 
 const TOO_MANY_UNREAD = "grpc: too many responses are waiting to be read";
-/** Messages up to this size are queued without asking for memory: an error would hardly be shorter. */
+/** Messages up to this size skip the memory budget check, because an error would hardly be shorter. */
 const SMALL_MESSAGE_BYTES = 1024;
-/** Everything around the message in an answer that is written at once. */
+/** The bytes of headers, frame header and trailers around the message in a fast-path response. */
 const RESPONSE_OVERHEAD_BYTES = responseHeadersFrame.length + FRAME_HEADER_BYTES + okTrailersFrame.length;

@@ -1,27 +1,29 @@
 /**
- * Backpressure for the messages of a client's stream. Every kind of ServerCall passes the messages of a stream through an inbox,
- * which implements `pauseMessages` and `resumeMessages` for it.
+ * Backpressure for the messages of a client stream. Every ServerCall implementation passes streamed messages through an
+ * inbox, which implements `pauseMessages` and `resumeMessages`.
  *
  *   transport ── message ─┬─ not paused, nothing buffered ──────────────────────────────▶ the method's handler
  *       ▲                 └─ otherwise: buffered, and the transport stops reading ── resumed ──┘
- *       └──────────────── reads on when the buffer is empty
+ *       └──────────────── resumes reading when the buffer is empty
  *
  * Invariants:
- *  - the handler gets the messages in the order they came, and the half-close after the last of them;
- *  - the handler gets nothing while the inbox is paused, and nothing after `close`;
- *  - the buffer holds only what was already on its way when the transport stopped reading: over HTTP/2, one stream window.
+ *  - the handler receives the messages in order, and the half-close after the last message;
+ *  - the handler receives nothing while the inbox is paused, and nothing after `close`;
+ *  - the buffer holds only what was in flight when the transport stopped reading: over HTTP/2, one stream window.
  */
 import { assert, NO_BYTES } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "./method.ts";
 
-/** The transport from which an inbox gets its messages. */
+/** The transport that feeds an inbox. */
 export interface InboxSource {
   /**
-   * The buffer has to grow from `oldBytes` to `bytes`. The source stops reading from the client, and counts the memory. If there is
-   * none, it fails the call, tells the call's owner, and returns false.
+   * Called when the buffer must grow from `oldBytes` to `bytes`. The source stops reading from the client and accounts
+   * for the memory. If the budget is exhausted, it fails the call, notifies the call's owner and returns false.
    */
   inboxGrows(bytes: number, oldBytes: number): boolean;
-  /** The buffer of `bytes` was freed. The source reads from the client again if the call is still open. */
+  /**
+   * Called when the buffer of `bytes` is freed. The source resumes reading from the client if the call is still open.
+   */
   inboxEmptied(bytes: number): void;
 }
 
@@ -48,7 +50,7 @@ export class Inbox implements StreamHandler {
     this.#source = source;
   }
 
-  /** Opens the stream at its method, which may pause or end the call before this returns. */
+  /** Calls the method's `open`, which may pause or complete the call synchronously. */
   open(method: Extract<Method, { readonly kind: "stream" }>): void {
     const handler = method.open(this.#call);
     if (this.#call.isOpen) this.#handler = handler;
@@ -59,7 +61,7 @@ export class Inbox implements StreamHandler {
     return this.#buffer.length > 0;
   }
 
-  /** Hot: bench/echo.ts. */
+  /** Delivers or buffers a message. Hot path: see bench/echo.ts. */
   message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     if (this.#pauseCount === 0 && this.#end === 0) this.#handler?.message(call, buffer, start, end);
     else if (this.#handler !== null) this.#add(buffer, start, end);
@@ -82,7 +84,7 @@ export class Inbox implements StreamHandler {
     this.#deliver();
   }
 
-  /** Drops the buffered messages. Call when the call has ended. */
+  /** Discards the buffered messages. Must be called when the call completes. */
   close(): void {
     this.#handler = null;
     this.#free();
@@ -102,7 +104,7 @@ export class Inbox implements StreamHandler {
     this.#end = newEnd;
   }
 
-  /** The handler may pause, resume and end the call while it gets a message. */
+  /** Delivers buffered messages. The handler may reentrantly pause, resume or complete the call. */
   #deliver(): void {
     if (this.#isDelivering) return;
     this.#isDelivering = true;

@@ -6,9 +6,9 @@ import type { Duplex } from "node:stream";
 import type { BodySource } from "../http2/output-buffer.ts";
 
 /**
- * One method of a service. `handle` is called when the client has sent its message and closed its half of the stream, so
- * nothing more can arrive. The message is borrowed until return: copy what you keep. The call may be answered at once or at any
- * time later.
+ * One method of a service. `handle` is called once the client has sent its message and half-closed the stream. The
+ * message buffer is valid only during the call, so copy anything you retain. The service may respond synchronously or
+ * at any later time.
  */
 export type Method =
   | { readonly kind: "unary"; handle(call: ServerCall, buffer: Uint8Array, start: number, end: number): void }
@@ -17,46 +17,48 @@ export type Method =
   | { readonly kind: "stream"; open(call: ServerCall): StreamHandler };
 
 export interface StreamHandler {
-  /** One message of the client, borrowed until return. */
+  /** Receives one message from the client. The buffer is valid only during the call. */
   message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void;
-  /** The client will send no more messages. The call stays open until the service ends it. */
+  /** Called when the client has finished sending. The call stays open until the service completes it. */
   halfClosed(call: ServerCall): void;
 }
 
-/** Hears what happens to a call that it has not answered yet. */
+/** Receives events of a call that the service has not completed yet. */
 export interface CallOwner {
   /**
-   * The call has ended before the service answered it: the client cancelled it or sent what is no message, its deadline passed
-   * (in both cases the client was already told), or the connection was lost. Called at most once.
+   * Called at most once, if the call terminates before the service responds: the client cancelled it or sent an invalid
+   * message, its deadline expired (in both cases the client has already been notified), or the connection was lost.
    */
   cancelled(call: ServerCall, reason: "cancelled" | "deadline" | "connection"): void;
-  /** More may be sent: much of what was queued has left since `send` returned false or `awaitDrain` was called. */
+  /** Called when the send queue has drained enough after `send` returned false or `awaitDrain` was called. */
   drained?(call: ServerCall): void;
 }
 
-/** One call in progress. The methods that answer it do nothing once `isOpen` is false. */
+/** One call in progress. The response methods do nothing once `isOpen` is false. */
 export interface ServerCall {
   readonly path: string;
   readonly connection: ServerPeer;
   /** See {@link ServerPeer.peerCommonName}. */
   readonly peerCommonName: string | null;
-  /** The user whom the server takes the client for if it shows no credentials. Only calls that the server makes itself have one. */
+  /**
+   * The user to authenticate as if the client presents no credentials. Set only on calls that the server makes itself.
+   */
   readonly assumedUser?: string | undefined;
   /**
-   * The clock's time at which the call's deadline passes; Infinity if it has none. The server then answers the call with
-   * DEADLINE_EXCEEDED, or resets it if the client has not yet taken what was sent before, and calls `owner.cancelled`.
+   * The monotonic time of the call's deadline; Infinity if there is none. At the deadline the server fails the call
+   * with DEADLINE_EXCEEDED, or resets it if earlier messages are still queued, and calls `owner.cancelled`.
    */
   readonly deadlineMs: number;
-  /** False once the call was answered, failed or cancelled, or its connection was lost. */
+  /** False once the call has completed, failed or been cancelled, or its connection is lost. */
   readonly isOpen: boolean;
   owner: CallOwner | null;
   /** For the service's own use. */
   state: unknown;
-  /** For whoever counts what clients use, as a service or by hooks. */
+  /** Per-call state for client usage accounting, by a service or by hooks. */
   usage: unknown;
-  /** Set by the service, for hooks, if this call changes nothing although its method can. */
+  /** Set by the service, for hooks, if this call is read-only although its method can write. */
   isRead: boolean;
-  /** Set by the service once the call has changed something, so that its client is never led to repeat it. */
+  /** Set by the service once the call has had an effect, so that the client is never prompted to retry it. */
   isCarriedOut: boolean;
   /**
    * The first value of a header, by lower-case name; also ":authority". It has one character per byte, so text that is not
@@ -67,35 +69,42 @@ export interface ServerCall {
   metadataBytes(name: string): Uint8Array | undefined;
 
   /**
-   * Begins the answer with headers that have this one among them: a lower-case name and printable ASCII. Does nothing if the answer
-   * has begun.
+   * Sends the response headers with one additional header: a lower-case name and a printable ASCII value. Does nothing
+   * if the response has already started.
    */
   sendHeader(name: string, value: string): void;
   /**
-   * Answers a unary call with status OK and this message, which is copied. If the client cannot take it at once, and there is
-   * no memory left for answers that wait to be read, the client gets UNAVAILABLE instead.
+   * Completes a unary call with status OK and a copy of this message. If the message must be queued and the memory
+   * budget for unread responses is exhausted, the call fails with UNAVAILABLE instead.
    */
   respond(buffer: Uint8Array, start: number, end: number): void;
-  /** Answers with a message of `totalBytes` that `source` produces while it is being sent, as fast as the client reads. */
+  /** Responds with a message of `totalBytes` that `source` produces incrementally, as fast as the client reads. */
   respondFrom(totalBytes: number, source: BodySource): void;
   /**
-   * Resets the call because the source given to `respondFrom` can not produce the rest of its message. Clients then repeat the
-   * call by themselves, unless `isCarriedOut` is set. The source is released; the owner is not told.
+   * Resets the call because the source passed to `respondFrom` cannot produce the rest of its message. Clients then
+   * retry automatically, unless `isCarriedOut` is set. The source is released; the owner is not notified.
    */
   cutOff(): void;
-  /** Reads on from the source given to `respondFrom`, after that had returned null. */
+  /** Resumes reading from the source passed to `respondFrom`, after it returned null. */
   resume(): void;
 
-  /** Sends one message of a stream; copied. False if much is queued: wait for `owner.drained` before you send more. */
+  /**
+   * Sends a copy of one stream message. Returns false if the queue is full: wait for `owner.drained` before sending
+   * more.
+   */
   send(buffer: Uint8Array, start: number, end: number): boolean;
   /**
    * Sends one message made of two parts: a head, which is copied, and a tail that many calls share, which is not copied if it
    * is large, so its bytes must never change afterwards. Returns what `send` does.
    */
   sendShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): boolean;
-  /** A tail of fewer bytes is only copied, so `send` of the whole message does as well. Default 0: sharing always helps. */
+  /**
+   * Smaller tails are copied anyway, so `send` with the whole message is equally fast. Default 0: sharing always helps.
+   */
   readonly sharedTailBytesMin?: number;
-  /** Does what `sendShared` does, for a large tail in several pieces, `tailBytes` in all, so that they need not be joined. */
+  /**
+   * Like `sendShared`, for a large tail in several buffers totaling `tailBytes`, so that they need not be concatenated.
+   */
   sendPieces(
     head: Uint8Array,
     headStart: number,
@@ -108,20 +117,21 @@ export interface ServerCall {
   /** Makes the server call `owner.drained` once, as if `send` had returned false. */
   awaitDrain(): void;
   /**
-   * Backpressure on a stream of the client's messages: the handler gets no message, nor the half-close, until `resumeMessages` was
-   * called as often as this. The client is slowed down by its transport's flow control. Only for methods of the kind "stream".
+   * Applies backpressure to the client's messages. The handler receives no message or half-close until `resumeMessages`
+   * has been called once per pause. The transport's flow control slows the client down. Only for methods of kind
+   * "stream".
    */
   pauseMessages(): void;
-  /** Ends one pause. After the last one the handler gets the messages that have arrived meanwhile, before this returns. */
+  /** Undoes one `pauseMessages`. After the last one, buffered messages are delivered to the handler synchronously. */
   resumeMessages(): void;
-  /** Ends a stream with status OK, after the queued messages. */
+  /** Completes a stream with status OK, after the queued messages. */
   end(): void;
-  /** Ends the call with an error, after the queued messages. `message` may be any text; its first 2048 characters are sent. */
+  /** Fails the call, after the queued messages. `message` may be any text; its first 2048 characters are sent. */
   fail(code: number, message: string): void;
 
   /**
-   * The call counts against the connection's limit of streams until `releaseSlot`, even if it is cancelled. It is for calls
-   * whose work goes on then: a client could otherwise start any amount of work by calling and cancelling.
+   * Counts the call against the connection's stream limit until `releaseSlot`, even if it is cancelled. For calls whose
+   * work continues after cancellation: otherwise a client could start unlimited work by calling and cancelling.
    */
   holdSlot(): void;
   releaseSlot(): void;
@@ -133,31 +143,36 @@ export interface ServerPeer {
   readonly streamCount: number;
   readonly isClosed: boolean;
   /**
-   * The common name in the client's verified certificate; null if the client has none, was not asked for one, or if users are
-   * not known by their certificates. Looked up at the first use.
+   * The common name of the client's verified certificate; null if the client presented none, none was requested, or
+   * certificate authentication is off. Resolved lazily.
    */
   readonly peerCommonName: string | null;
-  /** For the services' own use: who the client is, for instance. */
+  /** Per-connection state for services, such as the client's identity. */
   state: unknown;
 }
 
-/** What the server knows of how a client uses its HTTP/2 connection. */
+/** Activity information about a client's HTTP/2 connection. */
 export interface ConnectionUse {
-  /** Calls and requests under way. */
+  /** The number of calls and requests in progress. */
   readonly streamCount: number;
-  /** The clock's time when it had its last stream, or was opened. Means nothing while there are streams. */
+  /**
+   * The monotonic time at which the last stream closed, or the connection opened. Meaningless while there are streams.
+   */
   readonly idleSinceMs: number;
-  /** The client has asked for something since it connected. */
+  /** True if the client has made at least one request on this connection. */
   readonly hasAsked: boolean;
 }
 
-/** What the caller of `RpcServer.accept` knows about the socket. */
+/** Properties of the socket passed to `RpcServer.accept`. */
 export interface AcceptedSocket {
-  /** It is a TCP or unix socket of Node's, without TLS: answers are then written without making garbage. Default false. */
+  /** True for a Node TCP or Unix socket without TLS, which allows write buffers to be reused. Default false. */
   readonly isTcp?: boolean;
-  /** It carries TLS. Default false. */
+  /** True if the socket uses TLS. Default false. */
   readonly isTls?: boolean;
-  /** What is served on it. gRPC calls where there is only HTTP are requests like all others. Default "grpc+http". */
+  /**
+   * The protocols served on the socket. With "http", gRPC calls are treated as ordinary HTTP requests. Default
+   * "grpc+http".
+   */
   readonly traffic?: "grpc" | "http" | "grpc+http";
   /** Called at most once, at the first use of {@link ServerPeer.peerCommonName}. Default: there is no name. */
   readonly commonName?: () => string | null;
@@ -167,9 +182,9 @@ export interface AcceptedSocket {
 export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   readonly path: string;
   readonly connection: ServerPeer;
-  /** The clock's time at which it began. */
+  /** The monotonic time at which the call began. */
   readonly openedMs: number;
-  /** Bytes of its messages, without frames and headers. */
+  /** The total size of the call's messages, excluding framing and headers. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
   /** See {@link ServerCall.isRead}. */
@@ -180,15 +195,15 @@ export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   trace: unknown;
 }
 
-/** Is told of everything worth counting or tracing. Its methods are called synchronously and must be quick. */
+/** Callbacks for metrics and tracing. They are called synchronously and must be fast. */
 export interface RpcHooks {
-  /** A call of a known method began. */
+  /** Called when a call to a known method begins. */
   callStarted?(call: ObservedCall): void;
-  /** The call ended with this status and text. Called once; the call's last message may still wait to be sent. */
+  /** Called once with the call's final status and message. The call's last message may still be queued. */
   callEnded?(call: ObservedCall, code: number, message: string): void;
-  /** The message is `buffer[start, start + bytes)`, borrowed until return. */
+  /** Called for each received message, which is `buffer[start, start + bytes)` and valid only during the call. */
   messageReceived?(path: string, bytes: number, call: ObservedCall, buffer: Uint8Array, start: number): void;
-  /** A message of `bytes` is sent. `buffer` is only given if the message is in one piece. */
+  /** Called for each sent message of `bytes`. `buffer` is passed only if the message is contiguous. */
   messageSent?(path: string, bytes: number, call: ObservedCall, buffer?: Uint8Array, start?: number): void;
   /** `reason` is a `CloseReason` of http2/transport.ts. */
   connectionClosed?(reason: string, protocol: "http1" | "http2"): void;

@@ -1,12 +1,12 @@
 /**
- * The stream of a request that is not gRPC: one for /health, say, or for a key by its URL.
+ * The HTTP/2 stream of a non-gRPC request, such as /health or a key's URL.
  *
- *   head ─▶ waits for time, and for the client to read earlier answers ({@link PlainLine}) ─▶ handler
- *   body ─▶ kept, up to a window ─ readBody ─▶ the reader, as fast as it takes the pieces
+ *   headers ─▶ wait for read time, and for the client to read earlier responses ({@link PlainRequestQueue}) ─▶ handler
+ *   body ─▶ buffered, up to one window ─ readBody ─▶ the reader, as fast as it consumes the chunks
  *
- * The client gets window for the body only while somebody reads it. An answer is queued like that of a gRPC call, and leaves as
- * fast as the client's window allows. If the answer is complete before the request, what is left of the request is dropped:
- * many clients lose an answer that comes with a reset.
+ * The client is granted window for the body only while a reader consumes it. The response is queued like that of a gRPC
+ * call, and sent as fast as the client's window allows. If the response completes before the request, the rest of the
+ * request is discarded, because many clients lose a response that is followed by a reset.
  */
 import { assert } from "@quorate/platform";
 import { literalBlock } from "../hpack/encoder.ts";
@@ -32,21 +32,21 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   owner: ExchangeOwner | null = null;
   commonHeaders: HeaderFields = {};
   readonly #handler: HttpHandler;
-  /** Memory counted for the head, and for the part of the body that came before its reader. */
+  /** The memory charged for the headers and for body data buffered before `readBody`. */
   #keptBytes: number;
   #reader: BodyReader | null = null;
-  /** What came before the reader, in [0, #earlyBytes). */
+  /** Body data received before `readBody`, in [0, #earlyBytes). */
   #early: Buffer | null = null;
   #earlyBytes = 0;
   #unwantedBytes = 0;
   #hasBegun = false;
   #hasResponded = false;
-  /** Size of an answer's body that was given as a whole; 0 until it is queued. */
+  /** The body size of a non-streamed response; 0 until it is queued. */
   #bodyBytes = 0;
-  /** `send` has returned false, and much is still queued. */
+  /** True if `send` returned false and the queue has not drained yet. */
   #isFull = false;
 
-  /** `keptBytes`: the memory that the request's head needs, if it is large. `endsStream`: there is no body. */
+  /** `keptBytes` is the memory to charge for large request headers. `endsStream` is true if the request has no body. */
   constructor(
     connection: RequestConnection,
     id: number,
@@ -65,10 +65,10 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     this.isHeldBack = true;
   }
 
-  /** Called once the connection knows the stream. */
+  /** Starts the exchange, once the stream is registered with the connection. */
   start(): void {
     this.connection.torn.change(this.#keptBytes);
-    // Answers can be long, and a client may ask for a thousand of them at once.
+    // Respect the time budget: responses can be large, and a client may request a thousand of them at once.
     const { reading } = this.connection.owner;
     if (reading.hasTime()) this.readOn();
     else reading.wait(this);
@@ -149,7 +149,10 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     this.connection.torn.change(-bytes);
   }
 
-  /** The answer is complete: lets the client finish what it is sending, unless that is long. */
+  /**
+   * Discards request data that arrives after the response is complete. Resets the stream if there is more than a window
+   * of it.
+   */
   #drop(bytes: number): void {
     this.#unwantedBytes += bytes;
     if (this.isLocalClosed && this.#unwantedBytes > this.connection.limits.streamWindowBytes) {
@@ -181,7 +184,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
 
   respond(status: number, headers: HeaderFields, body: string | Uint8Array): void {
     if (!this.isOpen) return;
-    // The client has been told another status, and can only learn that the answer is not whole.
+    // A status has already been sent, so the only way to signal the error is to truncate the response.
     if (this.#hasBegun) return this.cutOff();
     const { connection } = this;
     const { scheduler } = connection;
@@ -249,7 +252,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     this.connection.resetStream(this, ErrorCode.InternalError);
   }
 
-  /** HTTP/2 has no such step. */
+  /** HTTP/2 does not support switching protocols. */
   switchTo(): null {
     return null;
   }
@@ -258,7 +261,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     assert(!this.#hasBegun, "an answer has one head");
     this.#hasBegun = true;
     const fields: [string, string][] = [[":status", String(status)]];
-    // Both may have a header of the same name, such as Vary.
+    // The two sets may both contain a header of the same name, such as Vary.
     for (const each of [this.commonHeaders, headers]) {
       for (const name in each) fields.push([name, fieldValue(each[name]!)]);
     }
@@ -266,7 +269,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     this.connection.writeHeaders(this.id, literalBlock(fields), endsStream);
   }
 
-  /** There is no memory for the request or its answer. */
+  /** Fails the exchange because the memory budget has no space for the request or its response. */
   #reject(): void {
     if (this.#hasBegun) return this.cutOff();
     this.respond(503, {}, "");
@@ -274,7 +277,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
 
   #answered(): void {
     this.#hasResponded = true;
-    // The stream may stay for as long as the client likes.
+    // Release references, because the client can keep the stream open indefinitely.
     this.owner = null;
     this.#reader = null;
     this.#unwantedBytes = this.#earlyBytes;

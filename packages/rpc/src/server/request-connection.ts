@@ -1,4 +1,4 @@
-/** What the streams of a server's connection use of it: calls, plain requests and refused ones. */
+/** A server connection as seen by its streams: gRPC calls, non-gRPC requests and rejected requests. */
 import type { Deadlines } from "../grpc/deadlines.ts";
 import type { HttpDate } from "../http1/response-head.ts";
 import type { Connection } from "../http2/connection.ts";
@@ -10,26 +10,26 @@ import type { RpcHooks, ServerPeer } from "./method.ts";
 export interface RequestConnection extends Connection, ServerPeer {
   readonly deadlines: Deadlines;
   readonly hooks: RpcHooks | null;
-  /** Calls whose stream is gone while their work goes on; see `ServerCall.holdSlot`. */
+  /** The number of calls whose stream is closed but whose work continues; see `ServerCall.holdSlot`. */
   heldSlots: number;
   readonly plainQueue: PlainRequestQueue;
   readonly date: HttpDate;
 }
 
 /**
- * The queue of one connection's requests that are not gRPC (non-grpc-exchange.ts). While the client has many bytes of earlier
- * answers to read, further requests wait: a client may ask for the metrics ten thousand times and read nothing. Answers that
- * are sent in pieces have limits of their own. One that the client does not read keeps nobody waiting, but many together do.
+ * Queues one connection's non-gRPC requests (non-grpc-exchange.ts). While the client has many unread response bytes,
+ * further requests wait: a client could request the metrics ten thousand times and read nothing. Streamed responses
+ * have their own limits. One stalled streamed response blocks no requests, but many together do.
  */
 export class PlainRequestQueue {
   readonly #reading: ReadScheduler;
   readonly #highWaterBytes: number;
-  /** Bytes that clients have yet to read of answers that were given as a whole. */
+  /** The unread bytes of non-streamed responses. */
   #unreadBytes = 0;
-  /** How many answers in pieces wait for the client to read. */
+  /** The number of streamed responses that are stalled because the client is not reading. */
   #stalled = 0;
   #waiting: Reader[] = [];
-  /** The first in `#waiting` that has not had its turn. */
+  /** The index of the next request in `#waiting` to dispatch. */
   #next = 0;
 
   constructor(reading: ReadScheduler, highWaterBytes: number) {
@@ -37,39 +37,39 @@ export class PlainRequestQueue {
     this.#highWaterBytes = highWaterBytes;
   }
 
-  /** Whether a request may be answered now; if not, it must {@link wait}. */
+  /** True if a request may be handled now; otherwise it must {@link wait}. */
   get hasCapacity(): boolean {
     return this.#unreadBytes < this.#highWaterBytes && this.#stalled < MAX_STALLED_RESPONSES;
   }
 
-  /** Calls the exchange's `readOn` when there may be room. */
+  /** Queues the exchange. Its `readOn` is called when capacity may be available. */
   wait(exchange: Reader): void {
     this.#waiting.push(exchange);
   }
 
-  /** An answer's body of `bytes` was queued for the client. */
+  /** Records that a response body of `bytes` was queued. */
   queued(bytes: number): void {
     this.#unreadBytes += bytes;
   }
 
-  /** An exchange with a body of `bytes` has ended. */
+  /** Records that an exchange with a response body of `bytes` has finished. */
   left(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.dispatchNext();
   }
 
-  /** An answer in pieces waits for the client to read. */
+  /** Records that a streamed response has stalled. */
   fallsBehind(): void {
     this.#stalled++;
   }
 
-  /** The client has read much of that answer, or given it up. */
+  /** Records that a stalled response has drained or been cancelled. */
   keepsUp(): void {
     this.#stalled--;
     this.dispatchNext();
   }
 
-  /** Gives the next exchange its turn, at the end of which it calls this again. */
+  /** Schedules the next waiting exchange, which calls this method again when it has run. */
   dispatchNext(): void {
     if (this.#next === this.#waiting.length || !this.hasCapacity) return;
     this.#reading.wait(this.#waiting[this.#next++]!);
@@ -79,12 +79,12 @@ export class PlainRequestQueue {
   }
 }
 
-/** More than a browser's pages keep open and do not read. */
+/** Higher than the number of unread streams that a browser's pages keep open. */
 const MAX_STALLED_RESPONSES = 16;
 
 /**
- * The stream of a request that was refused because of its headers. The client has its answer already. The rest of the request
- * is still read and dropped, so that a client which breaks the protocol is told, and any other can finish what it is sending.
+ * The stream of a request that was rejected because of its headers, after the response has been sent. The rest of the
+ * request is still read and discarded, so that protocol violations are reported and other clients can finish sending.
  */
 export class RejectedRequest extends Stream {
   readonly #connection: RequestConnection;

@@ -1,10 +1,10 @@
 /**
- * Reads the header blocks of requests: checks them against the rules of HTTP/2 (RFC 9113, section 8) and gRPC, and extracts
- * what a call needs.
+ * Decodes request header blocks, validates them against HTTP/2 (RFC 9113, section 8) and gRPC, and extracts what a call
+ * needs.
  *
- * Clients send the same headers again and again. A block with the same bytes as an earlier one, decoded with the same dynamic
- * table and without changing it, gets the same {@link RequestHead} after comparing some ten bytes. Heads are therefore shared
- * between calls and never change.
+ * Clients repeat the same headers. A block with the same bytes as an earlier one, decoded with the same dynamic table
+ * and without modifying it, returns the cached {@link RequestHead} after comparing about ten bytes. These objects are
+ * therefore shared between calls and immutable.
  */
 
 import { assert } from "@quorate/platform";
@@ -19,23 +19,23 @@ import { failureOnly, headersTooLarge } from "./response-headers.ts";
 
 export interface RequestHead {
   readonly route: Route;
-  /** Infinity if the client set none. */
+  /** The grpc-timeout in milliseconds; Infinity if the client set none. */
   readonly timeoutMs: number;
   /** The grpc-encoding of the request's messages; "" if there is none. */
   readonly encoding: string;
-  /** -1 if the client declared none. */
+  /** The content-length; -1 if the client declared none. */
   readonly contentLength: number;
   /** All other fields; empty if the list is too large. */
   readonly metadata: readonly HeaderField[];
-  /** The request breaks the rules of HTTP/2 and must be reset with PROTOCOL_ERROR. */
+  /** True if the request violates HTTP/2 and must be reset with PROTOCOL_ERROR. */
   readonly isMalformed: boolean;
   /** The decoded size of the header list, as SETTINGS_MAX_HEADER_LIST_SIZE counts it. */
   readonly listBytes: number;
-  /** The header list is larger than the server announced, so the request must be refused. */
+  /** True if the header list exceeds the announced limit, so the request must be rejected. */
   readonly isTooLarge: boolean;
-  /** The answer to a request that breaks the rules of gRPC or is too large; null if it does not. */
+  /** The encoded error response if the request violates gRPC's rules or is too large; otherwise null. */
   readonly refusal: Buffer | null;
-  /** Not null if the request is not gRPC. `refusal` is its answer if there is no handler for such requests. */
+  /** Set if the request is not gRPC. `refusal` is the response if there is no handler for such requests. */
   readonly plain: PlainRequest | null;
 
   /**
@@ -54,7 +54,7 @@ export class HeadReader implements FieldSink {
   readonly #servesGrpc: boolean;
   readonly #seen: BlockCache<RequestHead> = new BlockCache(SEEN_BLOCKS, SEEN_BLOCK_BYTES);
 
-  // The block being read.
+  // The state of the block being decoded.
   #method = "";
   #scheme = "";
   #authority: HeaderField | null = null;
@@ -193,11 +193,11 @@ export class HeadReader implements FieldSink {
     this.#contentLength = length;
   }
 
-  /** The head that the fields since {@link begin} make. `listBytes` is the size of their list. */
+  /** Builds the result from the fields received since {@link begin}. `listBytes` is the size of the header list. */
   finish(listBytes: number): RequestHead {
     const isTooLarge = listBytes > this.#limits.maxHeaderListBytes;
     const path = this.#path;
-    // This refuses CONNECT as well, which has neither path nor scheme: gRPC does not use it.
+    // This also rejects CONNECT, which has neither path nor scheme. gRPC does not use it.
     if (this.#method === "" || this.#scheme === "" || path === null || path.value === "") this.#isMalformed = true;
     const isMalformed = this.#isMalformed;
     return {
@@ -226,12 +226,12 @@ export class HeadReader implements FieldSink {
     const known = path.memo;
     if (known instanceof Route) return known;
     const route = this.#router.resolve(path.value);
-    // Only paths of methods get a memo, so that the fields of the static table never have one.
+    // Only paths of known methods are cached, so that the shared fields of the static table never have a memo.
     if (route.method !== null) path.memo = route;
     return route;
   }
 
-  /** Checks in grpc-go's order and answers with its texts. */
+  /** Returns the error response for an invalid request. Uses grpc-go's order of checks and its messages. */
   #refusal(isTooLarge: boolean, listBytes: number): Buffer | null {
     if (isTooLarge) return headersTooLarge(listBytes, this.#limits.maxHeaderListBytes);
     if (!this.#isGrpc) {
@@ -263,7 +263,7 @@ const SMALL_LIST_BYTES = 4096;
 const SEEN_BLOCKS = 4;
 const SEEN_BLOCK_BYTES = 256;
 
-/** The head of a request that is not gRPC, as it came over HTTP/2. Requests with the same header block share one. */
+/** The headers of a non-gRPC request over HTTP/2. Requests with the same header block share one instance. */
 export class PlainRequest implements HttpRequest {
   readonly method: string;
   readonly target: string;
@@ -295,7 +295,7 @@ export class PlainRequest implements HttpRequest {
   }
 }
 
-/** Where a path leads: to a method, or to the text of an UNIMPLEMENTED error. */
+/** The result of resolving a path: a method, or the message of an UNIMPLEMENTED error. */
 export class Route {
   readonly path: string;
   readonly method: Method | null;
@@ -308,8 +308,8 @@ export class Route {
 }
 
 /**
- * Finds the method that a request's `:path` names. The path must match exactly, so that no other spelling of it
- * gets past a check that compares paths. Unknown paths are described in grpc-go's words.
+ * Resolves a request's `:path` to a method. The path must match exactly, so that no alternative spelling can bypass a
+ * check that compares paths. Errors for unknown paths use grpc-go's messages.
  */
 export class Router {
   readonly #routes: Map<string, Route> = new Map();

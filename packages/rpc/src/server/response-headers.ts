@@ -14,7 +14,7 @@ export const responseHeaders: Buffer = literalBlock([[":status", "200"], CONTENT
 /** The trailers of a successful call. */
 export const okTrailers: Buffer = literalBlock([["grpc-status", "0"]]);
 
-/** {@link responseHeaders} with one more. */
+/** Returns {@link responseHeaders} with one additional header. */
 export function responseHeadersWith(name: string, value: string): Buffer {
   return literalBlock([[":status", "200"], CONTENT_TYPE, [name, value]]);
 }
@@ -50,7 +50,7 @@ export function failureOnly(code: number, message: string, httpStatus = "200"): 
   return remembered(code, message, `${httpStatus} ${code} ${message}`, [[":status", httpStatus], CONTENT_TYPE]);
 }
 
-/** UNIMPLEMENTED for an unknown message encoding. It names the encodings that are supported. */
+/** Returns the UNIMPLEMENTED response for an unknown message encoding, which lists the supported encodings. */
 export function unknownEncoding(message: string): Buffer {
   return remembered(12, message, `encoding ${message}`, [
     [":status", "200"],
@@ -59,12 +59,12 @@ export function unknownEncoding(message: string): Buffer {
   ]);
 }
 
-/** The request's header list is larger than announced: a gRPC call gets RESOURCE_EXHAUSTED, as for a large message. */
+/** Returns the gRPC response to an oversized header list: RESOURCE_EXHAUSTED, as for an oversized message. */
 export function headersTooLarge(listBytes: number, limitBytes: number): Buffer {
   return failureOnly(StatusCode.ResourceExhausted, `grpc: ${tooLargeText(listBytes, limitBytes)}`);
 }
 
-/** A request that is not gRPC gets status 431 for it. */
+/** Returns a handler that responds to a non-gRPC request's oversized header list with status 431. */
 export function plainHeadersTooLarge(listBytes: number, limitBytes: number): HttpHandler {
   const body = `${tooLargeText(listBytes, limitBytes)}\n`;
   return (exchange) => exchange.respond(431, { "content-type": "text/plain; charset=utf-8" }, body);
@@ -75,8 +75,8 @@ function tooLargeText(listBytes: number, limitBytes: number): string {
 }
 
 /**
- * Error blocks by their text, since errors repeat. They belong to the process, because a text has the same block on every
- * connection of every server.
+ * Caches encoded error blocks by their text, since errors repeat. The cache is process-wide, because a text encodes to
+ * the same block on every connection.
  */
 const kept = new Map<string, Buffer>();
 const KEPT_MAX = 256;
@@ -99,7 +99,9 @@ function remembered(
   return block;
 }
 
-/** Many clients refuse header lists of more than 8 KiB, and percent-encoding may triple the length. */
+/**
+ * Truncates a status message. Many clients reject header lists above 8 KiB, and percent-encoding can triple the length.
+ */
 function cutMessage(message: string): string {
   return message.length <= 2048 ? message : message.slice(0, 2048);
 }

@@ -1,6 +1,6 @@
 /**
- * The server's end of an HTTP/2 connection: checks the client's preface, turns header blocks into calls or refusals, and ends
- * connections whose clients ping too often.
+ * The server side of an HTTP/2 connection. Validates the client preface, turns header blocks into calls or rejections,
+ * and disconnects clients that ping too often.
  */
 import type { Duplex } from "node:stream";
 import type { Deadlines } from "../grpc/deadlines.ts";
@@ -20,7 +20,7 @@ import type { PlainRequest, Router } from "./request-head.ts";
 import { HeadReader, type RequestHead, TrailerCheck } from "./request-head.ts";
 import { failureOnly, plainHeadersTooLarge } from "./response-headers.ts";
 
-/** What all connections of a server share. */
+/** State shared by all HTTP/2 connections of a server. */
 export interface ServerContext extends ConnectionOwner {
   readonly router: Router;
   readonly deadlines: Deadlines;
@@ -38,19 +38,19 @@ export class ServerConnection extends Connection implements RequestConnection, C
   readonly date: HttpDate;
   readonly hooks: RpcHooks | null;
   heldSlots = 0;
-  /** Made at the first use, as few connections have requests that are not gRPC. */
+  /** Created lazily, because few connections carry non-gRPC requests. */
   #plainQueue: PlainRequestQueue | null = null;
   protected readonly isServer = true;
   readonly #heads: HeadReader;
   readonly #trailers: TrailerCheck = new TrailerCheck();
   readonly #plainHandler: HttpHandler | null;
-  /** Null once it was called. */
+  /** Resolves the client certificate's common name. Set to null after its first call. */
   #askCommonName: (() => string | null) | null;
   #commonName: string | null = null;
   #prefaceBytes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #pingStrikes = 0;
-  /** `scheduler.framesSent` when the last ping came. */
+  /** The value of `scheduler.framesSent` when the last ping arrived. */
   #framesAtPing = 0;
 
   constructor(socket: Duplex, context: ServerContext, limits: RpcLimits, accepted: AcceptedSocket) {
@@ -166,14 +166,14 @@ export class ServerConnection extends Connection implements RequestConnection, C
     if (endsStream && !call.isGone) this.remoteEnded(call);
   }
 
-  /** False if the header list was too large to be decoded to its end; the connection then ends. */
+  /** Returns false and closes the connection if the header list was too large to decode fully. */
   #allowsList(listBytes: number): boolean {
     if (listBytes <= this.limits.maxHeaderBlockBytes) return true;
     this.fail(ErrorCode.EnhanceYourCalm, "header-limit", "header list too large");
     return false;
   }
 
-  /** Hands a request that is not gRPC to its handler. False if there is none. */
+  /** Passes a non-gRPC request to its handler. Returns false if there is no handler. */
   #receivePlain(streamId: number, endsStream: boolean, head: RequestHead, request: PlainRequest): boolean {
     const handler = head.isTooLarge
       ? plainHeadersTooLarge(head.listBytes, this.limits.maxHeaderListBytes)
@@ -196,7 +196,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     return true;
   }
 
-  /** Answers the request with a header block alone. */
+  /** Rejects the request with a headers-only response. */
   #reject(streamId: number, endsStream: boolean, contentLength: number, answer: Buffer): void {
     if (endsStream) this.rejectStream(streamId, endsStream, answer, ErrorCode.NoError);
     else {
@@ -206,11 +206,11 @@ export class ServerConnection extends Connection implements RequestConnection, C
   }
 
   /**
-   * Refuses a stream above the limit; clients repeat such calls by themselves. This is no offence, as a client cannot count
-   * cancelled calls whose work goes on.
+   * Rejects a stream above the concurrency limit; clients retry such calls automatically. This is not a protocol
+   * violation, because a client cannot count cancelled calls whose work continues.
    */
   #refuseStream(streamId: number, endsStream: boolean): void {
-    // What the client may still send on it is ignored.
+    // Ignore any frames that the client still sends on this stream.
     if (!endsStream) this.closedStreams.linger(streamId);
     this.writeReset(streamId, ErrorCode.RefusedStream);
   }
@@ -232,8 +232,8 @@ export class ServerConnection extends Connection implements RequestConnection, C
   }
 
   /**
-   * Guards against floods of pings by grpc-go's rule: a ping that comes too early is a strike, and too many strikes end the
-   * connection. Strikes are forgotten when something was sent to the client since the last ping.
+   * Guards against ping floods with grpc-go's rule: a ping that arrives too early is a strike, and too many strikes
+   * close the connection. Strikes are reset if anything was sent to the client since the last ping.
    */
   protected pingReceived(): void {
     const lastMs = this.#lastPingMs;
@@ -250,17 +250,17 @@ export class ServerConnection extends Connection implements RequestConnection, C
     }
   }
 
-  /** After a client's GOAWAY its open streams run to their end. */
+  /** After a client's GOAWAY, its open streams are allowed to finish. */
   protected goAwayReceived(): void {
     this.isDraining = true;
     if (this.streams.size === 0) this.close("peer");
   }
 
-  /** The other settings do not matter: a server's answers use no dynamic table, and it opens no streams. */
+  /** Other settings are ignored: the server's responses use no dynamic table, and it opens no streams. */
   protected peerSettings(): void {}
 }
 
-/** Too much memory is held for the headers of open requests. */
+/** Responds with 503 when the memory budget for the headers of open requests is exhausted. */
 function respondOutOfMemory(exchange: HttpExchange): void {
   exchange.respond(503, {}, "");
 }

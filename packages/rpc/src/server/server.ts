@@ -1,16 +1,16 @@
 /**
- * A gRPC server on sockets that its owner accepts. It calls the methods of the services, which answer through
+ * A gRPC server on sockets that the caller accepts. It invokes the services' methods, which respond through
  * {@link ServerCall}.
  *
- * Answers are gathered, and `flush` writes them out. The owner should call it at the end of its turn; otherwise they leave in
- * the next turn.
+ * Responses are buffered until `flush`. The caller should flush at the end of its event-loop turn; otherwise they are
+ * written in the next turn.
  *
  * @example
  * const server = new RpcServer({ methods: new Map([["/pkg.Service/Echo", {
  *   kind: "unary",
  *   handle(call, buffer, start, end) { call.respond(buffer, start, end); },
  * }]]), clock, timers });
- * net.createServer((socket) => server.accept(socket)).listen(2379);
+ *   net.createServer((socket) => server.accept(socket)).listen(2379);
  */
 import type { Duplex } from "node:stream";
 import { type Clock, type Log, silentLog, type Timer, type Timers } from "@quorate/platform";
@@ -28,23 +28,23 @@ import { Router } from "./request-head.ts";
 import { ServerConnection, type ServerContext } from "./server-connection.ts";
 
 export interface RpcServerOptions {
-  /** By path, "/package.Service/Method". */
+  /** The methods by path, "/package.Service/Method". */
   readonly methods: ReadonlyMap<string, Method>;
   readonly limits?: Partial<RpcLimits>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log?: Log;
   readonly hooks?: RpcHooks;
-  /** Answers requests that are not gRPC; without it they are refused with status 415. */
+  /** Handles non-gRPC requests. Without a handler they are rejected with status 415. */
   readonly plainHandler?: HttpHandler;
 }
 
 /** A client's connection, over HTTP/2 or HTTP/1.1. */
 interface ClientConnection extends ManagedConnection {
-  /** Closes the connection when its requests have their answers. */
+  /** Closes the connection once its outstanding requests are complete. */
   drain(): void;
   close(reason: CloseReason): void;
-  /** Closes the socket without another word. */
+  /** Closes the socket without sending anything more. */
   destroy(reason: CloseReason): void;
 }
 
@@ -97,7 +97,10 @@ export class RpcServer {
     };
   }
 
-  /** Shares the time of each turn between these connections and whatever else the owner reads. */
+  /**
+   * The read scheduler, which shares each event-loop turn's time between these connections and the caller's other
+   * readers.
+   */
   get reading(): ReadScheduler {
     return this.#connections.reading;
   }
@@ -148,8 +151,9 @@ export class RpcServer {
   }
 
   /**
-   * Ends gracefully: sends GOAWAY, lets running calls finish, and closes each connection when it has none left. After `graceMs`
-   * the remaining connections are cut. `done` is called once, never synchronously. New sockets are closed from now on.
+   * Shuts down gracefully: sends GOAWAY, lets running calls finish, and closes each connection when it is idle. After
+   * `graceMs` the remaining connections are destroyed. `done` is called once, never synchronously. New sockets are
+   * closed immediately.
    */
   drain(graceMs: number, done: () => void): void {
     this.#isDraining = true;
@@ -163,7 +167,7 @@ export class RpcServer {
     this.flush();
   }
 
-  /** Ends at once: sends GOAWAY, cancels running calls and closes the sockets. */
+  /** Shuts down immediately: sends GOAWAY, cancels running calls and closes the sockets. */
   close(): void {
     this.#isDraining = true;
     for (const connection of [...this.#connections.members]) connection.close("local");
@@ -175,7 +179,7 @@ export class RpcServer {
     if (this.connectionCount > 0) {
       this.#log.warn("rpc drain cut short", { connections: this.connectionCount, streams: this.streamCount });
     }
-    // The drain finishes when the last of them has no streams left.
+    // The drain finishes when the last destroyed connection has no streams left.
     for (const connection of [...this.#connections.members]) connection.destroy("drained");
   }
 

@@ -1,4 +1,4 @@
-/** An RPC client and server, joined by sockets that tests control. */
+/** An RPC client and server connected by fake sockets that tests control. */
 
 import { EventEmitter } from "node:events";
 import type { Duplex } from "node:stream";
@@ -11,11 +11,11 @@ import { RpcServer } from "../server/server.ts";
 export interface Joined {
   readonly client: RpcClient;
   readonly server: RpcServer;
-  /** The pairs of sockets made so far: [client's, server's]. */
+  /** The socket pairs created so far, as [client side, server side]. */
   readonly wires: [FakeSocket, FakeSocket][];
 }
 
-/** Cuts written bytes into the chunks in which they arrive. */
+/** Splits written bytes into the chunks in which they arrive. */
 export type Cut = (bytes: Buffer) => Buffer[];
 
 export function joined(
@@ -26,7 +26,7 @@ export function joined(
     server?: Partial<RpcLimits>;
     hooks?: RpcHooks;
     cut?: Cut;
-    /** Deliver within the write, so that both ends run nested in each other. */
+    /** Deliver synchronously within the write, so that client and server run reentrantly. */
     isSynchronous?: boolean;
   } = {},
 ): Joined {
@@ -59,7 +59,7 @@ export function joined(
       ] as const) {
         one.once("close", () => platform.nextTurn(() => other.destroy()));
       }
-      // As with a real connection, the server hears of it a little later.
+      // As with a real connection, the server accepts it slightly later.
       platform.nextTurn(() => {
         if (!far.destroyed) server.accept(far.asDuplex());
       });
@@ -74,8 +74,8 @@ export function joined(
 }
 
 /**
- * A socket that keeps what is written to it in an array. Writes succeed at once, or pile up while `isStalled`, as if the peer
- * did not read. Nothing happens by itself, so a test sees exactly what was written when.
+ * A fake socket that records writes in an array. Writes succeed immediately, or accumulate while `isStalled`, as if the
+ * peer were not reading. Nothing happens asynchronously, so a test sees exactly what was written when.
  */
 export class FakeSocket extends EventEmitter {
   isStalled = false;
@@ -87,7 +87,7 @@ export class FakeSocket extends EventEmitter {
   #isPaused = false;
   #written: Buffer[] = [];
   #piled: Buffer[] = [];
-  /** If set, gets each write at once instead of the array. */
+  /** If set, receives each write immediately, instead of the array. */
   peer: ((bytes: Buffer) => void) | null = null;
 
   asDuplex(): Duplex {
@@ -96,7 +96,7 @@ export class FakeSocket extends EventEmitter {
 
   write(bytes: Buffer): boolean {
     this.writes++;
-    // Not copied, as a real socket does not copy either: a slab that is written again too soon would be noticed.
+    // Not copied, like a real socket, so that tests detect a slab that is reused too early.
     if (this.isStalled) {
       this.#piled.push(bytes);
       this.writableLength += bytes.length;
@@ -106,7 +106,7 @@ export class FakeSocket extends EventEmitter {
     else this.#written.push(bytes);
     return true;
   }
-  /** Only noted: a test may send to a paused socket. */
+  /** Only records the state: a test may still send to a paused socket. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -129,7 +129,7 @@ export class FakeSocket extends EventEmitter {
     this.emit("close");
   }
 
-  /** The peer reads again. */
+  /** Simulates the peer resuming to read. */
   release(): void {
     this.isStalled = false;
     const piled = this.#piled;

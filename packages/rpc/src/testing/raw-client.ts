@@ -1,4 +1,4 @@
-/** Clients that a test plays byte by byte: over HTTP/2 in frames, and over HTTP/1.1 in text. */
+/** Low-level test clients that send raw bytes: frames over HTTP/2, and text over HTTP/1.1. */
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import { literalBlock } from "../hpack/encoder.ts";
@@ -66,8 +66,8 @@ export function requestFields(path: string, more: readonly (readonly [string, st
 }
 
 /**
- * A client that sends single frames, legal or not, and reads the frames that the server answers. It follows no rule of HTTP/2
- * by itself: the tests of protocol rules and attacks decide what it sends.
+ * A test client that sends individual frames, legal or not, and reads the server's frames. It enforces no HTTP/2 rules,
+ * so protocol and attack tests decide exactly what it sends.
  */
 export class WirePeer {
   readonly socket: FakeSocket = new FakeSocket();
@@ -110,7 +110,7 @@ export class WirePeer {
     return Buffer.concat(parts);
   }
 
-  /** The frames that came since the last call. */
+  /** Returns the frames received since the last call. */
   frames(): WireFrame[] {
     this.#platform.turn();
     this.#rest = Buffer.concat([this.#rest, this.socket.take()]);
@@ -135,7 +135,7 @@ export class WirePeer {
     return frames;
   }
 
-  /** The server's answer in a few words, to be compared with a table of expected ones. */
+  /** Summarizes the server's response in a few words, for comparison with a table of expectations. */
   verdict(): string {
     const words: string[] = [];
     for (const { type, flags, streamId, payload, fields } of this.frames()) {
@@ -154,7 +154,7 @@ export class WirePeer {
 
 const none: Buffer = Buffer.alloc(0);
 
-/** Keeps a request with what has come of its body, for the test to answer. */
+/** Records a request and the body received so far, for the test to respond to. */
 export class RecordedRequest implements BodyReader, ExchangeOwner {
   readonly exchange: HttpExchange;
   body = "";
@@ -191,12 +191,12 @@ export class Http1Fixture {
   readonly platform: ManualPlatform = new ManualPlatform();
   readonly socket: FakeSocket = new FakeSocket();
   readonly asked: RecordedRequest[] = [];
-  /** What the connection's hooks heard. */
+  /** The names of the connection hooks that were called, in order. */
   readonly uses: string[] = [];
   readonly reasons: string[] = [];
   readonly server: RpcServer;
 
-  /** `handle` gets each request; by default their bodies are read and they wait for the test. */
+  /** `handle` receives each request. By default the body is read and the request waits for the test to respond. */
   constructor(handle: HttpHandler | null = null, limits: Partial<RpcLimits> = {}) {
     this.server = new RpcServer({
       methods: new Map(),

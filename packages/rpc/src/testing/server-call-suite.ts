@@ -1,6 +1,6 @@
 /**
- * Tests that every ServerCall must pass, whoever its client is: a gRPC connection, an HTTP request, another service or a test. A test
- * file of each calls {@link serverCallSuite}.
+ * Contract tests that every ServerCall implementation must pass, whether its client is a gRPC connection, an HTTP
+ * request, another service or a test. Each implementation's test file calls {@link serverCallSuite}.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -8,21 +8,21 @@ import { NO_BYTES } from "@quorate/platform";
 import type { BodySource } from "../http2/output-buffer.ts";
 import type { CallOwner, ServerCall } from "../server/method.ts";
 
-/** A call that a service has got, and its client. */
+/** The service side and the client side of the call under test. */
 export interface CallUnderTest {
   readonly call: ServerCall;
-  /** The client's messages, whole and in order. Those that it has not read may be among them. */
+  /** The complete messages sent to the client, in order. May include messages that it has not read. */
   messages(): readonly string[];
-  /** Null while the client waits for more, "" if the call has ended well, else the error's text. */
+  /** Null while the call is open, "" if it succeeded, otherwise the error message. */
   ending(): string | null;
   /** The client reads nothing until {@link readOn}. */
   stopReading(): void;
   readOn(): void;
-  /** The client gives the call up. */
+  /** Cancels the call from the client side. */
   cancel(): void;
-  /** Lets everything happen that needs no time to pass. */
+  /** Runs all pending work without advancing the clock. */
   settle(): void;
-  /** A message with this text, as the method answers it. */
+  /** Encodes this text as a response message of the method. */
   encode(text: string): Uint8Array;
 }
 
@@ -38,7 +38,7 @@ class Owner implements CallOwner {
   }
 }
 
-/** Produces a message in three pieces. It has nothing for the second read. */
+/** A body source that produces a message in three reads, of which the second returns no data. */
 class Pieces implements BodySource {
   readonly #call: ServerCall;
   readonly #bytes: Uint8Array;
@@ -70,10 +70,12 @@ class Pieces implements BodySource {
 }
 
 const LONG_TEXT = "long ".repeat(10_000);
-/** More messages of this text than any client's connection lets wait. */
+/** More messages of LONG_TEXT than any connection queues without backpressure. */
 const TOO_MANY = 100;
 
-/** `open` gets a call to a method of this kind, whose client reads everything at once. */
+/**
+ * Registers the tests. `open` starts a call to a method of the given kind, whose client reads everything immediately.
+ */
 export function serverCallSuite(name: string, open: (kind: "unary" | "stream") => CallUnderTest): void {
   const begin = (kind: "unary" | "stream"): CallUnderTest & { readonly owner: Owner } => {
     const fixture = open(kind);
@@ -84,11 +86,11 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
   const send = ({ call, encode }: CallUnderTest, text: string): boolean => {
     const bytes = encode(text);
     const isTakingMore = call.send(bytes, 0, bytes.length);
-    // Only what the call has copied counts.
+    // Overwrite the buffer to check that the call copied it.
     bytes.fill(0);
     return isTakingMore;
   };
-  /** Sends until the call takes no more, also when everything on the way to the client is full. */
+  /** Sends until the call applies backpressure and all buffers on the way to the client are full. */
   const fill = (fixture: CallUnderTest & { readonly owner: Owner }): void => {
     const { heard } = fixture.owner;
     fixture.stopReading();
@@ -101,7 +103,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     assert.ok(fixture.call.queuedBytes > 0);
   };
 
-  test(`${name}: an answer ends the call, and nothing has any effect afterwards`, () => {
+  test(`${name}: a response completes the call, and later operations have no effect`, () => {
     const fixture = begin("unary");
     const { call, owner } = fixture;
     assert.deepEqual([call.isOpen, fixture.ending()], [true, null]);
@@ -118,7 +120,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     assert.deepEqual([fixture.messages(), fixture.ending(), owner.heard], [["answer"], "", []]);
   });
 
-  test(`${name}: an error ends the call like an answer`, () => {
+  test(`${name}: an error completes the call like a response`, () => {
     const fixture = begin("unary");
     fixture.call.fail(9, "not now");
     assert.equal(fixture.call.isOpen, false);
@@ -134,7 +136,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
       const { call, encode } = fixture;
       assert.equal(send(fixture, "one"), true);
       const [two, three] = [encode("two"), encode("three")];
-      // A client may get each part in another form, so parts are whole fields.
+      // Each part may be transcoded separately for the client, so parts are whole fields.
       call.sendShared(NO_BYTES, 0, 0, two);
       call.sendPieces(three, 0, three.length, [NO_BYTES, NO_BYTES], 0);
       if (error === "") call.end();
@@ -148,7 +150,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     }
   });
 
-  test(`${name}: an answer is made while it is sent, and its source released once`, () => {
+  test(`${name}: a response is produced while it is sent, and its source is released once`, () => {
     const fixture = begin("unary");
     const bytes = fixture.encode("in pieces");
     const source = new Pieces(fixture.call, bytes);
@@ -164,7 +166,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     assert.equal(late.releases, 1, "at once, if the call has ended");
   });
 
-  test(`${name}: the source of an answer is released when the client goes, or when the rest can't be made`, () => {
+  test(`${name}: a response's source is released when the client cancels or the response is aborted`, () => {
     for (const isCutOff of [false, true]) {
       const fixture = begin("unary");
       const bytes = fixture.encode("in pieces");
@@ -180,7 +182,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     }
   });
 
-  test(`${name}: the owner hears once that the client has given the call up`, () => {
+  test(`${name}: the owner is notified once when the client cancels`, () => {
     for (const kind of ["unary", "stream"] as const) {
       const fixture = begin(kind);
       fixture.cancel();
@@ -195,7 +197,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     }
   });
 
-  test(`${name}: the owner hears once that a client which did not read has read on`, () => {
+  test(`${name}: the owner is notified once when a stalled client resumes reading`, () => {
     const fixture = begin("stream");
     fill(fixture);
     fixture.readOn();
@@ -207,7 +209,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     assert.deepEqual([fixture.messages().at(-1), fixture.owner.heard], ["more", ["drained"]]);
   });
 
-  test(`${name}: an owner may ask to hear of it before the queue is full, and not if nothing waits`, () => {
+  test(`${name}: awaitDrain notifies the owner before the queue is full, but not if the queue is empty`, () => {
     const fixture = begin("stream");
     fixture.call.awaitDrain();
     send(fixture, "read at once");
@@ -222,7 +224,7 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
     assert.deepEqual(fixture.owner.heard, ["drained"]);
   });
 
-  test(`${name}: a client that comes back after the end of its stream gets all of it, and the owner hears nothing`, () => {
+  test(`${name}: a client that resumes reading after the stream completed receives all of it, and the owner is not notified`, () => {
     const fixture = begin("stream");
     fill(fixture);
     fixture.call.end();

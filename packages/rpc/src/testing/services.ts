@@ -1,10 +1,13 @@
-/** What tests and benchmarks of this package share: small methods, hooks that count calls, and the machine's own time. */
+/**
+ * Shared helpers for this package's tests and benchmarks: small methods, hooks that count calls, and the real clock and
+ * timers.
+ */
 
 import type { Clock, Timers } from "@quorate/platform";
 import { StatusCode } from "../grpc/status.ts";
 import type { CallOwner, Method, ObservedCall, RpcHooks, ServerCall, StreamHandler } from "../server/method.ts";
 
-/** /t.Test/Echo: the message back. */
+/** /t.Test/Echo: returns the request message. */
 export const echo: Method = {
   kind: "unary",
   handle(call, buffer, start, end) {
@@ -12,7 +15,7 @@ export const echo: Method = {
   },
 };
 
-/** /t.Test/Hold: keeps calls for the test to answer, and notes what happens to them. */
+/** /t.Test/Hold: keeps calls open for the test to complete, and records their events. */
 export class Holding implements CallOwner {
   readonly calls: ServerCall[] = [];
   readonly reasons: string[] = [];
@@ -32,7 +35,7 @@ export class Holding implements CallOwner {
   }
 }
 
-/** /t.Test/Chat: sends every message back, and ends when the client does. */
+/** /t.Test/Chat: echoes every message, and completes when the client half-closes. */
 export const chat: Method = {
   kind: "stream",
   open(): StreamHandler {
@@ -45,7 +48,7 @@ export const chat: Method = {
   },
 };
 
-/** /t.Test/Count: a message of four bytes n makes n messages 0..n-1. */
+/** /t.Test/Count: for a four-byte number n, streams the n messages 0..n-1. */
 export const count: Method = {
   kind: "serverStream",
   handle(call, buffer, start, end) {
@@ -81,7 +84,7 @@ export const sum: Method = {
   },
 };
 
-/** /t.Test/Fail: the message is "code text". */
+/** /t.Test/Fail: fails with the status in the request message, given as "code text". */
 export const failing: Method = {
   kind: "unary",
   handle(call, buffer, start, end) {
