@@ -8,8 +8,8 @@ const SOURCE = fileURLToPath(new URL("src/", import.meta.url));
 const AS_THEY_ARE = ["index.html", "icon.svg"];
 
 /**
- * The files as bytes, by name. Beside each lies what browsers are sent: itself compressed, as NAME.gz, because members have better
- * things to do. Brotli would save an eighth, and only over TLS.
+ * Returns the built files as bytes, by name. Each has a precompressed NAME.gz, so that members spend no CPU time on
+ * compression. Brotli would save an eighth, and only over TLS.
  */
 export async function consoleFiles() {
   const { outputFiles } = await build({

@@ -13,11 +13,11 @@ export interface AlternativeNames {
   readonly addresses: readonly Buffer[];
   readonly mailboxes: readonly string[];
   readonly uris: readonly string[];
-  /** At least one of the names is of a known kind. */
+  /** True if at least one name has a known type. */
   readonly isUnderstood: boolean;
 }
 
-/** Reads a SEQUENCE of names. `malformed` is called for what Go refuses, and throws. */
+/** Parses a SEQUENCE of names. Calls `malformed`, which throws, for input that Go rejects. */
 export function alternativeNamesOf(
   bytes: Buffer,
   value: Element,
@@ -57,7 +57,7 @@ export function isNamed(names: AlternativeNames | null, host: string): boolean {
   return names.hosts.some((each) => isHostFor(each.toLowerCase(), wanted));
 }
 
-/** Why {@link isNamed} says no, in Go's words. */
+/** Returns Go's error message for a host that {@link isNamed} rejects. */
 export function mismatchText(names: AlternativeNames | null, host: string): string {
   if (addressBytes(host) !== null) {
     if (names === null || names.addresses.length === 0) {

@@ -1,4 +1,4 @@
-/** The certificates that we trust as authorities, found by their subject. */
+/** A pool of trusted CA certificates, indexed by subject. */
 import { type Certificate, readCertificate, subjectIn } from "./certificate.ts";
 import { Purpose } from "./extensions.ts";
 import { isTrustedFor } from "./openssl-trust.ts";
@@ -6,7 +6,7 @@ import { bytesIn, certificateBlocks, certificateOf, certificatesIn } from "./pem
 
 export class CaPool {
   readonly #bySubject = new Map<string, Certificate[]>();
-  /** In PEM, those whose subject nobody has asked for yet. */
+  /** PEM certificates that have not been parsed yet, by subject. */
   readonly #unread = new Map<string, string[]>();
 
   constructor(certificates: Iterable<Certificate>) {
@@ -14,8 +14,8 @@ export class CaPool {
   }
 
   /**
-   * The authorities among these certificates, each in PEM, that Go's rules can read. A machine has 150, and reading them takes 40 ms, so
-   * this is put off until one of them is looked for.
+   * Creates a pool from PEM certificates, skipping those that Go cannot parse. A system has about 150 CAs, which take
+   * 40 ms to parse, so each is parsed on first lookup.
    */
   static readable(certificates: Iterable<string>): CaPool {
     const all = new CaPool([]);
@@ -33,7 +33,7 @@ export class CaPool {
     return this.#bySubject.size === 0 && this.#unread.size === 0;
   }
 
-  /** The authorities with this subject, in the form of {@link Certificate.subject}. */
+  /** Returns the CAs with this subject, in the form of {@link Certificate.subject}. */
   named(subject: string): readonly Certificate[] {
     const unread = this.#unread.get(subject) ?? [];
     this.#unread.delete(subject);
@@ -56,8 +56,8 @@ export class CaPool {
 }
 
 /**
- * The authorities that a client is told to trust, from a `pemText`. Damaged certificates among them do not count. Throws
- * an Error that says what is wrong if there is no other.
+ * Parses a client's trusted CAs from a `pemText`, skipping corrupt certificates. Throws a descriptive Error if no
+ * usable certificate remains.
  */
 export function caPoolFromPem(pem: string): CaPool {
   const blocks = certificateBlocks(pem).filter((each) => nullOnError(() => isTrustedFor([Purpose.Server], each)));
@@ -69,7 +69,7 @@ export function caPoolFromPem(pem: string): CaPool {
   return CaPool.readable(blocks);
 }
 
-/** The certificates that a member is told to trust, from a `pemText`. Throws an Error if there is none, or if one is damaged. */
+/** Parses a member's trusted certificates from a `pemText`. Throws an Error if there is none, or if one is corrupt. */
 export function trustedByMember(pem: string): Certificate[] {
   const certificates = certificatesIn(pem).map(readCertificate);
   const blocks = certificateBlocks(pem);
@@ -80,7 +80,7 @@ export function trustedByMember(pem: string): Certificate[] {
 
 const DISTRUSTED = "its certificates are marked as not trusted for TLS";
 
-/** One bad certificate does not spoil the rest. */
+/** Returns null if `read` throws, so that one bad certificate does not invalidate the rest. */
 function nullOnError<T>(read: () => T): T | null {
   try {
     return read();

@@ -1,7 +1,7 @@
 /**
- * Reads certificates as Go does, which is stricter than OpenSSL in some places and concludes other things in
- * others. verify.ts decides on these values whether a certificate is trusted. Node's own object still provides
- * the key and checks signatures.
+ * Parses certificates as Go does, which is stricter than OpenSSL in some respects and interprets some fields
+ * differently. verify.ts uses these values to decide trust. Node's X509Certificate still provides the key and checks
+ * signatures.
  *
  *   tbsCertificate  SEQUENCE { [0] version?, serial, signature, issuer, validity, subject, public key, ..., [3] extensions? }
  */
@@ -10,7 +10,7 @@ import { type Element, elementAt, elementsOf, MalformedDer, Tag } from "./der.ts
 import { type Extensions, extensionsOf, integerOf, partsOf, textOf } from "./extensions.ts";
 import { weaknessOf } from "./signature-algorithms.ts";
 
-/** Go would not read this certificate. The message is Go's. */
+/** Thrown for a certificate that Go would fail to parse, with Go's error message. */
 export class UnreadableCertificate extends Error {
   readonly kind = "UnreadableCertificate";
 }
@@ -25,7 +25,7 @@ export interface Certificate extends Extensions {
   readonly version: number;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
-  /** Why the issuer's signature proves nothing, whatever key made it (a weak algorithm); null if it counts. */
+  /** Why the signature algorithm is unacceptable (for example, too weak); null if it is acceptable. */
   readonly signatureWeakness: string | null;
 }
 
@@ -35,12 +35,12 @@ export function readCertificate(x509: X509Certificate): Certificate {
     return certificateOf(x509);
   } catch (error) {
     if (error instanceof UnreadableCertificate) throw error;
-    // The bytes are a stranger's: whatever error they cause, the certificate is malformed.
+    // The bytes are untrusted input, so any error that they cause means a malformed certificate.
     throw new UnreadableCertificate("x509: malformed certificate", { cause: error });
   }
 }
 
-/** The {@link Certificate.subject} of a certificate of which nothing else is read. Throws MalformedDer. */
+/** Extracts only the {@link Certificate.subject} from a certificate's DER bytes. Throws MalformedDer. */
 export function subjectIn(bytes: Buffer): string {
   return textOf(bytes, bodyOf(bytes).subject);
 }

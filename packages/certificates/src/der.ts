@@ -40,9 +40,8 @@ export interface Element {
 }
 
 /**
- * The element that begins at `at` and ends at `limit` at the latest. Throws MalformedDer, also for lengths
- * with more bytes than they need, which DER forbids but others accept, and for tags of several bytes,
- * which certificates do not have.
+ * Parses the element that begins at `at` and must end by `limit`. Throws MalformedDer, also for non-minimal lengths,
+ * which DER forbids but other parsers accept, and for multi-byte tags, which certificates do not use.
  */
 export function elementAt(bytes: Buffer, at: number, limit: number = bytes.length): Element {
   if (at + 2 > limit || (bytes[at]! & 0x1f) === 0x1f) throw new MalformedDer();
@@ -71,8 +70,8 @@ export function elementsOf(bytes: Buffer, parent: Element): Element[] {
 }
 
 /**
- * An OBJECT IDENTIFIER as people write it: "2.5.4.3". Throws MalformedDer if one of its numbers is not in its shortest form, or has over
- * four bytes.
+ * Decodes an OBJECT IDENTIFIER to dotted form: "2.5.4.3". Throws MalformedDer if a number is not minimally encoded or
+ * exceeds four bytes.
  */
 export function objectIdIn(bytes: Buffer, { start, end }: Element): string {
   const numbers: number[] = [];

@@ -1,6 +1,6 @@
 /**
- * Reads the extensions of a certificate (RFC 5280, section 4.2) as strictly as Go does, so that no certificate is
- * accepted here that an etcd member refuses.
+ * Parses the extensions of a certificate (RFC 5280, section 4.2) as strictly as Go does, so that no certificate is
+ * accepted here that an etcd member rejects.
  *
  *   Extension  SEQUENCE { id OBJECT IDENTIFIER, critical BOOLEAN?, value OCTET STRING holding another element }
  */
@@ -19,19 +19,19 @@ export interface Extensions {
   /** The certificate's policies, as object identifiers. */
   readonly policies: readonly string[];
   /**
-   * If at least this many certificates stand below this one in a chain, the chain's certificates must have a policy in
-   * common; null: not demanded.
+   * requireExplicitPolicy: if at least this many certificates are below this one in a chain, the chain must share a
+   * policy. Null if not required.
    */
   readonly policyDemandedFrom: number | null;
-  /** {@link ANY_POLICY} does not stand for every policy in a chain with this certificate. */
+  /** True if {@link ANY_POLICY} does not match other policies in a chain with this certificate. */
   readonly forbidsAnyPolicy: boolean;
-  /** A critical extension is not understood, so the certificate must be refused. */
+  /** True if a critical extension is not understood, so the certificate must be rejected. */
   readonly hasUnhandledCritical: boolean;
 }
 
 export interface BasicConstraints {
   readonly isCa: boolean;
-  /** How many authorities may stand between this one and a leaf; null: any number. */
+  /** The maximum number of intermediate CAs between this CA and a leaf; null if unlimited. */
   readonly pathLength: number | null;
 }
 
@@ -45,13 +45,13 @@ interface Value {
   readonly bytes: Buffer;
   readonly element: Element;
   readonly isCritical: boolean;
-  /** Throws an error that says what Go does not accept. */
+  /** Throws an error with Go's reason for rejecting the value. */
   readonly malformed: (what: string) => never;
 }
 
 /**
- * Reads one extension and returns the fields that it sets. Extensions that set none are read, too,
- * because Go refuses malformed ones.
+ * Parses one extension and returns the fields that it sets. Extensions that set no fields are parsed too, because Go
+ * rejects malformed ones.
  */
 type Reader = (value: Value) => Partial<Extensions>;
 
@@ -83,7 +83,10 @@ const NONE: Extensions = {
   hasUnhandledCritical: false,
 };
 
-/** Reads all extensions. `malformed` is called for what Go refuses, and throws. Throws {@link MalformedDer} for bad DER. */
+/**
+ * Parses all extensions. Calls `malformed`, which throws, for input that Go rejects. Throws {@link MalformedDer} for
+ * bad DER.
+ */
 export function extensionsOf(
   bytes: Buffer,
   extensions: readonly Element[],
@@ -101,7 +104,7 @@ export function extensionsOf(
     seen.add(name);
     const reader = READERS.get(name);
     if (reader === undefined) {
-      // The value of an unknown extension need not be DER, so it is not looked at.
+      // The value of an unknown extension need not be DER, so it is not parsed.
       all = { ...all, hasUnhandledCritical: all.hasUnhandledCritical || isCritical };
       continue;
     }
@@ -115,7 +118,7 @@ export function extensionsOf(
   return all;
 }
 
-/** The elements of a SEQUENCE. Throws MalformedDer if the value is none. */
+/** Returns the elements of a SEQUENCE. Throws MalformedDer if the value is not a SEQUENCE. */
 export function partsOf(bytes: Buffer, value: Element | undefined): Element[] {
   return elementsOf(bytes, tagged(value, Tag.Sequence));
 }

@@ -1,10 +1,10 @@
 /**
- * Decides whether a certificate is good, by the rules of Go, which etcd and its clients follow. Members and clients judge by this alone,
- * so that what one of them takes is taken by all. Who it is that shows a certificate, and what they may do, is not known here.
+ * Verifies X.509 certificates by the rules of Go, which etcd and its clients follow. Members and clients both use this
+ * package, so they accept the same certificates. Identity and authorization are handled elsewhere.
  *
- *   pem ─▶ certificate ─▶ verify ── signed by one of the authorities? valid now, for this purpose? ─▶ judge ── and for this host?
+ *   pem ─▶ certificate ─▶ verify (trusted CA, validity period, purpose) ─▶ verifyPeer (host name)
  *
- * `@quorate/certificates/machine` finds the authorities that this machine trusts, and judges the other end of a connection.
+ * `@quorate/certificates/machine` loads the system's trusted CAs and verifies servers during TLS handshakes.
  */
 export { type AlternativeNames, addressBytes, addressText, isNamed } from "./alternative-names.ts";
 export { CaPool, caPoolFromPem, trustedByMember } from "./ca-pool.ts";

@@ -1,7 +1,7 @@
 /**
- * The names that an authority may sign certificates for (RFC 5280, section 4.2.1.10). As in Go, the alternative names
- * of each certificate in a chain must satisfy the constraints of every authority above it. Quoted mailboxes, which Go
- * can read, are refused here.
+ * Name constraints: the names that a CA may sign certificates for (RFC 5280, section 4.2.1.10). As in Go, the
+ * alternative names of each certificate in a chain must satisfy the constraints of every CA above it. Quoted mailboxes,
+ * which Go can parse, are rejected here.
  *
  *   NameConstraints  SEQUENCE { [0] permitted?, [1] excluded? }, each of SEQUENCE { name, ... }
  */
@@ -24,7 +24,7 @@ interface Subtrees {
   readonly uriHosts: readonly string[];
 }
 
-/** Reads the extension's SEQUENCE. `malformed` is called for what Go refuses, and throws. */
+/** Parses the extension's SEQUENCE. Calls `malformed`, which throws, for input that Go rejects. */
 export function nameConstraintsOf(bytes: Buffer, value: Element, malformed: (what: string) => never): NameConstraints {
   const parts = elementsOf(bytes, value);
   const tags = parts.map((each) => each.tag).join();
@@ -68,7 +68,7 @@ function subtreesOf(bytes: Buffer, trees: readonly Element[], malformed: (what: 
   };
 }
 
-/** The first name that the constraints forbid, and why, in Go's words; null if they allow all. */
+/** Returns Go's error message for the first name that the constraints forbid, or null if all names are allowed. */
 export function forbiddenName(constraints: NameConstraints, names: AlternativeNames): string | null {
   for (const address of names.addresses) {
     const problem = problemOfAddress(address, constraints);

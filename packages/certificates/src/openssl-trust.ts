@@ -1,6 +1,7 @@
 /**
- * Reads what OpenSSL notes behind a certificate in its own form of PEM, TRUSTED CERTIFICATE. Machines keep authorities in it that are good
- * for mail alone, or distrusted: Fedora's ca-bundle.trust.crt stands beside the bundle for servers. Go does not read this form.
+ * Parses the trust settings that follow a certificate in OpenSSL's TRUSTED CERTIFICATE format. Systems use it for CAs
+ * that are distrusted or trusted only for email: Fedora's ca-bundle.trust.crt is in the same directory as the TLS
+ * bundle. Go does not read this format.
  *
  *   certificate │ SEQUENCE { trusted for: SEQUENCE of OBJECT IDENTIFIER?, rejected for: [0] the same?, ... }
  */
@@ -12,7 +13,10 @@ export function isOpensslTrustedCertificate(block: string): boolean {
   return block.startsWith("-----BEGIN TRUSTED ");
 }
 
-/** Whether the notes let this certificate vouch for one of the purposes. Others have no notes. Throws MalformedDer. */
+/**
+ * True if the trust settings allow one of the purposes. Ordinary PEM certificates have no settings and always pass.
+ * Throws MalformedDer.
+ */
 export function isTrustedFor(purposes: readonly string[], block: string): boolean {
   if (!isOpensslTrustedCertificate(block)) return true;
   const bytes = bytesIn(block);

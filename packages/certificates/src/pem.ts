@@ -1,9 +1,9 @@
-/** Finds the certificates in a PEM text, as people and their tools have saved it. */
+/** Extracts certificates from PEM text, tolerating the encodings that common tools produce. */
 import type { X509Certificate } from "node:crypto";
 
 /**
- * The text of a PEM file. Tools of Windows save UTF-16, and put a mark (U+FEFF) in front of the text. Joined files have it in the middle
- * as well. A BEGIN line behind a mark or blanks would not be seen, and its certificate be missing without a word.
+ * Decodes a PEM file. Windows tools save UTF-16 with a byte order mark (U+FEFF), and concatenated files contain the
+ * mark in the middle too. A BEGIN line after a mark or whitespace would be missed, silently dropping its certificate.
  */
 export function pemText(file: Uint8Array | string): string {
   return (typeof file === "string" ? file : decoded(file)).replace(/^[\ufeff \t]+/gm, "");
@@ -21,8 +21,9 @@ export function certificateBlocks(pem: string): string[] {
 }
 
 /**
- * The certificates in a {@link pemText}. Throws an Error if there is none, or if one is damaged. Each is parsed, because OpenSSL is
- * silent about damage: it ignores a certificate that is cut off at the end, and a text without any certificate just trusts nobody.
+ * Parses the certificates in a {@link pemText}. Throws an Error if there is none, or if one is corrupt. Each is parsed
+ * here because OpenSSL fails silently: it ignores a truncated last certificate, and trusts nothing if the text has no
+ * certificate.
  */
 export function certificatesIn(pem: string): X509Certificate[] {
   const blocks = certificateBlocks(pem);
@@ -36,7 +37,7 @@ export function certificatesIn(pem: string): X509Certificate[] {
   return blocks.map(certificateOf);
 }
 
-/** What one of the {@link certificateBlocks} holds, whether it is a certificate or not. */
+/** Returns the decoded bytes of one of the {@link certificateBlocks}, without validating them. */
 export function bytesIn(block: string): Buffer {
   return Buffer.from(block.replace(/-----.*-----/g, ""), "base64");
 }

@@ -1,6 +1,5 @@
 /**
- * Decides which signature algorithms on certificates count: those that Go accepts. OpenSSL accepts
- * more, such as SHA-1 and Ed448.
+ * Accepts only the certificate signature algorithms that Go accepts. OpenSSL accepts more, such as SHA-1 and Ed448.
  *
  *   AlgorithmIdentifier  SEQUENCE { algorithm OBJECT IDENTIFIER, parameters? }
  */
@@ -23,7 +22,7 @@ const INSECURE: ReadonlyMap<string, string> = new Map([
   [`${ECDSA}.1`, "ECDSA-SHA1"],
 ]);
 
-/** Why a signature by this AlgorithmIdentifier proves nothing, in Go's words; null if it counts. Throws MalformedDer. */
+/** Returns Go's error message if this AlgorithmIdentifier is unacceptable, otherwise null. Throws MalformedDer. */
 export function weaknessOf(bytes: Buffer, algorithm: Element): string | null {
   const id = elementAt(bytes, algorithm.start, algorithm.end);
   const name = id.tag === Tag.ObjectId ? objectIdIn(bytes, id) : "";

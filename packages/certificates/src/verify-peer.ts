@@ -1,12 +1,12 @@
-/** The judgement on what the other side of a connection has shown. */
+/** Verifies the certificate chain that a TLS peer presented. */
 import type { X509Certificate } from "node:crypto";
 import { isNamed, mismatchText } from "./alternative-names.ts";
 import { readCertificate, UnreadableCertificate } from "./certificate.ts";
 import { type RefusalCode, type Verdict, type VerifyOptions, verify } from "./verify.ts";
 
 /**
- * Whether a certificate is trusted, and valid for `host` (null: any host). `presented`: the certificate, followed by the others that came
- * with it.
+ * Checks that a certificate is trusted and valid for `host` (null: any host). `presented` is the leaf, followed by the
+ * other certificates sent with it.
  */
 export function verifyPeer(
   presented: readonly X509Certificate[],

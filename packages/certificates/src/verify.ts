@@ -1,16 +1,16 @@
 /**
- * Decides whether a certificate is trusted, by the rules of Go's crypto/x509, which etcd's members and
- * clients follow. OpenSSL's own verification differs (keyUsage of a leaf, any purpose, several authorities
- * of one name, weak algorithms), cannot be configured to agree, and reports only the last problem. Here
- * OpenSSL only checks the signatures.
+ * Verifies a certificate chain by the rules of Go's crypto/x509, which etcd's members and clients follow. OpenSSL's
+ * verification differs (keyUsage of a leaf, any purpose, several CAs with one name, weak algorithms), cannot be
+ * configured to agree, and reports only the last problem. OpenSSL is used only to check signatures.
  *
  *   leaf ── in the CA file itself? ── yes ─▶ trusted
- *     │ no: who may have signed it?
- *     ├── an authority of the CA file ─▶ a chain
- *     └── a certificate that was shown ── and who signed that? ...
+ *     │ no: find its issuer
+ *     ├── a CA in the CA file ─▶ a chain
+ *     └── a presented intermediate ── find its issuer ...
  *
- * In a good chain every certificate is valid now and understood, every one above the leaf is an authority that may
- * sign, and purposes, name constraints and policies are met by the chain as a whole. One good chain is enough.
+ * In a valid chain, every certificate is within its validity period and has no unhandled critical extension, every
+ * certificate above the leaf is a CA that may sign, and the chain as a whole satisfies purposes, name constraints and
+ * policies. One valid chain is enough.
  */
 import type { KeyObject } from "node:crypto";
 import type { CaPool } from "./ca-pool.ts";
@@ -25,23 +25,23 @@ export interface VerifyOptions {
 }
 
 export type Verdict =
-  /** The certificates from the leaf to the trusted authority. */
+  /** The certificates from the leaf to the trusted CA. */
   { readonly chain: readonly Certificate[] } | { readonly refusal: Refusal };
 
 /** Why a certificate is not accepted. */
 export interface Refusal {
-  /** In Go's words. */
+  /** Go's error message. */
   readonly text: string;
-  /** What Node calls the same problem, by which programs know it. */
+  /** Node's error code for the same problem, which programs match on. */
   readonly code: RefusalCode;
 }
 
 export type RefusalCode =
   | "CERT_HAS_EXPIRED"
   | "CERT_NOT_YET_VALID"
-  /** No trusted authority vouches for it. */
+  /** No trusted CA signed the certificate. */
   | "UNABLE_TO_VERIFY_LEAF_SIGNATURE"
-  /** It is for another host. */
+  /** The certificate is for another host. */
   | "ERR_TLS_CERT_ALTNAME_INVALID"
   | "CERT_REJECTED";
 
@@ -53,7 +53,7 @@ const RSA_BITS_MAX = 8192;
 const RSA_EXPONENT_MAX = 2n ** 31n - 1n;
 const CURVES: ReadonlySet<string | undefined> = new Set(["secp224r1", "prime256v1", "secp384r1", "secp521r1"]);
 
-/** `intermediates`: the other certificates that were shown, in any order. */
+/** Verifies `leaf`. `intermediates` are the other presented certificates, in any order. */
 export function verify(leaf: Certificate, intermediates: readonly Certificate[], options: VerifyOptions): Verdict {
   const refusal = problemOf(leaf, options.wallMs, 0) ?? rejected(keyProblem(leaf.publicKey));
   return refusal === null ? new Search(intermediates, options).from(leaf) : { refusal };
@@ -63,9 +63,9 @@ class Search {
   readonly #intermediates: readonly Certificate[];
   readonly #options: VerifyOptions;
   #signatureChecks = 0;
-  /** The last reason to refuse a chain whose signatures were good. */
+  /** The last reason for rejecting a chain whose signatures were valid. */
   #refusal: Refusal | null = null;
-  /** Why the first candidate with the right name had not signed the certificate below it. */
+  /** Why the signature check failed for the first candidate issuer with a matching name. */
   #hint: string | null = null;
 
   constructor(intermediates: readonly Certificate[], options: VerifyOptions) {
@@ -86,7 +86,7 @@ class Search {
     return { refusal: this.#refusal ?? { text, code: "UNABLE_TO_VERIFY_LEAF_SIGNATURE" } };
   }
 
-  /** The first good chain that begins with these certificates; null if there is none. */
+  /** Returns the first valid chain that begins with these certificates, or null if there is none. */
   #upFrom(chain: readonly Certificate[]): readonly Certificate[] | null {
     const { authorities, purpose } = this.#options;
     const child = chain.at(-1)!;
@@ -127,11 +127,11 @@ class Search {
   }
 }
 
-/** What is wrong with a certificate by itself. `below`: how many authorities stand between it and the leaf. */
+/** Checks a single certificate. `below` is the number of intermediate CAs between it and the leaf. */
 function problemOf(certificate: Certificate, wallMs: number, below: number): Refusal | null {
   const { hasUnhandledCritical, notBeforeMs, notAfterMs, basicConstraints } = certificate;
   if (hasUnhandledCritical) return rejected("x509: unhandled critical extension");
-  // An unreadable date is NaN, for which these comparisons fail, so that the certificate is refused.
+  // An unparsable date is NaN, which fails these comparisons, so the certificate is rejected.
   if (!(wallMs >= notBeforeMs)) {
     return { text: expiryText(wallMs, "before", notBeforeMs), code: "CERT_NOT_YET_VALID" };
   }
@@ -155,9 +155,9 @@ function expiryText(wallMs: number, relation: "before" | "after", limitMs: numbe
   return `x509: certificate has expired or is not yet valid: current time ${text(wallMs)} is ${relation} ${text(limitMs)}`;
 }
 
-/** Why `parent` has not signed `child`, or why its signature does not count; null if it does. */
+/** Returns why `parent` is not a valid signer of `child`, or null if it is. */
 function signatureProblem(child: Certificate, parent: Certificate): string | null {
-  // Before version 3 certificates could not say whether they are authorities.
+  // Certificates before version 3 have no basicConstraints to mark them as CAs.
   const isCa = parent.basicConstraints === null ? parent.version !== 3 : parent.basicConstraints.isCa;
   if (!isCa || !parent.maySign) {
     return "x509: invalid signature: parent certificate cannot sign this kind of certificate";
@@ -173,7 +173,7 @@ function isSignedBy(child: Certificate, { publicKey }: Certificate): boolean {
   return publicKey !== null && child.x509.verify(publicKey);
 }
 
-/** Why Go accepts no signature by this key, not even in a handshake; null if it does. */
+/** Returns why Go rejects all signatures by this key, even in a handshake, or null if the key is acceptable. */
 function keyProblem(key: KeyObject | null): string | null {
   const { asymmetricKeyType, asymmetricKeyDetails } = key ?? {};
   if (asymmetricKeyType === "ed25519") return null;
@@ -187,7 +187,9 @@ function keyProblem(key: KeyObject | null): string | null {
   return bits > RSA_BITS_MAX ? `tls: certificate contains RSA key larger than ${RSA_BITS_MAX} bits` : null;
 }
 
-/** Why a chain is refused as a whole: purposes, name constraints or policies; null if it is good. */
+/**
+ * Checks a whole chain's purposes, name constraints and policies. Returns the problem, or null if the chain is valid.
+ */
 function chainProblem(chain: readonly Certificate[], purpose: "client" | "server"): string | null {
   const wanted = purpose === "client" ? Purpose.Client : Purpose.Server;
   for (const { purposes } of chain) {
@@ -220,7 +222,9 @@ function isWithinPolicies(chain: readonly Certificate[]): boolean {
   return below.flatMap((each) => each.policies).some((policy) => below.every((each) => has(each, policy)));
 }
 
-/** Whether both are the same authority, perhaps with different signatures. A chain with both would go in a circle. */
+/**
+ * True if both certificates are the same CA, possibly with different signatures. A chain with both would be a cycle.
+ */
 function isSame(one: Certificate, other: Certificate): boolean {
   if (one.subject !== other.subject || one.publicKey === null || other.publicKey === null) return false;
   return one.publicKey.equals(other.publicKey);

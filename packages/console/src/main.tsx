@@ -1,4 +1,4 @@
-/** Starts the console in the page: the frame around every page, with the menu, who is logged in, and the window to log in. */
+/** The console's entry point. Renders the layout around every page: the menu, the login status and the login dialog. */
 import "./styles.css";
 import { type ComponentType, render } from "preact";
 import { useEffect } from "preact/hooks";
@@ -12,7 +12,7 @@ import { LoadPage } from "./load/load-page.tsx";
 import { Page, PageContext, usePage, useSession } from "./page-hooks.ts";
 import { hrefOf, type PageProps, useRoute } from "./routing.ts";
 
-/** The frame around every page: the menu, who is logged in, and the window to log in. */
+/** The layout around every page: the menu, the login status and the login dialog. */
 function Shell() {
   const { page: name, place, moment } = useRoute();
   const { lastUser, isAsked } = useSession();
@@ -49,7 +49,7 @@ function Shell() {
             </Notice>
           </div>
         )}
-        {/* Another user sees everything anew. One who only has to log in again keeps what is on the page. */}
+        {/* A different user remounts the page. The same user logging in again keeps the page's state. */}
         <page.View key={lastUser} place={page.name === name ? place : ""} moment={moment} />
         {isLoading && (
           <p class="loading" role="status">
@@ -64,7 +64,7 @@ function Shell() {
 
 /** The console's pages, in the order of the menu. */
 interface Section {
-  /** The first part of the address behind "#/". */
+  /** The first URL segment after "#/". */
   readonly name: string;
   readonly title: string;
   readonly View: ComponentType<PageProps>;

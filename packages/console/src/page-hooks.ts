@@ -1,6 +1,6 @@
 /**
- * What lives as long as the page, whichever part of it shows, and how its parts keep up with the member: each loads again and again
- * what it shows, but only while somebody looks.
+ * State that lives as long as the browser tab, and hooks that keep components up to date by polling or watching the
+ * member while the tab is visible.
  */
 import type { ClusterReport } from "@quorate/health";
 import { createContext } from "preact";
@@ -14,18 +14,16 @@ import { PageState } from "./member/page-state.ts";
 
 export class Page {
   readonly member: Member = new Member();
-  /** How many parts of the page have not had an answer yet. */
+  /** The number of components still waiting for their first response. */
   readonly firstLoads: PageState<number> = new PageState(0);
   readonly drafts: Drafts = new Drafts();
-  /** The charts go on where they were when the user comes back to them. */
+  /** Retained so that the charts keep their data when the user returns to the "Load" page. */
   readonly samples: Samples = new Samples();
-  /**
-   * When this page's member goes while another part of the page is open, these still tell where the others are.
-   */
+  /** Retained so that the other members' addresses are known even if this member fails while another page is open. */
   readonly reports: PageState<SeenReports> = new PageState<SeenReports>({ user: null, seen: [] });
 }
 
-/** The latest reports of the cluster, the newest last, and who has seen them. */
+/** The latest cluster reports, newest last, and the user who loaded them. */
 interface SeenReports {
   readonly user: string | null;
   readonly seen: readonly { readonly report: ClusterReport; readonly atMs: number }[];
@@ -37,23 +35,23 @@ export function usePage(): Page {
   return useContext(PageContext)!;
 }
 
-/** The log-in of this page. The component is drawn again when it changes. */
+/** Returns the login state, and re-renders the component when it changes. */
 export function useSession(): LoginState {
   return usePage().member.logIns.use();
 }
 
 export interface Live<Value> {
-  /** undefined until the first answer. The last good one stays while later attempts fail. */
+  /** Undefined until the first response. The last successful value is kept while later attempts fail. */
   readonly value: Value | undefined;
   /** Why the latest attempt failed; null if it did not. */
   readonly error: Error | null;
-  /** Asks at once, after a change, for instance. */
+  /** Reloads immediately, for example after a write. */
   readonly refresh: () => void;
 }
 
 type Load<Value> = (member: Member, signal: AbortSignal) => Promise<Value>;
 
-/** {@link useLiveInFrame}, and until the first answer the page says that it is loading. */
+/** Like {@link useLiveInFrame}, but shows the page's loading indicator until the first response. */
 export function useLive<Value>(load: Load<Value>, everyMs: number, inputs: readonly unknown[] = []): Live<Value> {
   const { firstLoads } = usePage();
   const [hasAnswer, setHasAnswer] = useState(false);
@@ -66,7 +64,10 @@ export function useLive<Value>(load: Load<Value>, everyMs: number, inputs: reado
   return useLiveInFrame((member, signal) => load(member, signal).finally(answered), everyMs, inputs);
 }
 
-/** `load` is asked again every `everyMs` after its answer, and at once when one of `inputs` changes or somebody logs in. */
+/**
+ * Polls `load`, waiting `everyMs` after each response. Reloads immediately when one of `inputs` changes or a user logs
+ * in.
+ */
 export function useLiveInFrame<Value>(
   load: Load<Value>,
   everyMs: number,
@@ -83,21 +84,21 @@ export function useLiveInFrame<Value>(
 
 export interface Followed<Value> {
   readonly value: Value;
-  /** The value says how these ranges were at this revision. */
+  /** The revision at which `value` was read from `ranges`. */
   readonly revision: number;
   readonly ranges: readonly KeyRange[];
 }
 
-/** Between two reads, and after a failed one. */
+/** The minimum delay between two reads, and the delay after a failed read. */
 const PAUSE_MS = 1000;
 const RETRY_MS = 3000;
-/** A permission seldom comes while one waits for it. */
+/** The retry delay after a permission error, which is unlikely to resolve soon. */
 const REFUSED_MS = 30_000;
 
 /**
- * Shows keys as they are, by watching them: the first change in the ranges that `load` names ends the watch, the keys are read anew,
- * and the next watch goes on behind what has been read. So a thousand changes a second cost as little as one, and nothing is missed
- * after an interruption.
+ * Keeps keys up to date with a watch. The first change in the ranges that `load` returns cancels the watch, the keys
+ * are reloaded, and the next watch starts after the revision that was read. A thousand changes per second therefore
+ * cost as little as one, and nothing is missed after an interruption.
  *
  *     read ──▶ watch from the next revision on ──▶ first change ──▶ a second has passed ──▶ read …
  */
@@ -107,14 +108,14 @@ export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly
     async (_, signal) => {
       const { value, revision, ranges } = await load(member, signal);
       const next = async (signal: AbortSignal): Promise<void> => {
-        // As long as no leader answers, only asking again tells whether there is one.
+        // Without a leader, poll instead of watching, to detect when the cluster recovers.
         const changed = member.areReadsStale.value ? null : untilChanged(member, ranges, revision, signal);
         await Promise.all([pause(PAUSE_MS, signal), changed]);
       };
       return { value, next };
     },
     (error) => {
-      // The user has been asked to log in, and is not asked again and again.
+      // The login dialog has been shown once. Do not reopen it by retrying.
       if (error instanceof CallError && error.status === 401) return Number.POSITIVE_INFINITY;
       return isRefusal(error) ? REFUSED_MS : RETRY_MS;
     },
@@ -122,7 +123,10 @@ export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly
   );
 }
 
-/** `load` says what has to happen before it is called again, and `retryMs` how long to wait after a failure. */
+/**
+ * Calls `load` in a loop while the page is visible. Its `next` resolves when the next call is due; `retryMs` gives the
+ * delay after a failure.
+ */
 function useRounds<Value>(
   load: Load<{ readonly value: Value; readonly next: (signal: AbortSignal) => Promise<void> }>,
   retryMs: (error: Error) => number,
@@ -176,7 +180,7 @@ interface WatchAnswer {
   readonly cancel_reason?: string;
 }
 
-/** Resolves with the first change behind `revision`, or when the connection ends. */
+/** Resolves on the first change after `revision`, or when the connection closes. */
 async function untilChanged(
   member: Member,
   ranges: readonly KeyRange[],
@@ -201,7 +205,7 @@ async function untilChanged(
   if (refusal !== null) throw new CallError(200, 2, refusal);
 }
 
-/** Ends at once when `signal` aborts. */
+/** Sleeps for `durationMs`, resolving early if `signal` aborts. */
 export function pause(durationMs: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

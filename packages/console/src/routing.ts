@@ -1,7 +1,7 @@
 /**
- * The place in the console that the address names: `#/keys//registry/pods` is the page "keys" at "/registry/pods". It stands
- * behind the "#", so that browsers keep it to themselves, and going back and forth works. `#/keys@17//registry/pods` is the same
- * place at a moment of the past.
+ * Hash-based routing: `#/keys//registry/pods` is the page "keys" at "/registry/pods". The route is in the URL fragment,
+ * so browsers do not send it to the server, and back and forward work. `#/keys@17//registry/pods` is the same route at
+ * a past point in time.
  */
 import { useEffect, useState } from "preact/hooks";
 
@@ -9,11 +9,11 @@ interface Route extends PageProps {
   readonly page: string;
 }
 
-/** What every page is given. */
+/** The props of every page. */
 export interface PageProps {
-  /** What the address says behind the page's name, decoded: the key that is open, for instance. */
+  /** The decoded route path after the page's name, such as the selected key. */
   readonly place: string;
-  /** What the address says behind "@", decoded: a revision or a time (keys/point-in-time.ts). "" is the present. */
+  /** The decoded part after "@": a revision or a time (keys/point-in-time.ts). "" is the present. */
   readonly moment: string;
 }
 
@@ -26,7 +26,7 @@ export function goTo(page: string, place = "", moment = ""): void {
   location.hash = hrefOf(page, place, moment).slice(1);
 }
 
-/** The current place; the component is drawn again when it changes. */
+/** Returns the current route, and re-renders the component when it changes. */
 export function useRoute(): Route {
   const [place, setPlace] = useState(readRoute);
   useEffect(() => {

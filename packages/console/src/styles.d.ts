@@ -1,2 +1,2 @@
-/** The build turns styles into one file of their own. */
+/** The build bundles all styles into one CSS file. */
 declare module "*.css";

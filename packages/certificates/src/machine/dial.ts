@@ -1,11 +1,11 @@
 /**
- * The client's side of TLS handshakes, on sockets that others open. OpenSSL proves in the handshake that the server has the key of the
- * certificate that it shows. Whether this certificate is good is judged here, when the handshake is over.
+ * The client side of TLS handshakes, on sockets opened by the caller. OpenSSL proves during the handshake that the
+ * server holds the key of its certificate. This module verifies the certificate once the handshake completes.
  *
- *   socket ── handshake ──▶ the server's certificates ── good ─▶ what waits to be written goes out
- *                                                     └─ not ──▶ the connection ends, and the server has heard nothing
+ *   socket ── handshake ──▶ the server's certificates ── valid ───▶ buffered writes are sent
+ *                                                     └─ invalid ─▶ the connection closes with no data sent
  *
- * Every connection is judged: sessions are never resumed, because a resumed one shows only a part of the certificates.
+ * Every connection is verified: sessions are never resumed, because a resumed session exposes only part of the chain.
  */
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
@@ -16,29 +16,35 @@ import type { Refusal } from "../verify.ts";
 import { verifyPeer } from "../verify-peer.ts";
 
 /**
- * OpenSSL's security level, which decides what keys it accepts: RSA from 1024 bits on, as Go does. Node's default is 2048, and a
- * handshake would fail before anybody is asked.
+ * The OpenSSL security level that accepts RSA keys from 1024 bits, as Go does. With Node's default of 2048 bits, the
+ * handshake would fail before our verification runs.
  */
 export const SECURITY_LEVEL = "@SECLEVEL=1";
 
-/** {@link SECURITY_LEVEL} would also let in smaller groups for Diffie-Hellman, whose keys can be broken. Go speaks none of them. */
+/**
+ * {@link SECURITY_LEVEL} would also allow smaller Diffie-Hellman groups, which are breakable and which Go does not
+ * support.
+ */
 const MIN_DH_BITS = 2048;
-/** The older objects of a root are linked to themselves. No judgement looks at more certificates than this. */
+/**
+ * Limits the chain walk, because a root's legacy certificate object links to itself. Verification never examines more
+ * certificates.
+ */
 const CHAIN_LENGTH_MAX = 100;
 
 export interface DialTarget {
-  /** It may still be connecting, and belongs to the connection from now on. */
+  /** The underlying socket, possibly still connecting. The TLS connection takes ownership of it. */
   readonly socket: Socket;
   readonly context: SecureContext;
-  /** The name or address that the certificate has to be for. */
+  /** The host name or address that the certificate must be valid for. */
   readonly host: string;
   /** The protocols offered above TLS (ALPN). Default: none. */
   readonly protocols?: readonly string[];
 }
 
-/** What a client judges servers by. */
+/** The settings with which a client verifies servers. */
 export interface ClientTrust {
-  /** Asked only if a certificate has to be judged. */
+  /** Returns the trusted CAs. Called only if a certificate must be verified. */
   authorities(): CaPool;
   /** False: any server is accepted. */
   readonly checksServer: boolean;
@@ -46,7 +52,7 @@ export interface ClientTrust {
   readonly wallMs: () => number;
 }
 
-/** The server's certificate was refused. */
+/** The error for a server certificate that failed verification. */
 export class RefusedCertificate extends Error {
   readonly kind = "RefusedCertificate";
   readonly code: Refusal["code"];
@@ -58,22 +64,28 @@ export class RefusedCertificate extends Error {
   }
 }
 
-/** A context for {@link connectAsClient}. `options`: the client's certificate and key, with `ca` for authorities that complete its chain. */
+/**
+ * Creates a context for {@link connectAsClient}. `options` holds the client's certificate and key, and in `ca` the CAs
+ * that complete its chain.
+ */
 export function clientContext(
   options: Pick<SecureContextOptions, "ca" | "cert" | "key" | "passphrase">,
 ): SecureContext {
   const { createSecureContext, DEFAULT_CIPHERS } = process.getBuiltinModule("node:tls");
-  // Without `ca` OpenSSL would read all authorities that come with Node, and nobody asks it about them.
+  // Without `ca`, OpenSSL would load all of Node's bundled CAs, which are never used here.
   const given = { ca: [], ...options };
   try {
     return createSecureContext({ ...given, ciphers: `${DEFAULT_CIPHERS}:${SECURITY_LEVEL}` });
   } catch {
-    // BoringSSL, which Bun and Electron have instead, knows no levels. What is wrong with the options is wrong without one, too.
+    // BoringSSL, used by Bun and Electron, has no security levels. Invalid options still throw on this second attempt.
     return createSecureContext(given);
   }
 }
 
-/** A connection to a server that is judged by its certificate alone. If it is refused, the socket's error is a {@link RefusedCertificate}. */
+/**
+ * Connects to a server and verifies its certificate. If verification fails, the socket emits a
+ * {@link RefusedCertificate} error.
+ */
 export function connectAsClient(to: DialTarget, { authorities, checksServer, wallMs }: ClientTrust): TLSSocket {
   return connectVerified(to, (presented) => {
     if (!checksServer) return null;
@@ -82,7 +94,7 @@ export function connectAsClient(to: DialTarget, { authorities, checksServer, wal
   });
 }
 
-/** A connection to a server about whose certificates `refusalOf` decides: null lets it hear us. */
+/** Connects to a server and verifies its certificates with `refusalOf`, which returns null to accept them. */
 export function connectVerified(
   { socket, context, host, protocols = [] }: DialTarget,
   refusalOf: (presented: readonly X509Certificate[]) => Refusal | null,
@@ -91,16 +103,17 @@ export function connectVerified(
     socket,
     secureContext: context,
     ...(protocols.length === 0 ? {} : { ALPNProtocols: [...protocols] }),
-    // An address is no name to ask for.
+    // SNI must not contain an IP address.
     ...(isIP(host) === 0 ? { servername: host } : {}),
-    // `refusalOf` decides, and not OpenSSL's verification or Node's check of the name.
+    // Disable OpenSSL's verification and Node's host name check, because `refusalOf` replaces both.
     rejectUnauthorized: false,
     checkServerIdentity: () => undefined,
     minDHSize: MIN_DH_BITS,
   });
-  // What is written before the judgement stays in the stream, and is dropped with it.
+  // Buffer writes until verification, and discard them if it fails.
   secure.cork();
-  // This listener is the first, and runs within the call that ends the handshake, so that even what `end` has flushed does not leave.
+  // This listener runs first, synchronously at the end of the handshake, so that even data flushed by `end` is not sent
+  // before verification.
   secure.once("secureConnect", () => {
     const refusal = refusalOf(serverCertificates(secure));
     if (refusal === null) secure.uncork();
@@ -110,8 +123,8 @@ export function connectVerified(
 }
 
 /**
- * The certificates that the other side has sent, its own first. Call this only once per connection, before anything
- * else reads them: Node removes them from OpenSSL as it returns them (nodejs/node#65579).
+ * Returns the peer's certificates, leaf first. Call this only once per connection, before anything else reads them:
+ * Node removes them from OpenSSL as it returns them (nodejs/node#65579).
  */
 export function peerCertificates(secure: TLSSocket): X509Certificate[] {
   const presented: X509Certificate[] = [];
@@ -122,7 +135,10 @@ export function peerCertificates(secure: TLSSocket): X509Certificate[] {
   return presented;
 }
 
-/** As {@link peerCertificates}, also on Deno, whose certificates know only the next one. Its older objects know all; Node has none left by now. */
+/**
+ * Like {@link peerCertificates}, but also works on Deno, where X509Certificate links only to the next certificate and
+ * the legacy objects hold the full chain. On Node the legacy objects are empty by this point.
+ */
 function serverCertificates(secure: TLSSocket): readonly X509Certificate[] {
   const presented = peerCertificates(secure);
   const { X509Certificate } = process.getBuiltinModule("node:crypto");

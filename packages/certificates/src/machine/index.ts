@@ -1,4 +1,4 @@
-/** What a judgement needs of this machine: the authorities that it trusts, and the certificates that the other end of a connection shows. */
+/** The parts of certificate verification that depend on the host system: its trusted CAs, and TLS connections. */
 export {
   type ClientTrust,
   clientContext,

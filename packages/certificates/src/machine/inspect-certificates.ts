@@ -1,15 +1,16 @@
-/** Looks at the certificates that a server shows, whether they are good or not. The server hears nothing but the handshake. */
+/** Fetches the certificates that a server presents, without verifying them. Sends nothing but the handshake. */
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "./dial.ts";
 
-/** The older objects of a root are linked to themselves. */
+/** Limits the chain walk, because a root's legacy certificate object links to itself. */
 const CHAIN_LENGTH_MAX = 100;
 
 /**
- * The server's own certificate, followed by those that it sends along. Nothing is judged, so they prove nothing. Closes `socket`, which
- * may still be connecting; its owner ends the wait by destroying it with an error. Rejects if no certificate was shown.
+ * Returns the server's certificate, followed by the others that it sends. They are unverified and prove nothing. Closes
+ * `socket`, which may still be connecting; the caller can cancel by destroying it with an error. Rejects if no
+ * certificate was presented.
  */
 export function inspectCertificates(socket: Socket, host: string): Promise<readonly X509Certificate[]> {
   return new Promise((resolve, reject) => {
@@ -18,8 +19,8 @@ export function inspectCertificates(socket: Socket, host: string): Promise<reado
       resolve(presented);
       return { text: "only looked at", code: "CERT_REJECTED" };
     });
-    // In TLS 1.2 a server that wants a client's certificate ends the handshake with an error, and then Node has forgotten what it has
-    // shown. The keys are made between the two.
+    // In TLS 1.2, a server that requires a client certificate aborts the handshake, and Node then discards the server's
+    // certificates. The "keylog" event fires in between, so capture them there.
     secure.once("keylog", () => {
       early = certificatesSoFar(secure);
     });

@@ -1,18 +1,18 @@
 /**
- * Finds the authorities that this machine trusts, for a configuration that names none, in the places where Go looks.
- * SSL_CERT_FILE and SSL_CERT_DIR replace the usual places; NODE_EXTRA_CA_CERTS adds to them, as for every program on
- * Node. On macOS and Windows the authorities are not in files, and Node asks the system, if its version can.
+ * Loads the system's trusted CAs from the same locations as Go, for configurations that specify no CA. SSL_CERT_FILE
+ * and SSL_CERT_DIR replace the default locations; NODE_EXTRA_CA_CERTS adds to them, as in any Node program. On macOS
+ * and Windows the CAs come from the system store, if this Node version supports it.
  */
 import { type Dirent, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { isOpensslTrustedCertificate } from "../openssl-trust.ts";
 import { certificateBlocks, pemText } from "../pem.ts";
 
-/** Where machines keep their authorities. */
+/** The locations of the system's CA certificates. */
 export interface CaLocations {
-  /** Only the first that exists is read. */
+  /** CA bundle files. Only the first that exists is read. */
   readonly files: readonly string[];
-  /** All that exist are read. */
+  /** CA directories. All that exist are read. */
   readonly directories: readonly string[];
 }
 
@@ -31,7 +31,7 @@ export const DEFAULT_CA_LOCATIONS: CaLocations = {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Each in PEM, and perhaps damaged. There are none if the machine trusts no authority. */
+/** Returns the system's CA certificates as unvalidated PEM. Empty if the system trusts no CA. */
 export function systemCas(
   environment: Environment,
   locations: CaLocations = DEFAULT_CA_LOCATIONS,
@@ -55,12 +55,12 @@ export function systemCas(
   return found;
 }
 
-/** Somebody has said where this machine's authorities are. If there are none, nobody is trusted. */
+/** True if environment variables specify the CA locations. If those hold no CAs, nothing is trusted. */
 export function isChosen({ SSL_CERT_FILE: file, SSL_CERT_DIR: directories }: Environment): boolean {
   return Boolean(file) || Boolean(directories);
 }
 
-/** The authorities that come with Node. On a machine without any, they let us check the servers that we dial. */
+/** Returns Node's bundled CAs, used to verify servers on a system that has no CAs. */
 export function bundledCas(): readonly string[] {
   return process.getBuiltinModule("node:tls").rootCertificates;
 }
@@ -72,8 +72,8 @@ function platformCertificates(): readonly string[] {
 }
 
 /**
- * The offset behind a certificate's END line: without what follows, the same certificate in
- * several files is the same text.
+ * Returns the offset after a certificate's END line. Cutting there makes the same certificate from several files
+ * compare equal.
  */
 function endOf(block: string): number {
   const end = block.indexOf("-----END ");
@@ -88,7 +88,7 @@ function textOf(file: string): string | null {
   }
 }
 
-/** Without links to other files of the directory: where OpenSSL finds certificates by their hash, each has such links. */
+/** Lists a directory, skipping symlinks to its own files, such as OpenSSL's hash links. */
 function namesIn(directory: string): string[] {
   try {
     const entries = readdirSync(directory, { withFileTypes: true });

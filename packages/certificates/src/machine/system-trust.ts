@@ -1,4 +1,4 @@
-/** This machine's authorities, read when they are first needed and then kept: for whom nobody has said whom to trust. */
+/** The system's trusted CAs, loaded lazily and cached. Used when no CA is configured. */
 import { CaPool } from "../ca-pool.ts";
 import {
   bundledCas,
@@ -20,15 +20,15 @@ export class SystemTrust {
     this.#locations = locations;
   }
 
-  /** Trusted for clients and members that connect to us. Empty if the machine trusts no authority. */
+  /** The CAs trusted for incoming connections from clients and members. Empty if the system trusts no CA. */
   get accepting(): CaPool {
     this.#accepting ??= CaPool.readable(systemCas(this.#environment, this.#locations));
     return this.#accepting;
   }
 
   /**
-   * Trusted for servers that we dial. If the machine has none, as in small container images, those that come with Node, and
-   * NODE_EXTRA_CA_CERTS adds to them.
+   * The CAs trusted for outgoing connections. If the system has none, as in small container images, these are Node's
+   * bundled CAs plus NODE_EXTRA_CA_CERTS.
    */
   get dialling(): CaPool {
     this.#dialling ??= this.#isBare()

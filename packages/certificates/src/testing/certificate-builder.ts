@@ -1,6 +1,6 @@
 /**
- * Builds certificates of every kind, good and bad, byte by byte (RFC 5280, section 4.1), because openssl refuses to make many
- * of them. For tests of which certificates are accepted; certificates.ts makes those that operators use.
+ * Builds valid and invalid certificates byte by byte (RFC 5280, section 4.1), because openssl cannot create many of
+ * them. For verification tests; certificates.ts creates the kinds that operators use.
  */
 import { generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 import { element, objectId, Tag } from "../der.ts";
@@ -16,9 +16,9 @@ export interface BuiltCertificate {
 export interface CertificateParts {
   /** The common name. */
   readonly name: string;
-  /** Default: it signs itself. */
+  /** The issuer. Default: self-signed. */
   readonly by?: BuiltCertificate;
-  /** Default: a new one on P-256. */
+  /** The private key. Default: a new P-256 key. */
   readonly key?: KeyObject;
   /** Default: the usual one for the signing key, with SHA-256. */
   readonly signature?: "sha1" | "md5" | "pss";

@@ -86,7 +86,7 @@ const onlySpiffe = constrained("only cluster.test", nameConstraints({ permitted:
 const onlyMail = constrained("only mail.test", nameConstraints({ permitted: ["email:mail.test"] }));
 const notSecret = constrained("not secret", nameConstraints({ excluded: ["DNS:secret.example.com"] }));
 
-/** What --trusted-ca-file has. */
+/** The contents of --trusted-ca-file. */
 export const trusted: readonly BuiltCertificate[] = [
   root,
   trustedMiddle,
@@ -143,7 +143,7 @@ const lenient = middle({
 const strict = middle({
   extensions: [...AUTHORITY, policies("1.2.3.4"), extension("2.5.29.36", Buffer.from("3003800100", "hex"), true)],
 });
-/** The first is the leaf. */
+/** A certificate chain, leaf first. */
 type Chain = readonly BuiltCertificate[];
 const twiceFirst = (chain: Chain): Chain => [chain[0]!, ...chain];
 const below = (intermediates: BuiltCertificate, parts: Partial<CertificateParts> = {}): Chain => [
@@ -155,7 +155,10 @@ const deep = (top: BuiltCertificate): Chain => {
   return [leaf(lower), lower, top];
 };
 
-/** What etcd makes of each: whom it lets in as a client or member, and whom it takes for a member when it dials. */
+/**
+ * Each test chain, and whether etcd accepts it as a client (incoming connections), as a server (outgoing connections),
+ * as both or as neither.
+ */
 export const rows: readonly (readonly [
   what: string,
   isGoodAs: "both" | "client" | "server" | "neither",

@@ -1,4 +1,4 @@
-/** What the page "Users and roles" asks the member for. Each of these calls is an entry of the cluster's log, even the reads. */
+/** API calls of the "Users and roles" page. Each call, even a read, adds an entry to the Raft log. */
 
 import { CallError, isDenied, isFromLearner, type Member } from "../member/api-client.ts";
 import { base64Of, bytesOfBase64 } from "../member/bytes.ts";
@@ -7,10 +7,10 @@ import { ALL_KEYS, type KeyRange, type Permission } from "./permissions.ts";
 /** The user and the role that may do everything. */
 export const ROOT = "root";
 
-/** worker-2 comes before worker-10. */
+/** Natural sort order: worker-2 comes before worker-10. */
 const BY_NAME = new Intl.Collator("en", { numeric: true });
 
-/** Answers leave out what is READ. */
+/** Responses omit the permission type if it is READ. */
 type PermissionType = "READ" | "WRITE" | "READWRITE";
 
 export async function isAuthenticationOn(member: Member, signal?: AbortSignal): Promise<boolean> {
@@ -41,13 +41,13 @@ export async function readUser(member: Member, name: string, signal?: AbortSigna
   return answer === null ? null : (answer.roles ?? []);
 }
 
-/** What the role allows; null if there is no such role. */
+/** Returns the role's permissions, or null if there is no such role. */
 export async function readRole(
   member: Member,
   role: string,
   signal?: AbortSignal,
 ): Promise<readonly Permission[] | null> {
-  // It allows everything, even where nobody has added it.
+  // The root role allows everything, even if it was never created.
   if (role === ROOT) return [ALL_KEYS];
   const request = member.call<{ perm?: readonly { permType?: PermissionType; key?: string; range_end?: string }[] }>(
     "/v3/auth/role/get",
@@ -73,7 +73,7 @@ async function nullIf<Answer>(request: Promise<Answer>, message: string): Promis
   }
 }
 
-/** Changes users or roles. `method`: as in "user/add", with the fields that the API has for it. */
+/** Changes users or roles. `method` is an auth API method such as "user/add", and `request` holds its fields. */
 export async function manage(member: Member, method: string, request: object): Promise<void> {
   await member.call(`/v3/auth/${method}`, request).catch((error: Error) => {
     throw refusedText(error);
@@ -85,7 +85,7 @@ export function addUser(member: Member, name: string, password: string): Promise
   return manage(member, "user/add", { name, password, options: { no_password: password === "" } });
 }
 
-/** Replaces what the role allowed for exactly this range. */
+/** Grants a permission, replacing any that the role had for exactly this range. */
 export function grant(member: Member, role: string, { key, end, canRead, canWrite }: Permission): Promise<void> {
   const permType: PermissionType = canRead && canWrite ? "READWRITE" : canWrite ? "WRITE" : "READ";
   return manage(member, "role/grant", {
@@ -98,7 +98,7 @@ export function revoke(member: Member, role: string, { key, end }: KeyRange): Pr
   return manage(member, "role/revoke", { role, key: base64Of(key), range_end: base64Of(end) });
 }
 
-/** Says in words why something about users was refused. Other errors stay as they are. */
+/** Rewords the errors of rejected auth requests for display. Returns other errors unchanged. */
 export function refusedText(error: Error): Error {
   if (isDenied(error)) return new Error("only users with the role root may see or change this");
   if (error.message.includes("invalid auth management")) {
@@ -110,7 +110,7 @@ export function refusedText(error: Error): Error {
 export async function logIn(member: Member, user: string, password: string): Promise<void> {
   const authenticate = (path: string): Promise<{ token: string }> => member.call(path, { name: user, password });
   const { token } = await authenticate("/v3/auth/authenticate").catch((error: Error) => {
-    // A learner shows how the cluster is, and from there it is one step to the other members.
+    // Allow login at a learner, whose console shows the cluster status and links to the other members.
     if (isFromLearner(error)) return authenticate("/ui/log-in");
     throw error;
   });
@@ -126,7 +126,7 @@ export interface RoleUsers {
 
 const CHECKED_MAX = 100;
 
-/** Finds the users who have a role. No call tells, so they are asked one by one, up to a limit. */
+/** Finds the users who have a role. The API has no such query, so users are read individually, up to a limit. */
 export async function usersOfRole(member: Member, role: string, signal?: AbortSignal): Promise<RoleUsers> {
   const users = await listUsers(member, signal);
   const checked = users.slice(0, CHECKED_MAX);

@@ -1,4 +1,4 @@
-/** Shows who may touch what: users, their roles, and what each role allows. */
+/** The "Users and roles" page: users, their roles, and each role's permissions. */
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
@@ -16,7 +16,7 @@ import { NewRole, RoleView } from "./roles.tsx";
 import { NewUser, UserAccess, UserView } from "./users.tsx";
 import "./access.css";
 
-/** Each look is an entry of the log. */
+/** The polling interval is long because each poll adds entries to the Raft log. */
 const EVERY_MS = 10_000;
 const DETAILS_EVERY_MS = 30_000;
 const PAGE_SIZE = 20;
@@ -95,15 +95,15 @@ type Kind = "user" | "role";
 interface NamesProps<Details> {
   readonly kind: Kind;
   readonly names: readonly string[];
-  /** What is known of one of them besides the name. */
+  /** Loads the details of one user or role. */
   readonly read: (member: Member, name: string, signal: AbortSignal) => Promise<Details | null>;
   readonly onNew: (kind: Kind) => void;
   readonly empty: string;
-  /** Undefined: not known yet. */
+  /** Renders the details, which are undefined while loading. */
   readonly children: (details: Details | null | undefined) => ComponentChildren;
 }
 
-/** All users or all roles, with what belongs to each. Only those on the screen are read. */
+/** Lists all users or all roles. Loads details only for those on the current page. */
 function Names<Details>({ kind, names, read, onNew, empty, children }: NamesProps<Details>) {
   const { shown, pager } = usePagination(names, PAGE_SIZE);
   const { value, error } = useLive(

@@ -1,4 +1,4 @@
-/** Says whether clients have to log in, and turns that on and off. */
+/** Shows whether authentication is enabled, and enables or disables it. */
 
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
@@ -12,12 +12,12 @@ import { NewPassword } from "./users.tsx";
 
 interface AuthenticationCardProps {
   readonly isOn: boolean;
-  /** This user may turn it on and off. */
+  /** True if the current user may enable and disable authentication. */
   readonly mayChange: boolean;
   readonly onChanged: () => void;
 }
 
-/** Says whether clients have to log in, and what that means. */
+/** Shows whether authentication is enabled, and what that means for clients. */
 export function AuthenticationCard({ isOn, mayChange, onChanged }: AuthenticationCardProps) {
   const [isAsked, setAsked] = useState(false);
   const close = (): void => {
@@ -65,13 +65,16 @@ function TurnOff({ onClose }: { onClose: () => void }) {
 }
 
 interface Found {
-  /** Besides root. */
+  /** The number of users other than root. */
   readonly userCount: number;
   readonly hasRoot: boolean;
   readonly hasRootRole: boolean;
 }
 
-/** Turns authentication on: makes sure first that root can get in, and says who will no longer. */
+/**
+ * The dialog that enables authentication. Ensures first that root can log in, and warns which clients will be locked
+ * out.
+ */
 function TurnOn({ onClose }: { onClose: () => void }) {
   const { member } = usePage();
   const [found, setFound] = useState<Found | null>(null);
@@ -84,7 +87,7 @@ function TurnOn({ onClose }: { onClose: () => void }) {
     return () => controller.abort();
   }, []);
   const run = async (): Promise<string> => {
-    // Asked again, since the user may come back to this window after an error.
+    // Read the state again, because this may be a retry after a partial failure.
     const { hasRoot, hasRootRole } = await look(member);
     if (!hasRoot) await addUser(member, ROOT, password);
     else if (password !== "") await manage(member, "user/changepw", { name: ROOT, password });

@@ -1,4 +1,4 @@
-/** Who is logged in: the corner of the page that says so, and the window to log in. */
+/** The login status in the page header, and the login dialog. */
 
 import { useRef, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
@@ -12,7 +12,7 @@ import { isAuthenticationOn, logIn } from "./access-calls.ts";
 
 const EVERY_MS = 3000;
 
-/** The corner of the page that says who is logged in. */
+/** Shows the logged-in user in the page header. */
 export function Account() {
   const { member } = usePage();
   const { session, isAuthenticationOn: isOn } = useSession();
@@ -35,13 +35,13 @@ export function Account() {
   );
 }
 
-/** Shows nothing, and asks until it is known whether the cluster asks for users. */
+/** Renders nothing, and polls until it is known whether authentication is enabled. */
 function FindOut() {
   useLiveInFrame(isAuthenticationOn, EVERY_MS);
   return null;
 }
 
-/** The window in which a user logs in, for the first time or because the last log-in has ended. */
+/** The login dialog, for a first login or after a login has expired. */
 export function LogIn() {
   const { member } = usePage();
   const { lastUser } = useSession();

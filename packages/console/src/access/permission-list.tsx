@@ -1,13 +1,13 @@
-/** What may be touched, and how. */
+/** Displays a list of permissions: key ranges and their access types. */
 import type { ComponentChildren } from "preact";
 import { countText } from "../components/number-format.ts";
 import { describe, type KeyRange, type Permission } from "./permissions.ts";
 
 interface PermissionListProps {
   readonly permissions: readonly Permission[];
-  /** How many are shown; the rest is counted. */
+  /** The maximum number shown; the rest are only counted. */
   readonly limit: number;
-  /** Stands behind each of them. */
+  /** Renders a control after each permission. */
   readonly action?: (permission: Permission) => ComponentChildren;
 }
 
@@ -36,7 +36,7 @@ export function accessText({ canRead, canWrite }: Permission): string {
   return canRead && canWrite ? "read and write" : canWrite ? "write" : "read";
 }
 
-/** Names a range of keys the way people write it: `/app/…` for all that begins with /app/. */
+/** Displays a key range in readable form, such as `/app/…` for the prefix /app/. */
 export function RangeText({ range }: { range: KeyRange }) {
   const described = describe(range);
   switch (described.kind) {

@@ -1,9 +1,9 @@
-/** What roles allow: ranges of keys, each to be read, written or both. */
+/** Role permissions: key ranges with read access, write access or both. */
 import { compareBytes, keyAfter, keyOfText, prefixEnd, textOfKey } from "../member/bytes.ts";
 
 export interface KeyRange {
   readonly key: Uint8Array;
-  /** The first key that does not belong to it. Empty: the range is one key. One zero byte: it has no end. */
+  /** The exclusive end of the range. Empty means a single key; one zero byte means no upper bound. */
   readonly end: Uint8Array;
 }
 
@@ -12,7 +12,7 @@ export interface Permission extends KeyRange {
   readonly canWrite: boolean;
 }
 
-/** How people speak of a range. */
+/** A key range classified for display. */
 type Described =
   | { readonly kind: "all" }
   | { readonly kind: "key" | "prefix" | "from"; readonly text: string }
@@ -28,15 +28,15 @@ export const ALL_KEYS: Permission = { key: EMPTY, end: ZERO, canRead: true, canW
 export function describe({ key, end }: KeyRange): Described {
   const text = textOfKey(key);
   if (end.length === 0) return { kind: "key", text };
-  // No key comes before the one of a single zero byte.
+  // A single zero byte is the smallest possible key.
   if (isEndless(end)) return key.length === 0 || isEndless(key) ? { kind: "all" } : { kind: "from", text };
   if (compareBytes(end, prefixEnd(key)) === 0) return { kind: "prefix", text };
   return { kind: "range", text, end: textOfKey(end) };
 }
 
 /**
- * The range that somebody has typed. People write the keys below /app/ as "/app/", "/app/*" or "/app/…"; who means the character
- * itself writes \x2a. null: something is missing, or the end does not come after the beginning.
+ * Parses a key range from user input. The prefix /app/ may be written "/app/", "/app/*" or "/app/…"; a literal asterisk
+ * is \x2a. Returns null if input is missing, or the end is not after the start.
  */
 export function rangeOf(kind: RangeKind, text: string, endText = ""): KeyRange | null {
   if (kind === "all") return ALL_KEYS;
@@ -50,8 +50,8 @@ export function rangeOf(kind: RangeKind, text: string, endText = ""): KeyRange |
 }
 
 /**
- * What several roles allow together: each range once, with the rights of all, and without those that lie in a larger one that
- * allows as much.
+ * Merges the permissions of several roles: one entry per range with the union of their access, omitting ranges covered
+ * by a larger range with at least the same access.
  */
 export function combined(permissions: readonly Permission[]): readonly Permission[] {
   const byRange = new Map<string, Permission>();
@@ -68,7 +68,7 @@ export function combined(permissions: readonly Permission[]): readonly Permissio
     .sort((a, b) => compareBytes(a.key, b.key));
 }
 
-/** `outer` has all keys of `inner`, and allows as much. */
+/** True if `outer` covers all keys of `inner` with at least the same access. */
 function isWithin(inner: Permission, outer: Permission): boolean {
   if ((inner.canRead && !outer.canRead) || (inner.canWrite && !outer.canWrite)) return false;
   if (compareBytes(outer.key, inner.key) > 0) return false;

@@ -1,4 +1,4 @@
-/** One role: what it allows, and who has it. */
+/** The detail page of a role: its permissions and its users. */
 
 import { useEffect, useState } from "preact/hooks";
 import { Button, Link, TextField } from "../components/controls.tsx";
@@ -93,7 +93,7 @@ function Users({ users: { names, checkedCount, hasMore } }: { users: RoleUsers }
   );
 }
 
-/** For a button's name, which is read aloud. */
+/** Describes a key range for a button's accessible name. */
 function nameOfRange(permission: Permission): string {
   const described = describe(permission);
   return described.kind === "all" ? "every key" : described.text;
@@ -112,7 +112,7 @@ const ACCESS_TYPES = {
   write: "Write",
 } as const;
 
-/** Grants a role the right to touch keys. Says in words what that comes to before it is done. */
+/** The form that grants a permission to a role, with a preview of the resulting key range. */
 function GrantForm({ role, onGranted }: { role: string; onGranted: () => void }) {
   const [rights, setRights] = useState<keyof typeof ACCESS_TYPES>("both");
   const [kind, setKind] = useState<RangeKind>("prefix");
@@ -208,7 +208,7 @@ function Meaning({ permission }: { permission: Permission }) {
 
 const NAMED = 8;
 
-/** Adds a role, and takes a second look before one is deleted. */
+/** The dialog that creates a role. */
 export function NewRole({ onClose }: { onClose: (name: string | null) => void }) {
   const [name, setName] = useState("");
   return (

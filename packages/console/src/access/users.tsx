@@ -1,4 +1,4 @@
-/** One user: the roles, what they allow in all, and what can be changed. */
+/** The detail page of a user: roles, effective permissions and editing controls. */
 
 import { useState } from "preact/hooks";
 import { Button, Link, TextField } from "../components/controls.tsx";
@@ -14,9 +14,9 @@ import { PermissionList } from "./permission-list.tsx";
 import { combined } from "./permissions.ts";
 
 const EVERY_MS = 10_000;
-/** What the roles allow seldom changes, and each that is read is an entry of the log. */
+/** Permissions rarely change, and each role that is read adds an entry to the Raft log. */
 const ACCESS_EVERY_MS = 30_000;
-/** More roles than any user has. */
+/** The maximum number of roles read per user, far above realistic use. */
 const ROLES_MAX = 100;
 const PERMISSIONS_SHOWN = 200;
 
@@ -37,7 +37,7 @@ export function UserView({ name }: { name: string }) {
     void change("user/grant", { user: name, role });
   };
   const roles = user.value ?? [];
-  // Only root may list roles, and root can be given its role even where nobody has added it.
+  // Only root may list roles. The root user can be granted the root role even if that role was never created.
   const others = [...new Set([...(known.value ?? []), ...(name === ROOT ? [ROOT] : [])])].filter(
     (role) => !roles.includes(role),
   );
@@ -102,7 +102,7 @@ export function UserView({ name }: { name: string }) {
   );
 }
 
-/** What a user may touch in all, whichever of the roles allows it. */
+/** Shows a user's effective permissions across all of the user's roles. */
 export function UserAccess({ roles }: { roles: readonly string[] }) {
   const { value, error } = useLive(
     async (member, signal) => {
@@ -194,7 +194,7 @@ interface NewPasswordProps {
   readonly onInput: (password: string) => void;
 }
 
-/** One field that can be looked at saves typing a new password twice. */
+/** A password field with a show/hide toggle, which avoids typing a new password twice. */
 export function NewPassword(props: NewPasswordProps) {
   const [isShown, setShown] = useState(false);
   const type = isShown ? "text" : "password";

@@ -1,4 +1,4 @@
-/** Asks for a second look before something is done to the cluster: says what it does, and to whom. */
+/** Confirmation dialogs for cluster actions, which explain the effect and the affected member. */
 
 import { type Alarm, type ClusterReport, leaderOf, nameOf, type ReportedMember } from "@quorate/health";
 import { Confirmation } from "../components/dialog.tsx";
@@ -14,15 +14,15 @@ export type Action =
 
 interface DialogProps {
   readonly report: ClusterReport;
-  /** Called with what was done, or null if nothing was. */
+  /** Called with a description of the result, or null if the dialog was cancelled. */
   readonly onClose: (done: string | null) => void;
 }
 
 interface ActionDialogProps extends DialogProps {
   readonly action: Action;
-  /** A report of a moment before. */
+  /** A slightly older cluster report, for comparison. */
   readonly earlier: ClusterReport;
-  /** Called to go on with another action instead. */
+  /** Called to switch to another action. */
   readonly onAction: (action: Action) => void;
 }
 
@@ -98,7 +98,7 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
 }
 
 interface DisarmProps extends DialogProps {
-  /** All are of one type. */
+  /** The alarms to disarm, all of the same type. */
   readonly alarms: readonly Alarm[];
 }
 

@@ -1,4 +1,6 @@
-/** Gives a learner its vote, or removes a member. The steps, their arithmetic and the refusals are those of the commands. */
+/**
+ * The dialog that promotes a learner or removes a member. Uses the same plan, quorum checks and rejections as the CLI.
+ */
 import { type ClusterReport, memberStatesOf, nameOf, planOf, quorumText, type ReportedMember } from "@quorate/health";
 import { Button } from "../components/controls.tsx";
 import { Dialog } from "../components/dialog.tsx";
@@ -9,10 +11,10 @@ import { decimalOf, MemberSpecificAction } from "./member-specific-action.tsx";
 interface ChangeDialogProps {
   readonly kind: "promote" | "remove";
   readonly member: ReportedMember;
-  /** The plan follows the reports while the dialog is open. */
+  /** The latest cluster report. The plan is recomputed from it while the dialog is open. */
   readonly report: ClusterReport;
   readonly earlier: ClusterReport;
-  /** Asks for the step that comes before a leader's removal. */
+  /** Starts the leadership transfer that must precede the leader's removal. */
   readonly onLead: (member: ReportedMember) => void;
   readonly onClose: (done: string | null) => void;
 }

@@ -1,4 +1,4 @@
-/** Shows whether the cluster is well, what to do if not, and how each member is. */
+/** The "Cluster" page: overall health, advice for each finding, and the status of each member. */
 import { Button } from "../components/controls.tsx";
 import "./cluster.css";
 import {
@@ -27,9 +27,9 @@ import { type Action, ActionDialog } from "./action-dialog.tsx";
 import { MemberCard } from "./member-card.tsx";
 import { ObserverList } from "./observer-list.tsx";
 
-/** With the member's own limits, a failure shows within two seconds. */
+/** The polling interval. Together with the member's own timeouts, a failure appears within two seconds. */
 const EVERY_MS = 400;
-/** Kept reports, which reach two seconds back. */
+/** The number of reports retained, which covers two seconds. */
 const SEEN_MAX = 5;
 /** A report is compared with one that is at least this much older. */
 const EARLIER_MS = 400;
@@ -111,7 +111,7 @@ const HEADLINES: Readonly<Record<Health, string>> = {
   down: "Nothing can be written",
 };
 
-/** Names are any text: each is isolated, so that one written from right to left does not reorder its sentence. */
+/** Wraps names in Unicode bidi isolates, so that a right-to-left name does not reorder the surrounding sentence. */
 function shown(report: ClusterReport): ClusterReport {
   const members = report.members.map((member) => {
     const problem = member.problem?.replace(/^\S+\/members\/report: /, "") ?? null;
@@ -143,7 +143,10 @@ function isolated(text: string): string {
   return /^[ -~]*$/.test(printable) ? printable : `\u2068${printable}\u2069`;
 }
 
-/** All members store the same, so mostly several have the same trouble at once. What helps against it is said once. */
+/**
+ * Groups findings with the same advice into one card. All members store the same data, so several often have the same
+ * problem.
+ */
 function cardsOf(findings: readonly Finding[]): readonly (readonly Finding[])[] {
   return [
     ...Map.groupBy(
@@ -161,7 +164,7 @@ const BADGES = {
 } as const;
 
 interface FindingCardProps {
-  /** At least one. */
+  /** The findings of this card; never empty. */
   readonly findings: readonly Finding[];
   readonly members: readonly ReportedMember[];
   readonly user: string | null;
@@ -176,7 +179,8 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
     ({ id }) => !alarms.some(({ type, memberId }) => type === "CORRUPT" && memberId === id),
   );
   const lines = commands.map((each) => ctl(others, each, user));
-  // An alarm, and this advice with it, ends when its member is removed, so what is left to do stands beside the removal.
+  // Removing a member clears its alarm and hides this advice, so the remaining commands go in the same block as the
+  // removal.
   const removal = commands.findIndex((each) => each.startsWith("member remove"));
   const blocks = removal < 0 ? lines : [...lines.slice(0, removal), lines.slice(removal).join(" &&\n")];
   return (
@@ -214,7 +218,7 @@ function byName(a: ReportedMember, b: ReportedMember): number {
   return a.name.localeCompare(b.name, "en", { numeric: true });
 }
 
-/** The member that serves this page has gone, so the page can ask nobody any more. The others have the same page. */
+/** Shown when the member that serves this page is unreachable. Links to the consoles of the other members. */
 function LostMember({ report }: { report: ClusterReport }) {
   const asked = report.members.find(({ id }) => id === report.askedId);
   const kind = report.isSeenByObserver === true ? "observer" : "member";
@@ -230,7 +234,7 @@ function LostMember({ report }: { report: ClusterReport }) {
   );
 }
 
-/** The other pages need a member that answers for the cluster. */
+/** Shown when a learner serves this page, because a learner cannot serve the data of the other pages. */
 function AtLearner({ report }: { report: ClusterReport }) {
   const asked = report.members.find(({ id }) => id === report.askedId);
   if (asked?.isLearner !== true || isObserverMember(asked)) return null;

@@ -1,4 +1,4 @@
-/** One member: what it is, whether it keeps up, and how full its database is. */
+/** The status card of one member: its role, replication lag and database usage. */
 
 import {
   durationText,
@@ -19,9 +19,9 @@ import { usageText } from "./usage.ts";
 interface MemberCardProps {
   readonly member: ReportedMember;
   readonly isLeader: boolean;
-  /** It has served this page. */
+  /** True if this member serves the page. */
   readonly isAsked: boolean;
-  /** Entries that it has yet to apply; null: unknown. */
+  /** The number of entries that the member has yet to apply; null if unknown. */
   readonly behind: number | null;
   readonly onAction: (action: Action) => void;
 }
@@ -99,7 +99,7 @@ function Writes({ report: { writes } }: { report: SelfReport }) {
   return times.length === 0 ? null : <Fact name="Last writes">{times.join(", ")}</Fact>;
 }
 
-/** Less is used up again by the next writes. */
+/** Defragmenting to free less than this is pointless, because the next writes reuse the space. */
 const WORTH_FREEING_BYTES = 64 * 1024 * 1024;
 
 function Database({ report }: { report: SelfReport }) {

@@ -1,4 +1,4 @@
-/** Asks before something is done that only a certain member can do. */
+/** A confirmation dialog for an action that must be sent to a specific member. */
 import { nameOf, type ReportedMember } from "@quorate/health";
 import type { ComponentChildren } from "preact";
 import { Command, ctl, userOfCommands } from "../components/command.tsx";
@@ -8,22 +8,25 @@ import { useSession } from "../page-hooks.ts";
 
 interface MemberSpecificActionProps {
   readonly title: string;
-  /** The member that can do it; undefined: there is none at the moment. */
+  /** The member that can perform the action; undefined if there currently is none. */
   readonly at: ReportedMember | undefined;
-  /** The member that this page talks to. */
+  /** The ID of the member that serves this page. */
   readonly askedId: string;
-  /** Why that member cannot do it for another one. */
+  /** Explains why the member that serves this page cannot perform the action. */
   readonly why: string;
-  /** The command of `quorate ctl` that does the same. */
+  /** The arguments of the equivalent `quorate ctl` command. */
   readonly words: string;
-  /** Something will be gone. Default false. */
+  /** True if the action is destructive. Default false. */
   readonly isDangerous?: boolean;
   readonly run: (caller: Member) => Promise<string>;
   readonly onClose: (done: string | null) => void;
   readonly children: ComponentChildren;
 }
 
-/** A page can ask only its own member. If that is another one, this says how to get there, and which command does the same. */
+/**
+ * The page can call only the member that serves it. If the action needs another member, links to that member's console
+ * and shows the equivalent command.
+ */
 export function MemberSpecificAction({
   title,
   at,
@@ -65,7 +68,7 @@ export function MemberSpecificAction({
   );
 }
 
-/** Ids in requests to the API are decimal. */
+/** Converts a hexadecimal ID to the decimal form that API requests use. */
 export function decimalOf(id: string): string {
   return BigInt(`0x${id}`).toString();
 }

@@ -1,4 +1,4 @@
-/** The observers of the cluster: whom each follows, and whether it keeps up. */
+/** The table of the cluster's observers, with each observer's upstream member and replication lag. */
 import {
   type ClusterReport,
   conditionText,
@@ -11,7 +11,7 @@ import {
 import { Card } from "../components/lists.tsx";
 import { countText } from "../components/number-format.ts";
 
-/** Those in trouble come first, so the rest is only counted. */
+/** The maximum number of rows. Unhealthy observers sort first, so the rest are only counted. */
 const ROWS_MAX = 20;
 
 const COLORS: Readonly<Record<Observer["condition"], string>> = {

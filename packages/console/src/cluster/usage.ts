@@ -1,4 +1,4 @@
-/** Says what counts against a member's limits of space, for its card and for the question before an alarm is disarmed. */
+/** Formats a member's space usage against its limits, for the member card and the dialog that disarms an alarm. */
 import type { SelfReport } from "@quorate/health";
 import { sizeText } from "../components/number-format.ts";
 

@@ -1,13 +1,13 @@
 /**
- * Commands for a shell that reach members as this page does: with the authority that vouches for them where they have TLS, and with
- * the user where the cluster asks for one. Words in capitals are for the operator to fill in.
+ * Builds shell commands that connect to members as this page does: with a CA if they use TLS, and with a user if
+ * authentication is enabled. Words in capitals are placeholders for the operator.
  */
 import { hasOwnCa, type ReportedMember } from "@quorate/health";
 import type { LoginState } from "../member/api-client.ts";
 
 /**
- * `members`: whom to ask, at one address of each; learners refuse commands. `words`: as in "compact 42". `user`: from
- * {@link userOfCommands}.
+ * Builds a `quorate ctl` command. Uses one address of each of `members`, except learners, which reject commands.
+ * `words` are the arguments, such as "compact 42". `user` comes from {@link userOfCommands}.
  */
 export function ctl(members: readonly ReportedMember[], words: string, user: string | null): string {
   return `quorate ctl ${accessFlags(members, user)} ${words}`;
@@ -27,8 +27,8 @@ function accessFlags(members: readonly ReportedMember[], user: string | null): s
 }
 
 /**
- * A command of `quorate cluster`, as in "replace m2", for the machine of a member: there it finds the cluster's own certificates. A
- * rescue works on the files of that machine, and asks nobody.
+ * Builds a `quorate cluster` command, such as "replace m2", to run on a member's machine, where it finds the cluster's
+ * certificates. `rescue` works on local files and needs no endpoints.
  */
 export function clusterCommand(members: readonly ReportedMember[], words: string, user: string | null): string {
   if (words === "rescue") return "quorate cluster rescue";
@@ -46,7 +46,10 @@ export function curl(flags: string, url: string, user: string | null): string {
   return `curl${caFlag}${caller} ${flags} ${url}`;
 }
 
-/** In whose name commands are run; null: the cluster asks for no user. Both tools ask for the password. */
+/**
+ * Returns the user name for commands, or null if authentication is disabled. Both `quorate ctl` and curl prompt for the
+ * password.
+ */
 export function userOfCommands({ isAuthenticationOn, lastUser }: LoginState): string | null {
   return isAuthenticationOn === true ? (lastUser ?? "USER") : null;
 }
@@ -55,12 +58,15 @@ function isSecure(url: string): boolean {
   return url.startsWith("https:");
 }
 
-/** The text as one word of a shell's command. */
+/** Quotes the text as one shell word. */
 function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** A command for a shell, which one click selects as a whole. Lines end between its words, so that no flag is torn at its hyphens. */
+/**
+ * Displays a shell command that one click selects. Lines wrap only between words, so that flags are not split at their
+ * hyphens.
+ */
 export function Command({ text }: { text: string }) {
   const parts = text.split(/(\s)/);
   return (

@@ -1,4 +1,4 @@
-/** What one clicks, types into and reads on every page, and where the keyboard's focus is. */
+/** Basic controls used on every page, and keyboard focus helpers. */
 import type { ComponentChildren } from "preact";
 
 interface ButtonProps {
@@ -7,7 +7,7 @@ interface ButtonProps {
   readonly class?: string;
   readonly disabled?: boolean;
   readonly title?: string;
-  /** What is read aloud, if the text does not say enough. */
+  /** The accessible name, if the visible text is not enough. */
   readonly "aria-label"?: string;
   readonly "aria-pressed"?: boolean;
 }
@@ -20,7 +20,7 @@ export function Button({ text, ...attributes }: ButtonProps) {
   );
 }
 
-/** A link with a name that people have given, which may be written from right to left. */
+/** A link whose text is user-supplied and may be right-to-left. */
 export function Link({ to, text, ...attributes }: { to: string; text: string; class?: string }) {
   return (
     <a href={to} {...attributes}>
@@ -29,7 +29,7 @@ export function Link({ to, text, ...attributes }: { to: string; text: string; cl
   );
 }
 
-/** In a list of facts. */
+/** One name and value in a description list. */
 export function Fact({ name, children }: { name: string; children: ComponentChildren }) {
   return (
     <>
@@ -43,7 +43,7 @@ interface TextFieldProps {
   readonly label: ComponentChildren;
   readonly value: string;
   readonly onInput: (text: string) => void;
-  /** By these, password managers know the field. */
+  /** Password managers recognize the field by these attributes. */
   readonly name?: string;
   readonly type?: "text" | "password";
   readonly autocomplete?: "off" | "new-password";
@@ -53,7 +53,7 @@ interface TextFieldProps {
   readonly required?: boolean;
 }
 
-/** Text that counts exactly as it is typed. */
+/** A text input without autocompletion, automatic capitalization or spell checking. */
 export function TextField({ label, onInput, type = "text", ...attributes }: TextFieldProps) {
   return (
     <label>
@@ -63,7 +63,7 @@ export function TextField({ label, onInput, type = "text", ...attributes }: Text
         autocapitalize="none"
         spellcheck={false}
         {...attributes}
-        // Preact's types have no field that changes from one to the other.
+        // Preact's types do not allow an input whose type switches between text and password.
         type={type as "text"}
         onInput={({ currentTarget }) => onInput(currentTarget.value)}
       />
@@ -71,12 +71,12 @@ export function TextField({ label, onInput, type = "text", ...attributes }: Text
   );
 }
 
-/** Gives the focus to the element if what had it is gone from the page, as a button is that has led to the next step. */
+/** Focuses the element if the previously focused element was removed, such as a button that led to the next step. */
 export function focusIfLost(element: HTMLElement | null | undefined): void {
   if (document.activeElement === document.body) element?.focus();
 }
 
-/** Whether what is typed now is meant for a field or a window, and not for the page. */
+/** True if a key press belongs to an input field or a dialog, and so is not a page shortcut. */
 export function isTakenElsewhere({ target, isComposing }: KeyboardEvent): boolean {
   const isField = target instanceof Element && target.closest("input, textarea, select, [contenteditable]") !== null;
   return isField || isComposing || document.querySelector("dialog[open]") !== null;

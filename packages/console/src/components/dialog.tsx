@@ -1,4 +1,4 @@
-/** Windows over the page, and what comes of them. */
+/** Modal dialogs, including confirmation dialogs and their results. */
 
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
@@ -13,7 +13,7 @@ interface DialogProps {
   readonly children: ComponentChildren;
 }
 
-/** A window over the page, which keeps the keyboard's focus inside and closes on Escape. */
+/** A modal dialog that traps keyboard focus and closes on Escape. */
 export function Dialog({ title, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   // useEffect would run after the next paint, and until then the page behind the dialog would take what the user types.
@@ -44,22 +44,22 @@ export function Dialog({ title, onClose, children }: DialogProps) {
 
 interface ConfirmationProps {
   readonly title: string;
-  /** What the button says: the deed itself, as in "Delete the key". */
+  /** The label of the confirm button, which names the action, as in "Delete the key". */
   readonly button: string;
-  /** Something will be gone. Default false. */
+  /** True if the action is destructive. Default false. */
   readonly isDangerous?: boolean;
-  /** False while something that has to be known or filled in is missing. Default true. */
+  /** False disables the confirm button, while data is loading or input is missing. Default true. */
   readonly isReady?: boolean;
-  /** As in "delete the key a", for a user who may not. */
+  /** A phrase for permission errors, such as "delete the key a". */
   readonly action?: string;
-  /** Resolves with a sentence that says what was done. */
+  /** Performs the action, and resolves with a description of the result. */
   readonly run: (member: Member) => Promise<string>;
-  /** Called with what was done, or null if nothing was. */
+  /** Called with a description of the result, or null if the dialog was cancelled. */
   readonly onClose: (done: string | null) => void;
   readonly children: ComponentChildren;
 }
 
-/** Asks for a second look before something is done: says what it does, and to whom. */
+/** A dialog that explains an action and runs it once the user confirms. */
 export function Confirmation(props: ConfirmationProps) {
   const { title, button, isDangerous = false, isReady = true, action, run, onClose, children } = props;
   const { member } = usePage();
@@ -91,7 +91,10 @@ export function Confirmation(props: ConfirmationProps) {
   );
 }
 
-/** What the user is asked to confirm, and what was done then. `closed` is called after each time. */
+/**
+ * Tracks the action awaiting confirmation and the notice with its result. `closed` is called whenever the dialog
+ * closes.
+ */
 export function useConfirmation<Asked>(closed: () => void) {
   const [asked, ask] = useState<Asked | null>(null);
   const [text, setText] = useState<string | null>(null);

@@ -1,4 +1,4 @@
-/** What pages have in common that list something, and show one of it by itself. */
+/** Shared components for list pages and detail pages. */
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
@@ -10,9 +10,9 @@ import "./lists.css";
 
 interface CardProps {
   readonly title: string;
-  /** How many there are in all; 0: not shown. */
+  /** The total item count; hidden if 0. */
   readonly count?: number;
-  /** Stands at the end of the head: a button, or a form to look something up. */
+  /** A control at the end of the header: a button or a lookup form. */
   readonly tool?: ComponentChildren;
   readonly error?: Error | null;
   readonly children?: ComponentChildren;
@@ -33,7 +33,7 @@ export function Card({ title, count = 0, tool, error = null, children }: CardPro
 }
 
 interface DetailProps {
-  /** The page that lists all of them, with its title. */
+  /** The parent list page and its title. */
   readonly from: readonly [page: string, title: string];
   readonly title: ComponentChildren;
   readonly children: ComponentChildren;
@@ -52,15 +52,15 @@ export function Detail({ from: [page, all], title, children }: DetailProps) {
 }
 
 interface TruncatedListProps {
-  /** Those that are named. */
+  /** The names to display. */
   readonly names: readonly string[];
-  /** How many there are in all. */
+  /** The total number of items. */
   readonly count: number;
   readonly class: string;
   readonly children: (name: string) => ComponentChildren;
 }
 
-/** The first of many, and how many more there are. */
+/** Lists the first few items, followed by "and N more". */
 export function TruncatedList({ names, count, class: look, children }: TruncatedListProps) {
   return (
     <ul class={look}>
@@ -76,11 +76,11 @@ interface FindProps {
   readonly label: string;
   readonly hint: string;
   readonly onFind: (typed: string) => void;
-  /** What was wrong with what was typed. */
+  /** A validation error to display. */
   readonly children?: ComponentChildren;
 }
 
-/** Opens something by its name, or by its id. */
+/** A form that opens an item by its name or ID. */
 export function Find({ label, hint, onFind, children }: FindProps) {
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
@@ -95,7 +95,7 @@ export function Find({ label, hint, onFind, children }: FindProps) {
   );
 }
 
-/** The part of a long list that is on the screen, and what leads to the others. */
+/** Returns the current page of a list, and the pager control. */
 export function usePagination<Item>(items: readonly Item[], pageSize: number) {
   const [wanted, setWanted] = useState(0);
   const start = pageStart(items.length, wanted, pageSize);
@@ -105,7 +105,7 @@ export function usePagination<Item>(items: readonly Item[], pageSize: number) {
 
 interface PagerProps {
   readonly count: number;
-  /** How many of the list come before those on the screen. */
+  /** The index of the first item on the current page. */
   readonly start: number;
   readonly pageSize: number;
   readonly onMove: (start: number) => void;
@@ -125,7 +125,7 @@ export function Pager({ count, start, pageSize, onMove }: PagerProps) {
   );
 }
 
-/** Where a page begins after the list may have become shorter. */
+/** Returns the page's start index, clamped in case the list has shrunk. */
 export function pageStart(count: number, wanted: number, pageSize: number): number {
   return wanted < count ? wanted : Math.max(0, Math.floor((count - 1) / pageSize) * pageSize);
 }

@@ -1,4 +1,4 @@
-/** A sentence that the user should see: an error, a warning, what was done, or that there is nothing yet. */
+/** Notices for the user: errors, warnings, results and empty states. */
 
 import type { ComponentChildren } from "preact";
 import { hasLoginExpired, isFromLearner, isUnanswered, NO_USER, refusalInWords } from "../member/api-client.ts";
@@ -16,11 +16,11 @@ export function Notice({ kind, children }: { kind: "error" | "warning" | "info";
 
 interface ErrorNoticeProps {
   readonly error: Error | null;
-  /** What has not worked, as in "change the key app/config", for a user who may not. */
+  /** The failed action, such as "change the key app/config", for permission errors. */
   readonly action?: string | undefined;
 }
 
-/** Says why something has not worked; what loads goes on trying. */
+/** Displays an error, if there is one. The loading hooks retry on their own. */
 export function ErrorNotice({ error, action }: ErrorNoticeProps) {
   const { member } = usePage();
   const { session } = useSession();
@@ -51,7 +51,7 @@ function sentenceOf(text: string): string {
   return `${plain.charAt(0).toUpperCase()}${plain.slice(1)}.`;
 }
 
-/** Says what the user has just done, until it is dismissed. */
+/** Shows the result of the user's last action until it is dismissed. */
 export function Done({ text, onDismiss }: { text: string; onDismiss: () => void }) {
   return (
     <Notice kind="info">

@@ -1,4 +1,4 @@
-/** Numbers as people read them. */
+/** Formats sizes, counts and durations for display. */
 
 const SIZES = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 

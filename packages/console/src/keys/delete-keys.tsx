@@ -1,4 +1,4 @@
-/** The second look before keys are deleted: how many, and which. */
+/** Confirmation dialogs for deleting one key or all keys with a prefix. */
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TextField } from "../components/controls.tsx";
@@ -17,7 +17,7 @@ interface DeleteKeyProps {
   readonly onClose: () => void;
 }
 
-/** Deletes one key, if it still is what the user sees. */
+/** Deletes one key, unless it has been modified since it was displayed. */
 export function DeleteKey({ text, record, onClose }: DeleteKeyProps) {
   const run = async (member: Member): Promise<string> => {
     const { isDone } = await removeKey(member, record.key, record.modRevision);
@@ -41,11 +41,11 @@ export function DeleteKey({ text, record, onClose }: DeleteKeyProps) {
   );
 }
 
-/** Keys that are deleted with one request. Many more at once would hold up everybody else. */
+/** The number of keys deleted per request. Much larger batches would stall other clients. */
 const BATCH_SIZE = 1000;
 const NAMED = 8;
 
-/** Deletes all keys that begin with a text, after the user has typed it. */
+/** Deletes all keys with a prefix, after the user confirms by typing the prefix. */
 export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () => void }) {
   const { member } = usePage();
   const [found, setFound] = useState<{ count: number; first: ListPage } | null>(null);

@@ -1,17 +1,17 @@
 /**
- * Values that a user is writing and has not saved. They outlive the component that shows them, since a user may look at another
- * page meanwhile, or have to log in again. Nobody else who logs in gets to see them.
+ * Unsaved edits of values. They outlive the editor component, because the user may visit another page or have to log in
+ * again. A different user who logs in cannot see them.
  */
 import type { KeyRecord } from "./key-calls.ts";
 import { bytesOfHex, hexText, readValue } from "./value/value.ts";
 
 export interface Draft {
-  /** What the user began with; null: there was no such key. */
+  /** The record when editing began; null if the key did not exist. */
   readonly base: KeyRecord | null;
   readonly edited: EditedValue;
   /** The contents of a file, in place of what is in the editor. */
   readonly file: Uint8Array | null;
-  /** For a new key, as the user has written it. */
+  /** The TTL for a new key, as the user typed it. */
   readonly timeToLive: string;
 }
 
@@ -21,7 +21,7 @@ export class Drafts {
   /** Drafts that were written while nobody was logged in. */
   readonly #ofNobody: Map<string, Draft> = new Map();
 
-  /** By the text of their keys. `user` null: nobody is logged in. */
+  /** Returns the drafts of `user` by key text. `user` is null if nobody is logged in. */
   of(user: string | null): Map<string, Draft> {
     if (user === null) return this.#ofNobody;
     if (this.#user !== user) this.#ofUser.clear();
@@ -41,8 +41,8 @@ interface EditedValue {
 }
 
 /**
- * A value as the text of an editor, and back. Editors turn all line ends into one kind and hold no bytes, so a value that would not
- * come back as it was is changed in hexadecimal digits.
+ * Converts a value to editable text. A text area normalizes line endings and cannot hold binary data, so a value that
+ * would not round-trip is edited as hexadecimal.
  */
 export function editedForm(value: Uint8Array): EditedValue {
   const { text } = readValue(value);
@@ -52,13 +52,13 @@ export function editedForm(value: Uint8Array): EditedValue {
   return { form: "hex", text: hexText(value) };
 }
 
-/** null: these are not hexadecimal digits. */
+/** Converts edited text back to bytes. Returns null for invalid hexadecimal. */
 export function bytesOfEdited({ form, text }: EditedValue): Uint8Array | null {
   if (form === "hex") return bytesOfHex(text);
   return new TextEncoder().encode(form === "crlf" ? text.replaceAll("\n", "\r\n") : text);
 }
 
-/** Durations as people write them. */
+/** The number of seconds in each duration unit. */
 const SECONDS: Readonly<Record<string, number>> = { "": 1, s: 1, m: 60, min: 60, h: 3600, d: 86_400 };
 
 /** "90", "30s", "5m", "1h 30m" and "2d" in seconds; null for anything else, and for less than a second. */

@@ -1,6 +1,6 @@
 /**
- * Changes a key's value, or creates the key: write, look at what changes, save. It is saved only if the key still is what the user has
- * seen. If somebody else was faster, both changes show, and nothing of either is lost.
+ * The editor for creating or changing a key: edit, review the diff, save. Saving is a compare-and-swap on the revision
+ * that the user reviewed. After a concurrent write, both changes are shown and neither is lost.
  */
 
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -21,19 +21,19 @@ interface EditKeyProps {
   readonly keyBytes: Uint8Array;
   readonly fileName: string;
   readonly draft: Draft;
-  /** As the key is now; null: there is none. */
+  /** The key's current record; null if it does not exist. */
   readonly current: KeyRecord | null;
   readonly onChange: (draft: Draft) => void;
-  /** The draft is saved at this revision, or not wanted any more: null. */
+  /** Called with the new revision after a save, or with null if the draft is discarded. */
   readonly onEnd: (revision: number | null) => void;
-  /** The key is not what `current` says. */
+  /** Called when a save finds that `current` is outdated. */
   readonly onOutdated: () => void;
 }
 
 const NOTHING = new Uint8Array();
 
 export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, onOutdated }: EditKeyProps) {
-  /** What the user has compared the draft with; null: the user is writing. */
+  /** The record that the diff is shown against; null while the user is editing. */
   const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(null);
   const { member } = usePage();
   const [isBusy, setBusy] = useState(false);
@@ -158,7 +158,7 @@ function wasJson(base: KeyRecord | null): boolean {
   return base !== null && readValue(base.value).kind === "json";
 }
 
-/** `seconds`: for a key of its own lease. */
+/** Writes the key conditionally. If `seconds` is set, attaches it to a new lease with that TTL. */
 async function store(
   member: Member,
   key: Uint8Array,
@@ -174,7 +174,7 @@ async function store(
     isStored = outcome.isDone;
     return outcome;
   } finally {
-    // Without its key the lease is good for nothing. If this fails too, the lease ends by itself.
+    // The lease is useless without its key. If the revocation fails too, the lease simply expires.
     if (!isStored) await revokeLease(member, lease).catch(() => {});
   }
 }
@@ -188,7 +188,7 @@ interface ValueEditorProps {
   readonly onChange: (draft: Draft) => void;
 }
 
-/** Where a value is written, or a file chosen in its place. */
+/** The text area for a value, with the option to upload a file instead. */
 function ValueEditor({ draft, fileName, onChange }: ValueEditorProps) {
   const { base, edited, file } = draft;
   const choose = async (chosen: File | undefined): Promise<void> => {

@@ -1,4 +1,4 @@
-/** A key's versions: when and by whom each was made, any two side by side, and an old one brought back. */
+/** A key's version history: the time and author of each version, a diff of any two, and restoring an old version. */
 
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
@@ -17,11 +17,11 @@ interface HistoryViewProps {
   readonly keyBytes: Uint8Array;
   /** null: the key has been deleted. */
   readonly current: KeyRecord | null;
-  /** The revision from which to look back. */
+  /** The newest revision to include. */
   readonly revision: number;
-  /** The moment that the page shows, at which nothing can be brought back; null: the present. */
+  /** The past point in time being viewed, which is read-only; null for the present. */
   readonly past: Past | null;
-  /** An old version is back, with this revision; null: somebody else was faster. */
+  /** Called with the new revision after a restore, or with null if a concurrent write prevented it. */
   readonly onChanged: (revision: number | null) => void;
 }
 
@@ -165,7 +165,7 @@ function titleOf({ revision, version }: Version): string {
   return version === 0 ? `Revision ${revision}: deleted` : `Revision ${revision}`;
 }
 
-/** The versions of a key that are still kept, newest first, page by page. */
+/** One uncompacted version of a key. */
 interface Version {
   readonly revision: number;
   /** How many times the key had been written since it was created; 0: the key was deleted here. */
@@ -177,11 +177,11 @@ interface Version {
 
 interface Versions {
   readonly versions: readonly Version[];
-  /** The revision from which to go on; null: no older version is kept. */
+  /** The revision at which the next page starts; null if no older version remains. */
   readonly next: number | null;
 }
 
-/** On one page, whichever is reached first. */
+/** A page holds at most this many versions or bytes, whichever limit is reached first. */
 const VERSIONS = 20;
 const BYTES = 4 * 1024 * 1024;
 

@@ -1,4 +1,4 @@
-/** The left side of the page: a search, and the tree of what it leaves. */
+/** The left pane of the "Keys" page: a search field and the tree of matching keys. */
 
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { readRole, readUser } from "../access/access-calls.ts";
@@ -16,19 +16,19 @@ import { TreeView } from "./tree-view.tsx";
 import { refreshVisible } from "./visible-keys.ts";
 
 const SEPARATORS = ["/", ":", ".", "-", "|"] as const;
-/** After the last letter, and after the last movement, before the member is asked. */
+/** Debounce delays after typing and scrolling, before a request is sent. */
 const TYPING_MS = 120;
 const SCROLLING_MS = 300;
 const RESTING_MS = 300;
-/** How long a mark stays that says what has changed. */
+/** How long a changed key stays highlighted. */
 const MARKED_MS = 6000;
-/** More roles than most users have. */
+/** The maximum number of roles read to find a user's readable keys. */
 const ROLES_MAX = 20;
 
 interface KeyBrowserProps {
   /** The text of the key that is open. */
   readonly openKey: string;
-  /** null: the keys as they are. */
+  /** The past point in time being viewed; null for the present. */
   readonly past: Past | null;
   readonly onNew: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
@@ -43,7 +43,7 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
   const { moment, revision } = past ?? { moment: "", revision: 0 };
   const list = (request: ListRequest, signal?: AbortSignal) => listKeys(member, { ...request, revision }, signal);
   const tree = useMemo(() => new KeyTree(separator, list, () => redraw({})), [separator, revision]);
-  /** What is open stays open on the way to another moment. */
+  /** The previous tree, so that expanded groups stay expanded when the point in time changes. */
   const lastTree = useRef(tree);
   const element = useRef<HTMLElement>(null);
 
@@ -55,7 +55,7 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
       if (lastTree.current !== tree) await tree.openLike(lastTree.current, controller.signal);
       if (!controller.signal.aborted) lastTree.current = tree;
       if (search === "") return;
-      // It costs the member more, so it waits until the user looks at what is there.
+      // Substring search is more expensive for the member, so it waits until the user stops typing.
       await pause(RESTING_MS, controller.signal);
       await tree.showInside(text, controller.signal);
     };
@@ -86,7 +86,7 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
     timer.current = setTimeout(() => setShownIds(`${rows[0]?.id}\n${rows.at(-1)?.id}\n${rows.length}`), SCROLLING_MS);
   }, []);
   const { error } = useFollowed(
-    // The past does not change, so none of its rows is renewed or watched.
+    // Past revisions are immutable, so their rows are neither refreshed nor watched.
     (_, signal) =>
       refreshVisible(
         tree,
@@ -173,12 +173,12 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
 interface ReadableKeysProps {
   readonly user: string;
   readonly moment: string;
-  /** What the user may not do: "user ann may not list all keys". */
+  /** The permission error to display, such as "user ann may not list all keys". */
   readonly refusal: string;
   readonly onPrefix: (text: string) => void;
 }
 
-/** Leads a user who may not list everything to what this user may read. */
+/** Shows links to the readable keys and prefixes of a user who may not list all keys. */
 export function ReadableKeys({ user, moment, refusal, onPrefix }: ReadableKeysProps) {
   const { member } = usePage();
   const [readable, setReadable] = useState<readonly Readable[]>([]);
@@ -209,12 +209,12 @@ export function ReadableKeys({ user, moment, refusal, onPrefix }: ReadableKeysPr
 }
 
 interface Readable {
-  /** The key, or what all keys begin with, as text. */
+  /** The key or prefix, as text. */
   readonly text: string;
   readonly isPrefix: boolean;
 }
 
-/** What a user may read, by the user's roles. Ranges that are no prefix are left out. */
+/** Returns the keys and prefixes that a user's roles may read. Other kinds of range are omitted. */
 async function readableBy(member: Member, user: string, signal: AbortSignal): Promise<readonly Readable[]> {
   const roles = (await readUser(member, user, signal)) ?? [];
   const permissions = await Promise.all(roles.slice(0, ROLES_MAX).map((role) => readRole(member, role, signal)));

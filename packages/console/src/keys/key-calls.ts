@@ -1,4 +1,4 @@
-/** What the page "Keys" asks the member for: keys with their values, and changes that happen only if nobody else was faster. */
+/** API calls of the "Keys" page: listing and reading keys, and compare-and-swap writes. */
 
 import { decimalOfId, hexOfId } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
@@ -22,7 +22,7 @@ export interface KeyRecord {
   readonly modRevision: number;
   /** How many times the key was written since it was created. */
   readonly version: number;
-  /** The lease's id; null if there is none. */
+  /** The lease ID; null if the key has no lease. */
   readonly lease: string | null;
 }
 
@@ -32,7 +32,7 @@ export interface KeyRange {
   readonly end: Uint8Array;
 }
 
-/** A key, or all keys that begin with `name` and have the separator there. */
+/** A key, or a group of all keys with the prefix `name`, which ends in the separator. */
 export interface ListEntry {
   readonly name: Uint8Array;
   /** The name as `textOfKey` shows it. */
@@ -44,20 +44,20 @@ export interface ListEntry {
 export interface ListPage {
   readonly revision: number;
   readonly entries: readonly ListEntry[];
-  /** More follow behind this name, and behind all that it stands for; null: this was the end. */
+  /** The cursor for the next page, to be passed as `after`; null on the last page. */
   readonly next: Uint8Array | null;
 }
 
 export interface ListRequest {
   readonly prefix: Uint8Array;
-  /** Empty: every key by itself. */
+  /** The separator at which keys are grouped; empty for a flat list. */
   readonly separator: string;
-  /** The list begins behind this name, and behind all that it stands for. Null: with the first one. */
+  /** The list starts after this name, and after all keys in its group. Null starts at the beginning. */
   readonly after: Uint8Array | null;
   readonly limit: number;
-  /** Only names that have this behind the prefix. A page of them may be empty and have a next one. */
+  /** Only names that contain these bytes after the prefix. A page may be empty and still have a next page. */
   readonly contains?: Uint8Array;
-  /** The keys as they were at this revision. Default 0: as they are. */
+  /** The revision to read at. Default 0: the latest. */
   readonly revision?: number;
 }
 
@@ -85,7 +85,7 @@ interface JsonName {
 export async function listKeys(member: Member, request: ListRequest, signal?: AbortSignal): Promise<ListPage> {
   const { prefix, separator, after, limit, contains, revision = 0 } = request;
   const path = pathOfKey(prefix);
-  // No browser sends these two paths as they are.
+  // Browsers normalize these two paths away, so use the range API instead.
   if (path === "." || path === "..") return listByRange(member, request, signal);
   const query = [
     "list",
@@ -133,7 +133,7 @@ function entryOf(name: Uint8Array, revision: number | null): ListEntry {
   return { name, text: textOfKey(name), revision };
 }
 
-/** `record` null: there is no such key. `revision` 0: as it is now. */
+/** Reads a key at `revision` (0: the latest). `record` is null if the key does not exist. */
 export async function readKey(
   member: Member,
   key: Uint8Array,
@@ -187,19 +187,21 @@ export async function countKeys(member: Member, prefix: Uint8Array, signal?: Abo
   return Number((await member.call<JsonAnswer>("/v3/kv/range", range, signal)).count ?? 0);
 }
 
-/** All keys that begin with `prefix`; there is no key without a byte. */
+/**
+ * Returns the range of all keys with `prefix`. The empty prefix starts at a zero byte, because keys cannot be empty.
+ */
 export function rangeBelow(prefix: Uint8Array): KeyRange {
   return { key: prefix.length === 0 ? new Uint8Array(1) : prefix, end: prefixEnd(prefix) };
 }
 
-/** What a change that depends on a condition has led to: done, or the record that was there instead. */
+/** The result of a conditional write: its revision, or the conflicting current record. */
 export type Outcome =
   | { readonly isDone: true; readonly revision: number }
   | { readonly isDone: false; readonly current: KeyRecord | null };
 
 /**
- * Stores a value if the key's last change is still that of `modRevision`; 0: if there is no such key. `lease` null: the key keeps
- * the one that it has.
+ * Writes a value if the key's mod revision is still `modRevision` (0: if the key does not exist). If `lease` is null,
+ * the key keeps its current lease.
  */
 export function writeKey(
   member: Member,
@@ -234,7 +236,7 @@ async function change(member: Member, key: Uint8Array, modRevision: number, oper
   return { isDone: false, current: found === undefined ? null : recordOf(found) };
 }
 
-/** Returns how many keys there were. */
+/** Deletes a range and returns the number of deleted keys. */
 export async function removeRange(member: Member, { key, end }: KeyRange, signal?: AbortSignal): Promise<number> {
   const range = { key: base64Of(key), range_end: base64Of(end) };
   return Number((await member.write<{ deleted?: string }>("/v3/kv/deleterange", range, signal)).deleted ?? 0);

@@ -1,6 +1,6 @@
 /**
- * The keys as a tree, as far as they have been asked for. A level holds what stands directly below one prefix, in the order of
- * keys, and grows page by page:
+ * A lazily loaded tree of keys. A level holds the direct children of one prefix, in key order, and is loaded page by
+ * page:
  *
  *     level ""          level "app/"        rows
  *     ├ app             ├ app/a             app
@@ -9,40 +9,40 @@
  *                                             ▸ b/
  *                                           ▸ users/
  *
- * A search shows the names that begin with its text, and below them those that have it inside. For these the member goes through
- * all names, so a search ends after some pages, and goes on when the user wants it to.
+ * A search shows prefix matches first, then substring matches. For substring matches the member scans all names, so the
+ * search stops after a few pages and continues on request.
  */
 
 import { compareBytes, joined, textOfKey } from "../member/bytes.ts";
 import type { ListEntry, ListPage, ListRequest } from "./key-calls.ts";
 
-/** Entries of a level that are asked for at first, and with each "more". */
+/** The number of entries loaded for a level initially, and by each "more". */
 const FIRST_PAGE = 200;
 export const NEXT_PAGE = 1000;
-/** Groups that hold nothing but one more group are opened along, this many at most. */
+/** The maximum depth to which groups that contain only one subgroup are expanded automatically. */
 const OPENED_ALONG = 8;
-/** Pages that a search goes through by itself. */
+/** The number of pages that a substring search scans before the user must continue it. */
 const SEARCHED_PAGES = 5;
-/** No text has such a byte, so all names that begin with a text come before it and eight of these. */
+/** UTF-8 never contains 0xff, so a text followed by these bytes sorts after all names with that text as prefix. */
 const AFTER_TEXT: Uint8Array = new Uint8Array(8).fill(0xff);
 
 export type Change = "new" | "changed" | "deleted";
 
 export interface Level {
   readonly prefix: Uint8Array;
-  /** null: not asked for yet. */
+  /** The loaded entries; null if not loaded yet. */
   entries: readonly ListEntry[] | null;
   hasMore: boolean;
   isLoading: boolean;
   error: Error | null;
-  /** null: the level has all names below its prefix. */
+  /** The substring search that filters this level; null for an ordinary level. */
   readonly search: Search | null;
 }
 
-/** Names that contain a text and do not begin with it. */
+/** A search for names that contain a text but do not begin with it. */
 export interface Search {
   readonly text: Uint8Array;
-  /** Up to where names were searched; null: none yet, or all. */
+  /** The cursor of the search; null before it starts and after it finishes. */
   behind: Uint8Array | null;
 }
 
@@ -53,7 +53,7 @@ export type Row =
       readonly id: string;
       readonly depth: number;
       readonly entry: ListEntry;
-      /** The part of the name that the rows above do not say. */
+      /** The entry's name without its parent's prefix. */
       readonly label: string;
       readonly isOpen: boolean;
       readonly level: Level;
@@ -102,7 +102,7 @@ export class KeyTree {
     if (level.entries?.length === 1) await this.#openOnly(level);
   }
 
-  /** Shows also what has `text` inside of its name, as far as it is found. */
+  /** Also shows the names that contain `text`, as they are found. */
   async showInside(text: Uint8Array, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
     this.#inside = newLevel(new Uint8Array(), { text, behind: null });
@@ -128,12 +128,12 @@ export class KeyTree {
 
   close(group: ListEntry): void {
     this.#open.delete(group.text);
-    // What it held may have changed until it is opened again.
+    // Drop the cached entries, which may be stale when the group is expanded again.
     if (this.#levels.get(group.text) !== this.#root) this.#levels.delete(group.text);
     this.#update();
   }
 
-  /** Opens all groups on the way to a key, if it is among those that show. */
+  /** Expands all groups above a key, if the key matches the current prefix. */
   async reveal(key: Uint8Array): Promise<void> {
     const separator = new TextEncoder().encode(this.separator);
     const { prefix } = this.#root;
@@ -163,11 +163,12 @@ export class KeyTree {
   }
 
   /**
-   * Takes over how a part of a level looks now: `page` was asked for with `after`. What differs is marked, with the time `nowMs`.
+   * Merges a freshly read `page`, requested with `after`, into a level. Highlights the differences, with timestamp
+   * `nowMs`.
    */
   renew(level: Level, after: Uint8Array | null, page: ListPage, nowMs: number): void {
     const before = level.entries ?? [];
-    // What lies behind the last entry so far is for "more" to show.
+    // Ignore entries after the last loaded one; "more" loads those.
     const last = level.hasMore ? before.at(-1)?.name : undefined;
     const entries = last === undefined ? page.entries : page.entries.slice(0, firstAfter(page.entries, last));
     const end = entries.length < page.entries.length ? last! : page.next;
@@ -195,7 +196,7 @@ export class KeyTree {
     return this.#marks.get(text)?.change ?? null;
   }
 
-  /** Takes away the marks that are older, and the deleted keys with them. */
+  /** Removes highlights older than `beforeMs`, along with the rows of deleted keys. */
   forgetMarks(beforeMs: number): void {
     const gone = new Set<string>();
     for (const [text, { change, atMs }] of this.#marks) {
@@ -216,7 +217,7 @@ export class KeyTree {
     return this.#marks.size > 0;
   }
 
-  /** Everything that shows, from top to bottom. */
+  /** All rows of the expanded tree, from top to bottom. */
   get rows(): readonly Row[] {
     if (this.#rows === null) {
       const rows: Row[] = [];
@@ -241,7 +242,7 @@ export class KeyTree {
     }
   }
 
-  /** Ends when there is something to show, or when it has taken long. */
+  /** Continues a substring search until it has enough results or reaches the page limit. */
   async #searchOn(level: Level, signal?: AbortSignal): Promise<void> {
     const before = level.entries?.length ?? 0;
     for (let page = 0; page < SEARCHED_PAGES; page++) {
@@ -262,7 +263,7 @@ export class KeyTree {
       const contains = search === null ? {} : { contains: search.text };
       const { entries, next } = await this.#list({ prefix, separator, after, limit, ...contains }, signal);
       const shown = search === null ? entries : entries.filter(({ name }) => !beginsWith(name, search.text));
-      // A search and the way to the open key may ask for a level's first page at once.
+      // A search and `reveal` may load a level's first page concurrently, so a first page replaces the entries.
       level.entries = after === null ? shown : [...(level.entries ?? []), ...shown];
       level.hasMore = next !== null;
       if (search !== null) {
@@ -292,7 +293,7 @@ export class KeyTree {
       const { text, revision } = entry;
       const isGroup = revision === null;
       const isOpen = isGroup && this.#open.has(text);
-      // At the top the whole name shows, since no row above says how it begins.
+      // Top-level rows show the full name, since they have no parent row.
       const label = depth === 0 ? text : text.slice(prefixText.length);
       rows.push({
         kind: isGroup ? "group" : "key",
@@ -326,7 +327,7 @@ function beginsWith(name: Uint8Array, text: Uint8Array): boolean {
   return text.every((byte, i) => name[i] === byte);
 }
 
-/** The index of the first entry behind `name`. */
+/** Returns the index of the first entry after `name`. */
 function firstAfter(entries: readonly ListEntry[], name: Uint8Array): number {
   let low = 0;
   let high = entries.length;

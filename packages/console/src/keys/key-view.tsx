@@ -1,4 +1,4 @@
-/** One key: what is known of it, its value, its history, and what one can do with it. */
+/** The detail view of one key: its metadata, value, history and actions. */
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -20,14 +20,17 @@ import { KIND_NAMES, readValue } from "./value/value.ts";
 import { ValueView } from "./value/value-view.tsx";
 
 interface Seen {
-  /** At the moment that the page shows. */
+  /** The record at the point in time being viewed. */
   readonly record: KeyRecord | null;
-  /** At `revision`, the newest one. */
+  /** The record at `revision`, the latest revision. */
   readonly current: KeyRecord | null;
   readonly revision: number;
 }
 
-/** `past` null: the key as it is. Neither the key nor the revision may change while the component lives. */
+/**
+ * Shows a key at `past`, or its current state if `past` is null. The key and the revision must not change while the
+ * component is mounted.
+ */
 export function KeyView({ text, past }: { text: string; past: Past | null }) {
   const { session } = useSession();
   const drafts = usePage().drafts.of(session?.user ?? null);
@@ -56,7 +59,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
     else drafts.set(text, draft);
     redraw({});
   };
-  /** The user's own change is no news. */
+  /** Refreshes after the user's own write, without flagging the key as changed. */
   const own = (revision: number | null): void => {
     if (revision !== null) first.current = revision;
     refresh();
@@ -125,7 +128,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
           onOutdated={refresh}
         />
       ) : shown === null ? (
-        // A key that the user has just created is not read yet, and had no history.
+        // Hide the history of a key that the user has just created and that has not been read back yet.
         first.current === null && history
       ) : (
         <>
@@ -195,7 +198,7 @@ function Facts({ record, hasJustChanged, children }: FactsProps) {
   );
 }
 
-/** What has become of a version of the past. */
+/** Shows whether a past version has since been changed or deleted. */
 function Since({ text, record, current }: { text: string; record: KeyRecord; current: KeyRecord | null }) {
   if (current?.modRevision === record.modRevision) return <Fact name="Since then">unchanged</Fact>;
   return (

@@ -1,4 +1,4 @@
-/** Shows the keys as a tree, and one of them with its value: as they are, or as they were at a moment. */
+/** The "Keys" page: the key tree and the selected key's value, at present or at a past point in time. */
 
 import { useState } from "preact/hooks";
 import { Command, curl, userOfCommands } from "../components/command.tsx";
@@ -18,12 +18,12 @@ import "./keys.css";
 
 type Asked = { readonly what: "new" | "delete"; readonly prefix: string } | { readonly what: "time" };
 
-/** So long ago is the time that is offered to go back to. */
+/** How far in the past the time picker starts. */
 const FIRST_OFFER_MS = 5 * 60_000;
 
 export function KeysPage({ place, moment }: PageProps) {
   const { session } = useSession();
-  // Each log-in reads and watches the keys anew. What the user writes is kept as a draft.
+  // Remount on each login, to read and watch the keys again. Unsaved edits survive as drafts.
   return <Keys key={session?.token} place={place} moment={moment} />;
 }
 
@@ -95,7 +95,7 @@ function Keys({ place, moment }: PageProps) {
   );
 }
 
-/** Stands where no key is open. */
+/** The placeholder shown while no key is selected. */
 function NoKey({ isPast }: { isPast: boolean }) {
   const user = userOfCommands(useSession());
   const url = new URL("../kv/NAME", location.href).href;
@@ -116,13 +116,13 @@ function NoKey({ isPast }: { isPast: boolean }) {
 }
 
 interface NewKeyProps {
-  /** What the name begins with. */
+  /** The initial text of the name field. */
   readonly prefix: string;
   readonly onClose: () => void;
   readonly onNamed: (text: string) => void;
 }
 
-/** Asks how a new key is called. Its value is written where values show. */
+/** The dialog that prompts for a new key's name. The value is then entered in the key view. */
 function NewKey({ prefix, onClose, onNamed }: NewKeyProps) {
   const [name, setName] = useState(prefix);
   const run = async (member: Member): Promise<string> => {

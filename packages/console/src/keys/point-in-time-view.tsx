@@ -1,4 +1,7 @@
-/** Going back in time on the page "Keys": choosing a moment, the mark that the keys are those of the past, and why some cannot be shown. */
+/**
+ * Point-in-time browsing on the "Keys" page: the time picker, the banner for past revisions, and notices for
+ * unavailable revisions.
+ */
 
 import { useState } from "preact/hooks";
 import { Confirmation } from "../components/dialog.tsx";
@@ -20,10 +23,13 @@ import {
 } from "./point-in-time.ts";
 import { timeText, timeZoneName } from "./revision-metadata.ts";
 
-/** The past does not change, but a compaction may take it away while somebody looks. */
+/** Past revisions are immutable, but a compaction can remove one while it is being viewed. */
 const CHECK_EVERY_MS = 5000;
 
-/** The value is null for the present. That of the moment before stays until the answer for this one is there. */
+/**
+ * Resolves `moment` to a revision; the value is null for the present. The previous result stays until the new one
+ * arrives.
+ */
 export function usePast(moment: string): Live<Past | NoPast | null> {
   const isNow = moment === "";
   const live = useLiveInFrame(
@@ -34,7 +40,7 @@ export function usePast(moment: string): Live<Past | NoPast | null> {
   return isNow ? { ...live, value: null, error: null } : live;
 }
 
-/** `openKey` is the text of the key that stays open on the way to another moment. */
+/** The banner shown while viewing a past revision. `openKey` is the key that stays selected in its links. */
 export function PastMark({ past, openKey }: { past: Past; openKey: string }) {
   const { revision, timeMs, isExact, hasEarlier, hasLater } = past;
   return (
@@ -97,7 +103,7 @@ function keptText({ oldest, firstTimed }: Kept): string {
 }
 
 interface ChooseTimeProps {
-  /** The time that the field has at first. */
+  /** The initial value of the time field. */
   readonly timeMs: number;
   /** Called with the moment, or with null if none was chosen. */
   readonly onClose: (moment: string | null) => void;
@@ -106,7 +112,7 @@ interface ChooseTimeProps {
 export function ChooseTime({ timeMs, onClose }: ChooseTimeProps) {
   const [typed, setTyped] = useState(timeText(timeMs).replace(" ", "T"));
   const { value: kept } = useLiveInFrame(readKept, CHECK_EVERY_MS);
-  // A time without a zone is read in the browser's.
+  // A time without a zone is parsed in the browser's time zone.
   const chosenMs = Date.parse(typed);
   return (
     <Confirmation

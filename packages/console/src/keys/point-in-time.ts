@@ -1,13 +1,16 @@
 /**
- * Finds the revision that shows the keys as they were at a moment, or why there is none. A moment is text from the page's address: a
- * revision, or a time with its zone, so that it means the same to whoever is sent the address.
+ * Resolves a point in time ("moment") to a revision, or explains why it cannot. A moment comes from the page's URL and
+ * is a revision or a time with its zone, so a shared link means the same to everyone.
  *
  *     17        2026-12-24T17:00:00Z
  */
 
-/** What quorate.History tells. */
+/** The calls to the quorate.History service. */
 export interface HistoryCalls {
-  /** null: the cluster does not answer, and one member alone cannot tell. */
+  /**
+   * Returns the revisions around a time; null if the cluster is unavailable, because one member alone cannot determine
+   * them.
+   */
   readonly bounds: (timeMs: number) => Promise<Bounds | null>;
   /** Unix times (ms) by revision. Those that are unknown are left out. */
   readonly times: (revisions: readonly number[]) => Promise<ReadonlyMap<number, number>>;
@@ -16,7 +19,7 @@ export interface HistoryCalls {
 export interface Bounds {
   /** The last revision that is known to be older than the time; 0 if there is none. */
   readonly revisionBefore: number;
-  /** Whatever has happened since the time has this revision or a higher one. */
+  /** Every change since the time has this revision or a higher one. */
   readonly firstRevisionSince: number;
   /** The revisions that can be read. */
   readonly oldest: number;
@@ -27,11 +30,13 @@ export interface Past {
   readonly kind: "found";
   readonly moment: string;
   readonly revision: number;
-  /** The time that was asked for, or else that of the revision; null: unknown. */
+  /** The requested time, or else the revision's time; null if unknown. */
   readonly timeMs: number | null;
-  /** False if changes close to the time may lie on its other side, because their times are unknown or out of order. */
+  /**
+   * False if changes near the time may fall on the wrong side of it, because their times are unknown or out of order.
+   */
   readonly isExact: boolean;
-  /** Whether the revisions beside this one can be read. */
+  /** Whether the previous and the next revision can be read. */
   readonly hasEarlier: boolean;
   readonly hasLater: boolean;
 }
@@ -43,7 +48,7 @@ export interface NoPast {
   readonly kept: Kept;
 }
 
-/** How far one can go back. */
+/** The extent of the retained history. */
 export interface Kept {
   readonly oldest: number;
   /** The oldest change that can be read and whose time is known; null if there is none. */
@@ -52,11 +57,13 @@ export interface Kept {
 
 /** An empty store is at revision 1. */
 export const FIRST_CHANGE = 2;
-/** Revisions that are asked about at once in the search for the first known time. */
+/** The number of revisions sampled per request when searching for the first revision with a known time. */
 const PROBES = 32;
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
-/** Rejects as the calls do, and if the cluster does not answer, unless the moment is a revision. */
+/**
+ * Resolves `moment` to a revision. Rejects if a call fails, or if `moment` is a time and the cluster is unavailable.
+ */
 export async function findPast(calls: HistoryCalls, moment: string, nowMs: number): Promise<Past | NoPast> {
   const askedRevision = revisionOf(moment);
   const askedMs = timeOf(moment);
@@ -75,7 +82,7 @@ export async function findPast(calls: HistoryCalls, moment: string, nowMs: numbe
   if (askedMs > nowMs) return none("future");
   const { revisionBefore: revision, firstRevisionSince, oldest, newest } = bounds;
   if (revision < oldest) {
-    // The time is surely among the compacted revisions only if that of the oldest one left is known.
+    // The time is certain to be in the compacted range only if the oldest remaining revision has a known time.
     return none((await calls.times([oldest])).has(oldest) ? "compacted" : "unknown");
   }
   const hasLater = revision < newest;
@@ -96,8 +103,8 @@ async function foundAt(
 }
 
 /**
- * After an upgrade or a restore the older revisions have no time, and the newer ones have. The border is narrowed down by samples, so
- * among members of both kinds an older time may be missed.
+ * Finds the oldest revision with a known time. After an upgrade or a restore, only newer revisions have times. The
+ * boundary is found by sampling, so in a mixed-version cluster an older time may be missed.
  */
 export async function findKept(calls: HistoryCalls, bounds: Pick<Bounds, "oldest" | "newest">): Promise<Kept> {
   let firstTimed: Kept["firstTimed"] = null;

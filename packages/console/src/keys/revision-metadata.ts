@@ -1,4 +1,4 @@
-/** When a revision was made, by whom and by which request, in words. Times are shown in the browser's time zone. */
+/** Formats revision metadata for display: time, user and request type. Times are shown in the browser's time zone. */
 
 /** A field is left out if it is unknown or withheld from this user, as in the lines of `/kv/KEY?history`. */
 export interface RevisionMetadata {
@@ -10,7 +10,7 @@ export interface RevisionMetadata {
 }
 
 interface Author {
-  /** null: `note` says why there is no name. */
+  /** The user name; if null, `note` explains why. */
   readonly user: string | null;
   readonly note: string;
   /** The address and the request. */
@@ -24,7 +24,7 @@ export function authorOf({ time, user, address, request }: RevisionMetadata): Au
   const details = `${how} from ${address === "local" ? "a Unix socket" : (address ?? "unknown address")}`;
   if (user !== undefined) return { user, note: "", details };
   if (address !== undefined) return { user: null, note: "not logged in", details };
-  // A member that notes the time notes the address too, so it has been withheld.
+  // A member that records the time also records the address, so the address must have been withheld.
   if (time !== undefined) return { user: null, note: "only root sees who", details: how };
   return { user: null, note: "unknown", details: how };
 }

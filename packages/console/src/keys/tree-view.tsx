@@ -1,6 +1,6 @@
 /**
- * Draws the tree of keys, and moves through it by arrow keys. Only the rows on the screen are in the page, so that a level may have
- * any number of keys.
+ * Renders the key tree, with keyboard navigation. The list is virtualized: only visible rows are in the DOM, so a level
+ * may have any number of keys.
  */
 
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
@@ -12,7 +12,7 @@ import { goTo, hrefOf } from "../routing.ts";
 import { type Change, type KeyTree, type Level, NEXT_PAGE, type Row, type Search } from "./key-tree.ts";
 
 const ROW_PX = 32;
-/** Rows drawn beyond the edges, which show at once when one scrolls. */
+/** The number of extra rows rendered beyond each edge, for smooth scrolling. */
 const BEYOND = 8;
 
 interface TreeViewProps extends Omit<RowProps, "row" | "change"> {
@@ -121,7 +121,7 @@ export function TreeView({ tree, openKey, search, moment, onShown, onNew, onDele
               style={{ height: `${ROW_PX}px`, paddingInlineStart: `${row.depth * 16 + 6}px` }}
               onClick={({ target, currentTarget }) => {
                 setActive(row.id);
-                // A key's name is a link, which leads there by itself.
+                // A key's name is a link, which handles its own clicks.
                 if (row.kind !== "key" || target === currentTarget) use(row);
               }}
             >
@@ -146,17 +146,17 @@ interface RowProps {
   readonly row: Row;
   /** What has just happened to the key. */
   readonly change: Change | null;
-  /** What the user has typed, which all keys here begin with. */
+  /** The search text, which is a prefix of all listed keys. */
   readonly search: string;
-  /** As the page's address has it. Nothing can be changed unless it is "", the present. */
+  /** The point in time from the URL. The tree is read-only unless this is "", the present. */
   readonly moment: string;
   readonly explain: (error: Error) => Error;
-  /** Both are given the text that the group's keys begin with. */
+  /** `onNew` and `onDelete` receive the group's prefix. */
   readonly onNew: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
 }
 
-/** What stands in one row of the tree. */
+/** Renders the contents of one tree row. */
 function RowContents({ row, change, search, moment, explain, onNew, onDelete }: RowProps) {
   if (!("entry" in row)) return <Note row={row} search={search} moment={moment} explain={explain} />;
   const { entry, label, kind } = row;
@@ -194,7 +194,7 @@ function RowContents({ row, change, search, moment, explain, onNew, onDelete }: 
   );
 }
 
-/** A row that is no key: there is more, or nothing, or something went wrong. */
+/** Renders a status row: "show more", loading, empty or error. */
 function Note({ row, search, moment, explain }: Pick<RowProps, "row" | "search" | "moment" | "explain">) {
   const { kind, level, depth } = row;
   if (level.search !== null) return <SearchNote kind={kind} level={level} search={level.search} explain={explain} />;
@@ -212,7 +212,7 @@ function Note({ row, search, moment, explain }: Pick<RowProps, "row" | "search" 
   );
 }
 
-/** This row leads to the key of the name that was typed, which may have been deleted. */
+/** True for the "no match" row, which links to the typed key because that key may have been deleted. */
 function isNothingFound({ kind, depth, level }: Row, search: string): boolean {
   return kind === "empty" && depth === 0 && level.search === null && search !== "";
 }
@@ -225,14 +225,14 @@ function Failed({ message }: { message: string }) {
   );
 }
 
-/** How far a search inside of names has come. */
+/** Shows the progress of a substring search. */
 function SearchNote({
   kind,
   level,
   search,
   explain,
 }: { kind: string; level: Level; search: Search } & Pick<RowProps, "explain">) {
-  // Names that begin with the text are passed over, by bytes that tell nobody anything.
+  // Hide the 0xff padding that the cursor uses to skip prefix matches.
   const upTo = search.behind === null ? "" : ` up to ${textOfKey(search.behind).replace(/(\\xff){8}$/, "")}`;
   if (kind === "inside") return <span class="faint">Inside of names:</span>;
   if (kind === "loading") return <span class="faint">Searching all names{upTo && `, done${upTo}`}…</span>;

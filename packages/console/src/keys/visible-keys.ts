@@ -1,4 +1,4 @@
-/** Keeps the part of the tree that is on the screen as the keys are: reads it anew, and says what has to be watched. */
+/** Keeps the visible rows of the key tree up to date: reloads them and returns the key ranges to watch. */
 
 import { isRefusal } from "../member/api-client.ts";
 import { compareBytes, keyAfter, prefixEnd } from "../member/bytes.ts";
@@ -6,9 +6,9 @@ import type { Followed } from "../page-hooks.ts";
 import type { KeyRange, ListEntry } from "./key-calls.ts";
 import type { KeyTree, Level, ListKeys, Row } from "./key-tree.ts";
 
-/** New keys between those on the screen, which a renewal finds too. */
+/** Extra entries to request, so that a refresh also finds new keys between the visible ones. */
 const EXTRA_ENTRIES = 20;
-/** A long screen full of groups; what is beyond it is not watched. */
+/** The maximum number of watched ranges: a tall screen full of groups. Further ranges are not watched. */
 const RANGES_MAX = 100;
 
 interface Part {
@@ -28,7 +28,7 @@ export async function refreshVisible(
   const ranges: KeyRange[] = [];
   let revision = Number.POSITIVE_INFINITY;
   for (const { level, before, count } of partsOf(rows)) {
-    // Nobody has to press "try again" when a member is back.
+    // Retry failed loads automatically, so the user need not press "try again" when the member recovers.
     if (level.error !== null && !isRefusal(level.error)) await tree.loadMore(level);
     if (level.error !== null || level.entries === null) continue;
     const { prefix } = level;
@@ -47,7 +47,7 @@ function partsOf(rows: readonly Row[]): readonly Part[] {
   const parts = new Map<Level, Part>();
   for (const row of rows) {
     const { level } = row;
-    // What a search has found stays as it was found.
+    // Substring search results are not refreshed.
     if (level.search !== null) continue;
     const known = parts.get(level);
     const isEntry = row.kind === "key" || row.kind === "group";
@@ -62,7 +62,7 @@ function partsOf(rows: readonly Row[]): readonly Part[] {
 }
 
 /**
- * The ranges that hold the keys of a level and new ones between them, but nothing of what groups hold:
+ * Returns the ranges that cover a level's keys and the gaps between them, but exclude the contents of groups:
  *
  *     a   b/1 b/2 b/3   c   d/1 d/2
  *     ───               ───
@@ -89,7 +89,7 @@ export function rangesBetween(
   return ranges;
 }
 
-/** The first key that the entry does not stand for. */
+/** Returns the first key after the entry, or after all keys of a group. */
 function behind({ name, revision }: ListEntry): Uint8Array {
   return revision === null ? prefixEnd(name) : keyAfter(name);
 }

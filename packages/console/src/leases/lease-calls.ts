@@ -1,6 +1,6 @@
 /**
- * What the page "Leases and locks" asks the member for. Ids of leases are 16 hexadecimal digits, as etcdctl writes them; the API
- * has them in decimal.
+ * API calls of the "Leases and locks" page. Lease IDs are 16 hexadecimal digits, as etcdctl prints them; the API uses
+ * decimal.
  */
 
 import { CallError, isDenied, type Member } from "../member/api-client.ts";
@@ -10,21 +10,21 @@ export interface Lease {
   readonly id: string;
   readonly secondsLeft: number;
   readonly grantedSeconds: number;
-  /** Those attached to it; null if they were not asked for, or some are hidden from this user. */
+  /** The attached keys; null if they were not requested, or if this user may not read all of them. */
   readonly keys: readonly Uint8Array[] | null;
 }
 
-/** A key below a lock's name: whoever came first has the lock, the others wait in this order. */
+/** A key under a lock's prefix. The oldest key holds the lock, and the others wait in creation order. */
 export interface Contender {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly createRevision: number;
-  /** null: the key stays until somebody deletes it. */
+  /** The key's lease ID; null if the key stays until it is deleted. */
   readonly lease: string | null;
 }
 
 export interface Contenders {
-  /** In their order, and no more than were asked for. */
+  /** The first contenders in queue order, up to the requested limit. */
   readonly first: readonly Contender[];
   readonly count: number;
 }
@@ -39,13 +39,13 @@ export function decimalOfId(hex: string): string {
   return BigInt.asIntN(64, BigInt(`0x${hex}`)).toString();
 }
 
-/** The ids of all leases, sorted, so that none changes its place while somebody reads. */
+/** Returns the IDs of all leases, sorted so that the list is stable across refreshes. */
 export async function listLeases(member: Member, signal?: AbortSignal): Promise<readonly string[]> {
   const { leases = [] } = await member.call<{ leases?: readonly { ID: string }[] }>("/v3/lease/leases", {}, signal);
   return leases.map(({ ID }) => hexOfId(ID)).sort();
 }
 
-/** null: the lease has ended. */
+/** Reads a lease. Returns null if it has expired or been revoked. */
 export async function readLease(
   member: Member,
   id: string,
@@ -69,12 +69,12 @@ export async function readLease(
   }
 }
 
-/** Returns the id. */
+/** Grants a lease and returns its ID. */
 export async function grantLease(member: Member, seconds: number): Promise<string> {
   return hexOfId((await member.write<{ ID: string }>("/v3/lease/grant", { TTL: `${seconds}` })).ID);
 }
 
-/** A lease that has ended already counts as revoked. */
+/** Revokes a lease. Succeeds if the lease no longer exists. */
 export async function revokeLease(member: Member, id: string): Promise<void> {
   try {
     await member.call("/v3/lease/revoke", { ID: decimalOfId(id) });
@@ -83,7 +83,7 @@ export async function revokeLease(member: Member, id: string): Promise<void> {
   }
 }
 
-/** `name`: the lock's, without the slash behind it. */
+/** Reads the holder and waiters of a lock. `name` is the lock's name, without the trailing slash. */
 export async function readContenders(
   member: Member,
   name: Uint8Array,

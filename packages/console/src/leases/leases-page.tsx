@@ -1,4 +1,4 @@
-/** Shows who holds locks and leads elections, and the leases that these and other keys live by. */
+/** The "Leases and locks" page: lock holders, election leaders and leases. */
 import { useState } from "preact/hooks";
 import { useConfirmation } from "../components/dialog.tsx";
 import { Card } from "../components/lists.tsx";
@@ -13,7 +13,7 @@ import { LockList, LockView } from "./locks.tsx";
 import "./leases.css";
 
 const EVERY_MS = 2000;
-/** The member tells all ids at once, so it is asked less often if they are many. */
+/** The API returns all lease IDs in one response, so polling slows down above this many leases. */
 const MANY = 5000;
 const EVERY_MS_IF_MANY = 30_000;
 

@@ -1,4 +1,4 @@
-/** Leases: all of them, and one with what ends with it. */
+/** The list of leases, the detail page of a lease, and the revocation dialog. */
 
 import { useEffect, useState } from "preact/hooks";
 import { Button, Fact, Link } from "../components/controls.tsx";
@@ -20,11 +20,11 @@ const LIST_NAMED = 3;
 interface LeaseListProps {
   readonly ids: readonly string[];
   readonly onRevoke: (id: string) => void;
-  /** Changes after something was revoked. */
+  /** Incremented after a revocation, to trigger a reload. */
   readonly round: number;
 }
 
-/** All leases, a page at a time: only those on the screen are asked for. */
+/** The paginated list of leases. Loads details only for the current page. */
 export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
   const { shown, pager } = usePagination(ids, PAGE_SIZE);
   const { value = [], error } = useLive(
@@ -78,7 +78,7 @@ export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
   );
 }
 
-/** Opens a lease whose id somebody has from a log or from etcdctl. */
+/** A form that opens a lease by its ID, for example from log output or etcdctl. */
 export function FindLease() {
   const [isWrong, setWrong] = useState(false);
   const open = (typed: string): void => {
@@ -96,7 +96,7 @@ export function FindLease() {
 const EVERY_MS = 2000;
 const NAMED = 200;
 
-/** One lease: how long it lives, and what ends with it. */
+/** The detail page of a lease: its remaining TTL and attached keys. */
 export function LeaseView({ id }: { id: string }) {
   const { value, error, refresh } = useLive((member, signal) => readLease(member, id, signal), EVERY_MS, [id]);
   const revocation = useConfirmation<true>(refresh);
@@ -151,12 +151,15 @@ interface HeldLock {
 
 interface RevokeLeaseProps {
   readonly id: string;
-  /** What the user wants to free; null if it is about the lease itself. */
+  /** The lock that the user wants to release; null if the user is revoking the lease directly. */
   readonly lock: HeldLock | null;
   readonly onClose: (done: string | null) => void;
 }
 
-/** The second look before a lease is revoked: names the keys that go with it, and the locks that it holds. */
+/**
+ * The confirmation dialog for revoking a lease. Lists the keys that will be deleted, and warns if the lease holds
+ * locks.
+ */
 export function RevokeLease({ id, lock, onClose }: RevokeLeaseProps) {
   const { member } = usePage();
   const [lease, setLease] = useState<Lease | null | undefined>(undefined);
@@ -226,14 +229,14 @@ function DeletedKeys({ keys }: { keys: Lease["keys"] }) {
   return <>{keys.length === 1 ? "This key is" : `These ${countText(keys.length)} keys are`} deleted for everybody:</>;
 }
 
-/** For sentences, which a name written from right to left must not reorder. */
+/** Wraps text in Unicode bidi isolates, so that a right-to-left name does not reorder the surrounding sentence. */
 function isolated(text: string): string {
   return `\u2068${text}\u2069`;
 }
 
 interface KeyLinksProps {
   readonly keys: readonly Uint8Array[];
-  /** How many are named; the rest is counted. */
+  /** The maximum number of keys listed; the rest are only counted. */
   readonly limit: number;
 }
 
@@ -251,7 +254,7 @@ export function KeyLink({ text }: { text: string }) {
   return <Link class="mono" to={hrefOf("keys", text)} text={text} />;
 }
 
-/** The time that a lease has left, counted down between the member's answers. */
+/** Shows a lease's remaining TTL, counting down locally between polls. */
 export function TimeLeft({ lease }: { lease: Lease }) {
   const [past, setPast] = useState(0);
   useEffect(() => {

@@ -1,13 +1,13 @@
 /**
- * Finds locks and elections. No call lists them, but each holder and waiter has a key `<name>/<id of its lease>` attached to that
- * lease. With many leases that takes several rounds, so that no round asks for much.
+ * Discovers locks and elections. No API lists them, but each holder and waiter has a key `<name>/<lease ID>` attached
+ * to that lease. With many leases the scan is spread over several rounds, to keep each round cheap.
  */
 import { keyOfText, textOfKey } from "../member/bytes.ts";
 import type { Contender, Lease } from "./lease-calls.ts";
 
 const NEW_LEASES_A_ROUND = 200;
 const KNOWN_LEASES_A_ROUND = 50;
-/** Leases with thousands of keys make a round shorter. */
+/** A round stops early after this many keys. */
 const KEYS_A_ROUND = 5000;
 const AT_ONCE = 5;
 const NAMES_MAX = 1000;
@@ -17,10 +17,10 @@ type ReadLease = (id: string, signal: AbortSignal) => Promise<Lease | null>;
 export class LockFinder {
   /** The names found, as text. */
   readonly #names = new Set<string>();
-  /** Leases that were looked at, the one of longest ago first. */
+  /** The leases already scanned, least recently scanned first. */
   #seen = new Set<string>();
 
-  /** In the order of their letters. */
+  /** The lock names found, sorted. */
   get names(): readonly string[] {
     return [...this.#names].sort();
   }
@@ -29,7 +29,7 @@ export class LockFinder {
     return this.#seen.size;
   }
 
-  /** Looks at some of the leases: those that it has not seen yet, then those that it saw longest ago. */
+  /** Scans a batch of leases: first new ones, then the least recently scanned. */
   async look(ids: readonly string[], readLease: ReadLease, signal: AbortSignal): Promise<void> {
     const known = new Set(ids);
     this.#seen = new Set([...this.#seen].filter((id) => known.has(id)));
@@ -50,7 +50,7 @@ export class LockFinder {
     }
   }
 
-  /** Nobody holds the lock or waits for it any more. */
+  /** Removes a lock that no longer has a holder or waiters. */
   forget(name: string): void {
     this.#names.delete(name);
   }
@@ -64,26 +64,29 @@ export class LockFinder {
 /** The name, as text, of the lock or election that a key attached to this lease belongs to; null if it is another kind of key. */
 export function lockNameOf(key: Uint8Array, lease: string): string | null {
   const slash = key.lastIndexOf(0x2f);
-  // A lock's key has the digits without leading zeros, and a negative id with its sign.
+  // A lock's key contains the lease ID in signed hexadecimal, without leading zeros.
   const digits = BigInt.asIntN(64, BigInt(`0x${lease}`)).toString(16);
   if (slash < 1 || textOfKey(key.subarray(slash + 1)) !== digits) return null;
   return textOfKey(key.subarray(0, slash));
 }
 
-/** What `quorate exec` says of itself. */
+/** Matches the value that `quorate exec` stores in its lock key. */
 const EXEC = /, process \d+, since \S+Z$/;
 
-/** Whether this is a candidate of an election, who says something of itself. Of those who want a lock, only `quorate exec` does. */
+/**
+ * True if the contender is an election candidate, recognized by its non-empty value. Among lock users, only `quorate
+ * exec` stores a value.
+ */
 export function isCandidate({ lease, value }: Contender): boolean {
   return lease !== null && value.length > 0 && !EXEC.test(new TextDecoder().decode(value));
 }
 
-/** The place on the page of a lock with this name, and of a lease. */
+/** Returns the route path of the lock with this name. */
 export function pathOfLock(name: string): string {
   return `lock/${name}`;
 }
 
-/** What the page shows at a place. */
+/** The view that a route path selects. */
 type Shown =
   | { readonly kind: "all" }
   | { readonly kind: "lease"; readonly id: string }
@@ -98,7 +101,7 @@ export function shownAt(place: string): Shown {
   return id === null ? { kind: "all" } : { kind: "lease", id };
 }
 
-/** The id that somebody has typed or pasted, with leading zeros; null if it is none. */
+/** Parses a lease ID from user input and pads it with leading zeros. Returns null if it is invalid. */
 export function idOfText(text: string): string | null {
   const digits = /^\s*(?:0x)?([0-9a-f]{1,16})\s*$/i.exec(text)?.[1];
   return digits === undefined ? null : digits.toLowerCase().padStart(16, "0");

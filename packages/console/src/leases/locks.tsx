@@ -1,4 +1,4 @@
-/** Locks and elections: all that were found, and one with who has it and who waits. */
+/** The list of discovered locks and elections, and the detail page with holder and waiters. */
 
 import { useState } from "preact/hooks";
 import { Button, Link } from "../components/controls.tsx";
@@ -17,7 +17,7 @@ import { isCandidate, LockFinder, lockNameOf, pathOfLock } from "./lock-finder.t
 const LIST_EVERY_MS = 2000;
 const PAGE_SIZE = 12;
 
-/** Who has a lock or waits for it, in their order, each with the lease; the first of them. */
+/** The first contenders of a lock in queue order, each with its lease, and their total count. */
 interface ShownLock {
   readonly contenders: readonly { readonly contender: Contender; readonly lease: Lease | null }[];
   readonly count: number;
@@ -34,11 +34,11 @@ async function readLock(member: Member, name: Uint8Array, limit: number, signal:
 interface LockListProps {
   /** All leases; null if this user may not see them. */
   readonly ids: readonly string[] | null;
-  /** Changes after something was revoked. */
+  /** Incremented after a revocation, to trigger a reload. */
   readonly round: number;
 }
 
-/** Locks and elections: who has each, and how many wait. */
+/** Lists locks and elections with their holder and number of waiters. */
 export function LockList({ ids, round }: LockListProps) {
   const [finder] = useState(() => new LockFinder());
   const [wanted, setWanted] = useState(0);
@@ -131,7 +131,7 @@ interface LockViewProps {
   readonly text: string;
 }
 
-/** One lock or election: who has it, and who waits in which order. */
+/** The detail page of a lock or election: its holder and its wait queue. */
 export function LockView({ name, text }: LockViewProps) {
   const { value, error, refresh } = useLive((member, signal) => readLock(member, name, SHOWN, signal), EVERY_MS, [
     text,
@@ -204,11 +204,14 @@ const NAMED = 2;
 
 interface HolderProps {
   readonly contender: Contender;
-  /** null: it has just ended, or there is none. */
+  /** The contender's lease; null if it has just expired or there is none. */
   readonly lease: Lease | null;
 }
 
-/** Who has a lock, or waits for it. The cluster knows only a lease, so what else tells of the program is shown too. */
+/**
+ * Shows a lock's holder or waiter. The cluster knows only its lease, so the key's value and the lease's other keys help
+ * to identify the program.
+ */
 function Holder({ contender, lease }: HolderProps) {
   const { key, value, createRevision } = contender;
   if (contender.lease === null) {

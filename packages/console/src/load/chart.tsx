@@ -1,10 +1,10 @@
-/** One or more lines over the last five minutes, and beside them the same figures in words. */
+/** A line chart of the last five minutes, with a legend that shows the values as text. */
 import "uplot/dist/uPlot.min.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import type { Sample } from "./metric-samples.ts";
 
-/** What of a sample a line shows. */
+/** The field of a sample that a line plots. */
 export type Figure = Exclude<keyof Sample, "at">;
 
 interface Line {
@@ -16,7 +16,7 @@ export interface ChartProps {
   readonly title: string;
   readonly lines: readonly Line[];
   readonly textOf: (value: number) => string;
-  /** Between the values beside the lines, ascending. Default: round decimal numbers. */
+  /** The allowed y-axis tick intervals, ascending. Default: round decimal numbers. */
   readonly steps?: readonly number[] | undefined;
   readonly samples: readonly Sample[];
 }
@@ -24,7 +24,7 @@ export interface ChartProps {
 const HEIGHT = 150;
 const SHOWN_SECONDS_MIN = 60;
 const SHOWN_SECONDS_MAX = 300;
-/** Between the times below the lines. */
+/** The allowed x-axis tick intervals, in seconds. */
 const TIME_STEPS: readonly number[] = [20, 30, 60, 120];
 
 export function Chart({ title, lines, textOf, steps, samples }: ChartProps) {
@@ -71,7 +71,7 @@ export function Chart({ title, lines, textOf, steps, samples }: ChartProps) {
   );
 }
 
-/** Colours are read whenever the chart is drawn, so that they follow the page's. */
+/** Builds the uPlot options. Colors are read on each draw, so that they follow the page's theme. */
 function optionsOf(
   legend: HTMLElement,
   { lines, textOf, steps }: Pick<ChartProps, "lines" | "textOf" | "steps">,
@@ -124,7 +124,7 @@ function optionsOf(
   };
 }
 
-/** Round times before `last`, which comes last itself. */
+/** Returns the x-axis ticks: evenly spaced times that end at `last`. */
 function timesBetween(first: number, last: number): number[] {
   const step = TIME_STEPS.find((each) => (last - first) / each <= 3.5) ?? 120;
   const count = Math.floor((last - first) / step);

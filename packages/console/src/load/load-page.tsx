@@ -1,4 +1,4 @@
-/** Shows what the member that serves this page has to do, and how long it takes. */
+/** The "Load" page: request rates, latencies and resource usage of the member that serves the page. */
 import "./load.css";
 import { ErrorNotice } from "../components/notice.tsx";
 import { countText, sizeText } from "../components/number-format.ts";

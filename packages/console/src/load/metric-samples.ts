@@ -1,6 +1,6 @@
-/** Turns what a member has counted since its start into what it does at the moment. */
+/** Converts a member's cumulative Prometheus metrics into current rates and latencies. */
 
-/** What a member did between two readings. null: nothing of the kind happened. Times are in seconds. */
+/** A member's activity between two scrapes. Latencies are in seconds, and null if there were no observations. */
 export interface Sample {
   /** In seconds since 1970. */
   readonly at: number;
@@ -17,7 +17,7 @@ export interface Sample {
   readonly connections: number;
   readonly proposalsWaiting: number;
   readonly memoryBytes: number;
-  /** 1 is one processor that does nothing else. */
+  /** CPU usage, where 1 is one fully used core. */
   readonly processors: number;
 }
 
@@ -43,7 +43,7 @@ const NAMES: ReadonlySet<string> = new Set([
 const READS: readonly (string | undefined)[] = ["Range", "RangeStream", "ReadonlyTxn"];
 const WRITES: readonly (string | undefined)[] = ["Put", "DeleteRange", "Txn"];
 const KEPT_SECONDS = 300;
-/** Readings that are further apart say nothing of the moment: the page was hidden in between. */
+/** Scrapes further apart than this yield no sample, because the page was hidden in between. */
 const GAP_SECONDS = 10;
 
 /** The samples of the last five minutes. */
@@ -51,13 +51,13 @@ export class Samples {
   list: readonly Sample[] = [];
   #last: { readonly at: number; readonly metrics: Metrics } | null = null;
 
-  /** Takes the text of /metrics as it is now. The first one gives no sample yet. */
+  /** Adds a scrape of /metrics. The first scrape yields no sample. */
   add(text: string, at: number): void {
     const metrics = parseMetrics(text, NAMES);
     const last = this.#last;
     this.#last = { at, metrics };
     if (last === null || at <= last.at || at - last.at > GAP_SECONDS) return;
-    // A member that has started anew counts from zero.
+    // A restart resets the member's counters, so skip this interval.
     if (sumOf(metrics, PROCESSOR) < sumOf(last.metrics, PROCESSOR)) return;
     const sample = sampleOf(last.metrics, metrics, at, at - last.at);
     this.list = [...this.list.filter((each) => each.at > at - KEPT_SECONDS), sample];
@@ -90,16 +90,16 @@ function sampleOf(before: Metrics, after: Metrics, at: number, seconds: number):
   };
 }
 
-/** One line: a value, and the labels that say of what. */
+/** One time series of a metric: its labels and value. */
 interface Series {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
-/** By name. */
+/** Time series by metric name. */
 type Metrics = ReadonlyMap<string, readonly Series[]>;
 
-/** Reads the series with these names alone, because there are thousands. */
+/** Parses only the series with these names, because there are thousands. */
 function parseMetrics(text: string, names: ReadonlySet<string>): Metrics {
   const found = new Map<string, Series[]>();
   for (const line of text.split("\n")) {
@@ -126,8 +126,8 @@ function sumOf(metrics: Metrics, name: string, isWanted: (labels: Series["labels
 }
 
 /**
- * The time that this part of the observations between two readings took at most, in seconds, interpolated within its bucket. null
- * if there were none. `name`: the histogram's, without "_bucket".
+ * Estimates the quantile `part` of a histogram's observations between two scrapes, in seconds, interpolated within its
+ * bucket. Returns null if there were none. `name` is the histogram's name without "_bucket".
  */
 function quantileBetween(
   before: Metrics,

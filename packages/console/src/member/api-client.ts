@@ -1,13 +1,16 @@
 /**
- * The member that has served this page. Calls go over its JSON API: field names, int64 as text and bytes in base64 are those of the
- * API. Every call is made in the name of whoever is logged in.
+ * The client for the JSON API of the member that serves this page. Field names, int64 as strings and bytes in base64
+ * follow the API. Every call carries the logged-in user's token.
  *
- * Paths that begin with "/" start at the member's root, and the page is at /ui/ there. A proxy may show that root below a path of its
- * own, such as /store/, so the page asks relative to its own address.
+ * Paths that begin with "/" are relative to the member's root, where the page is at /ui/. A proxy may mount that root
+ * under a prefix such as /store/, so requests use URLs relative to the page.
  */
 import { PageState } from "./page-state.ts";
 
-/** The token lives in this page alone, not in a cookie or a store: other pages cannot use it, and it is gone when the page is closed. */
+/**
+ * A login session. The token is kept only in memory, not in a cookie or web storage, so other pages cannot use it and
+ * it is gone when the page closes.
+ */
 export interface Session {
   readonly user: string;
   readonly token: string;
@@ -16,25 +19,30 @@ export interface Session {
 export interface LoginState {
   /** null: nobody is logged in. */
   readonly session: Session | null;
-  /** The user is being asked to log in. */
+  /** True while the login dialog is open. */
   readonly isAsked: boolean;
-  /** Who was logged in last and did not log out. What this user sees and has typed stays when a log-in ends. */
+  /** The last user who logged in and did not log out. That user's view and unsaved input survive an expired login. */
   readonly lastUser: string | null;
-  /** Whether the cluster asks for users; null until that is known. */
+  /** Whether authentication is enabled; null until known. */
   readonly isAuthenticationOn: boolean | null;
 }
 
-/** A request as the API has it. */
+/** A request body in the API's JSON form. */
 type Request = object;
-/** `isSerializable`: only this member is asked, as the API calls it. */
+/** Performs a read. `isSerializable` requests a serializable read from this member's local data. */
 type Ask<Answer> = (isSerializable: boolean, signal: AbortSignal | undefined) => Promise<Answer>;
 
-/** From here on the page says that it waits, instead of just "Loading…". All answers take long while there is no leader. */
+/**
+ * After this long the page shows a warning instead of just "Loading…". All requests are slow while there is no leader.
+ */
 const LONG_WAIT_MS = 2500;
-/** Without a sign of the cluster for so long, the member alone is asked. */
+/**
+ * How long a read waits before probing the cluster's health, and the probe's timeout. If the probe fails, reads fall
+ * back to this member.
+ */
 const PROBE_TIMEOUT_MS = 2000;
 const POLL_EVERY_MS = 1000;
-/** Takes a leader and an answer of the cluster, but no user. Without a leader it fails at once. */
+/** The health probe. It needs a leader and a quorum, but no login. Without a leader it fails immediately. */
 const HEALTH_PATH = "/health?exclude=NOSPACE&exclude=CORRUPT";
 
 export class Member {
@@ -44,11 +52,11 @@ export class Member {
     lastUser: null,
     isAuthenticationOn: null,
   });
-  /** How many answers have taken long and have not come yet. */
+  /** The number of pending requests that have exceeded LONG_WAIT_MS. */
   readonly longWaits: PageState<number> = new PageState(0);
-  /** Whether the last answer of {@link readWithFallback} was this member's alone. */
+  /** True if the last {@link readWithFallback} result came from a serializable read, and may be stale. */
   readonly areReadsStale: PageState<boolean> = new PageState(false);
-  /** {@link readWithFallback} asks this member alone. */
+  /** True while {@link readWithFallback} uses serializable reads. */
   #isLocalOnly = false;
   #isPolling = false;
 
@@ -60,7 +68,7 @@ export class Member {
     this.#change({ session: null, lastUser: null, isAsked: false });
   }
 
-  /** Opens and closes the window to log in. */
+  /** Opens or closes the login dialog. */
   askToLogIn(isAsked: boolean): void {
     this.#change({ isAsked });
   }
@@ -78,7 +86,7 @@ export class Member {
     return this.#answerOf(this.ask(path, request, signal));
   }
 
-  /** GET of a path that answers with JSON. Rejects with a {@link CallError}. */
+  /** Sends a GET request and parses the JSON response. Rejects with a {@link CallError}. */
   read<Answer>(path: string, signal?: AbortSignal): Promise<Answer> {
     return this.#answerOf(this.ask(path, null, signal));
   }
@@ -98,8 +106,8 @@ export class Member {
   }
 
   /**
-   * Calls a method that streams, and passes on each answer until the stream ends or `signal` aborts it. `request`: several, if the
-   * method takes a stream.
+   * Calls a streaming method, and passes each response to `received` until the stream closes or `signal` aborts.
+   * `request` may be an array if the method is client-streaming.
    */
   async follow<Answer>(
     path: string,
@@ -115,7 +123,7 @@ export class Member {
     });
   }
 
-  /** `request` null: a GET; several are sent one after the other. */
+  /** Sends a GET if `request` is null, otherwise a POST. Several requests are sent as newline-delimited JSON. */
   async ask(path: string, request: Request | readonly Request[] | null, signal?: AbortSignal): Promise<Response> {
     const { session } = this.logIns.value;
     const response = await fetch(path.startsWith("/") ? `..${path}` : path, {
@@ -123,7 +131,7 @@ export class Member {
       headers: { accept: "application/json", ...(session === null ? {} : { authorization: session.token }) },
       body: request === null ? null : [request].flat().map(jsonOf).join("\n"),
       signal: signal ?? null,
-      // The browser's certificate is one of these, and what a proxy in front may ask for.
+      // Needed for the browser's client certificate, and for any credentials that a proxy requires.
       credentials: "same-origin",
       cache: "no-store",
     }).catch(unreachable);
@@ -131,7 +139,7 @@ export class Member {
     const answer = (await response.json().catch(() => ({}))) as { code?: number; message?: string; error?: string };
     const said = answer.message ?? answer.error ?? `the member answered with status ${response.status}`;
     const refusal = new CallError(response.status, answer.code ?? 2, FROM_LEARNER.test(said) ? NOT_HERE : said);
-    // The answer to an older call may come after a new log-in.
+    // The response to an older call may arrive after a new login, and must not invalidate that login.
     const isOurs = session?.token === this.logIns.value.session?.token;
     if (hasLoginExpired(refusal) && isOurs) this.#change({ session: null, isAsked: true });
     if (said === NO_USER) this.noteAuthentication(true);
@@ -139,16 +147,16 @@ export class Member {
   }
 
   /**
-   * A read that goes on without a leader. What the whole cluster has agreed on is asked for first. If that does not come, this member
-   * says what it has, which may be old, until the cluster answers again:
+   * A read that works without a leader. Tries a linearizable read first. If the cluster is unavailable, falls back to
+   * serializable reads from this member, which may be stale, until the cluster recovers:
    *
-   *     ask the cluster ──2 s without a sign of it──▶ ask this member alone
-   *                   a second later, again and again: ask for a sign ──it comes, or a change was made──▶ ask the cluster …
+   *     linearizable ──no response in 2 s, and the health probe fails──▶ serializable
+   *     serializable ──the probe (every second) or a write succeeds────▶ linearizable
    */
   async readWithFallback<Answer>(ask: Ask<Answer>, signal?: AbortSignal): Promise<Answer> {
     if (!this.#isLocalOnly) {
       const timeout = new AbortController();
-      // A search or a slow line may take its time, as long as there is a cluster that can answer.
+      // A search or a slow network may take long, so abort only if the cluster is unhealthy.
       const timer = setTimeout(async () => {
         if (!(await this.#isClusterHealthy())) timeout.abort();
       }, PROBE_TIMEOUT_MS);
@@ -169,7 +177,10 @@ export class Member {
     return answer;
   }
 
-  /** A call that only the cluster can answer, so that {@link readWithFallback} asks the cluster again. */
+  /**
+   * Sends a write. Success proves that the cluster is available, so {@link readWithFallback} returns to linearizable
+   * reads.
+   */
   async write<Answer>(path: string, request: Request, signal?: AbortSignal): Promise<Answer> {
     const answer = await this.call<Answer>(path, request, signal);
     this.#isLocalOnly = false;
@@ -181,14 +192,14 @@ export class Member {
     this.#isPolling = true;
     while (this.#isLocalOnly) {
       await new Promise((resolve) => setTimeout(resolve, POLL_EVERY_MS));
-      // Nobody is asked while nobody looks.
+      // Do not poll while the page is hidden.
       if (!this.#isLocalOnly || document.hidden) continue;
       if (await this.#isClusterHealthy()) this.#isLocalOnly = false;
     }
     this.#isPolling = false;
   }
 
-  /** Whether the cluster answers. */
+  /** True if the health probe succeeds in time. */
   #isClusterHealthy(): Promise<boolean> {
     return this.ask(HEALTH_PATH, null, AbortSignal.timeout(PROBE_TIMEOUT_MS)).then(
       () => true,
@@ -201,7 +212,7 @@ function jsonOf(message: object): string {
   return JSON.stringify(message);
 }
 
-/** Ends the answer when `received` returns false. */
+/** Passes each line of the response to `received`, and cancels the response when that returns false. */
 export async function readLines(response: Response, received: (line: string) => boolean): Promise<void> {
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let unread = "";
@@ -219,10 +230,10 @@ function unreachable(cause: unknown): never {
   throw new CallError(0, UNAVAILABLE, "the member does not answer");
 }
 
-/** The member has refused a call, or could not be reached (`status` 0). */
+/** The error of a call that the member rejected, or that could not reach the member (`status` 0). */
 export class CallError extends Error {
   readonly status: number;
-  /** The gRPC status; 14 (unavailable) if there was no answer. */
+  /** The gRPC status code; 14 (unavailable) if there was no response. */
   readonly code: number;
 
   constructor(status: number, code: number, message: string) {
@@ -233,11 +244,11 @@ export class CallError extends Error {
   }
 }
 
-/** What a member says to those who have not logged in, while the cluster asks for users. */
+/** The error for unauthenticated requests while authentication is enabled. */
 export const NO_USER = "etcdserver: user name is empty";
-/** Signed tokens are good until users or roles change. */
+/** The error for a signed token that was issued before users or roles changed. */
 const OLD_TOKEN = "etcdserver: revision of auth store is old";
-/** Learners say it in one way for the API, and in another for keys. */
+/** Matches both errors of a learner: that of the JSON API, and that of /kv/. */
 const FROM_LEARNER = /rpc not supported for learner|this member is a learner/;
 const NOT_HERE = "this member is a learner: ask another one";
 
@@ -245,32 +256,35 @@ const DEADLINE_EXCEEDED = 4;
 const PERMISSION_DENIED = 7;
 const UNAVAILABLE = 14;
 
-/** This user may not do that. */
+/** True for a permission error. */
 export function isDenied(error: Error | null): boolean {
   return error instanceof CallError && (error.code === PERMISSION_DENIED || error.status === 403);
 }
 
-/** To try again does not help. */
+/** True for a permission or authentication error, which a retry cannot fix. */
 export function isRefusal(error: Error | null): boolean {
   return isDenied(error) || (error instanceof CallError && error.status === 401);
 }
 
-/** The member, or the cluster behind it, did not answer: something is wrong with them, not with the call. */
+/** True if the member or the cluster was unavailable or timed out, rather than the request being invalid. */
 export function isUnanswered(error: Error | null): boolean {
   return error instanceof CallError && [DEADLINE_EXCEEDED, UNAVAILABLE].includes(error.code);
 }
 
-/** The member did not accept the token, so the user is being asked to log in again. */
+/** True if the member rejected the token, so the user must log in again. */
 export function hasLoginExpired(error: Error): boolean {
   return error instanceof CallError && (error.status === 401 || error.message === OLD_TOKEN);
 }
 
-/** The member is a learner, and answers only once it has a vote. The page about the cluster knows the others. */
+/** True if the member rejected the call because it is a learner. The "Cluster" page links to the other members. */
 export function isFromLearner(error: Error): boolean {
   return error.message === NOT_HERE;
 }
 
-/** Says what a user may not do. `action`: as in "read the key app/config". `user` null: nobody is logged in. Other errors stay. */
+/**
+ * Rewords a permission error for display. `action` is a phrase such as "read the key app/config". `user` is null if
+ * nobody is logged in. Returns other errors unchanged.
+ */
 export function refusalInWords(error: Error, user: string | null, action: string): Error {
   if (error instanceof CallError && error.status === 401) return new Error(`log in to ${action}`);
   if (!isDenied(error)) return error;

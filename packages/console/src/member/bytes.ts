@@ -1,4 +1,4 @@
-/** Keys and values: any bytes, which the API carries in base64. */
+/** Helpers for keys and values, which are arbitrary bytes that the API encodes in base64. */
 
 export function bytesOfBase64(base64: string | undefined): Uint8Array {
   const binary = atob(base64 ?? "");
@@ -13,7 +13,7 @@ export function base64Of(bytes: Uint8Array): string {
   return btoa(binary);
 }
 
-/** The text that the bytes are in UTF-8; null if they are none. */
+/** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function textOf(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -22,7 +22,7 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/** The bytes as text to show: as {@link textOfKey}, but a backslash stands for itself, since nobody types this back. */
+/** Formats bytes for display only: like {@link textOfKey}, but backslashes are not escaped. */
 export function shownBytes(bytes: Uint8Array): string {
   return textOfKey(bytes).replaceAll("\\\\", "\\");
 }
@@ -43,16 +43,16 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
   return new Uint8Array(1);
 }
 
-/** What a page would not show, or what would change how the text around it shows. */
+/** Matches characters that are invisible or affect how surrounding text is rendered. */
 const HIDDEN = /[\\\p{Cc}\p{Cf}\p{Zl}\p{Zp}\u00a0\u1680\u2000-\u200a\u202f\u205f]/gu;
 const ESCAPED = /\\(?:x([0-9a-f]{2})|\\)/gi;
 
 /**
- * Keys as text that people read, type and put into addresses, and that stands for exactly one key:
+ * Formats a key as unambiguous text for display, input and URLs:
  *
- *     /app/ключ      as it is, if it is UTF-8
- *     \xff\x00       a byte that is not, or a character that does not show or looks like another
- *     name\x20       a space at the end
+ *     /app/ключ      valid UTF-8, unchanged
+ *     \xff\x00       an invalid byte, or an invisible or confusable character
+ *     name\x20       a trailing space
  *     \\             a backslash
  */
 export function textOfKey(key: Uint8Array): string {
@@ -65,7 +65,7 @@ export function textOfKey(key: Uint8Array): string {
   return text.replace(/ $/, "\\x20");
 }
 
-/** A backslash that begins no escape stands for itself. */
+/** Parses the text form of a key. A backslash that does not start an escape is literal. */
 export function keyOfText(text: string): Uint8Array {
   const encoder = new TextEncoder();
   const pieces: Uint8Array[] = [];
@@ -96,23 +96,23 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** The first key behind `key`. */
+/** Returns the smallest key greater than `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   return joined([key, new Uint8Array(1)]);
 }
 
-/** The key as the path of an address, to be put behind "/kv/", or as a parameter's value. */
+/** Percent-encodes a key for use after "/kv/" or as a query parameter. */
 export function pathOfKey(key: Uint8Array): string {
   let path = "";
   for (const byte of key) {
     const character = String.fromCharCode(byte);
     path += /[\w/~.-]/.test(character) ? character : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
   }
-  // Browsers take "." and ".." between slashes away.
+  // Escape the slashes if needed, because browsers remove "." and ".." path segments.
   return /(^|\/)\.\.?(\/|$)/.test(path) ? path.replaceAll("/", "%2F") : path;
 }
 
-/** The bytes that a path of the API stands for. */
+/** Decodes a percent-encoded API path into key bytes. */
 export function keyOfPath(path: string): Uint8Array {
   return keyOfText(path.replaceAll("\\", "\\\\").replace(/%(..)/g, "\\x$1"));
 }

@@ -1,4 +1,4 @@
-/** A value that belongs to the whole page, such as who is logged in. Components that use it are drawn again when it changes. */
+/** An observable page-wide value, such as the logged-in user. Components that use it re-render when it changes. */
 import { useEffect, useState } from "preact/hooks";
 
 export class PageState<Value> {
@@ -19,14 +19,14 @@ export class PageState<Value> {
     for (const listener of this.#listeners) listener();
   }
 
-  /** The value, for a component. */
+  /** A hook that returns the value and subscribes the component to changes. */
   use(): Value {
     const [, redraw] = useState({});
     const drawn = this.#value;
     useEffect(() => {
       const changed = (): void => redraw({});
       this.#listeners.add(changed);
-      // Components inside of this one begin first, and may have changed it.
+      // The effects of child components run first, and may already have changed the value.
       if (this.#value !== drawn) changed();
       return () => {
         this.#listeners.delete(changed);

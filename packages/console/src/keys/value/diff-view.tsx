@@ -1,4 +1,4 @@
-/** Two values side by side, with what differs set apart. On a phone one stands below the other, line by line. */
+/** A side-by-side diff of two values. On narrow screens the two sides are interleaved line by line. */
 
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../../components/controls.tsx";
@@ -8,12 +8,12 @@ import { hexLines, layOutJson, readValue } from "./value.ts";
 
 /** Rows drawn at first, and with each "more". */
 const ROWS = 300;
-/** A longer line is drawn only where it differs, with some of what stands around it. */
+/** Longer lines are truncated to the changed part and some context. */
 const LINE_CHARACTERS = 2000;
 const AROUND_CHARACTERS = 200;
 /** Bytes compared line by line, from the first difference on. */
 const BYTES = 2048;
-/** Lines this long say little in a comparison, so JSON is laid out first. */
+/** JSON with longer lines is pretty-printed before it is compared. */
 const LONG_LINE = 80;
 
 interface DiffViewProps {
@@ -70,7 +70,7 @@ function Pair({ left, right, isSame }: LinePair) {
 
 interface SideProps {
   readonly line: Line | null;
-  /** What the line shares with the one beside it. */
+  /** The lengths of the prefix and suffix that this line shares with the opposite line. */
   readonly ends: { readonly start: number; readonly end: number } | null;
   readonly change: "removed" | "added" | null;
 }

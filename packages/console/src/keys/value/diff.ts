@@ -1,23 +1,23 @@
 /**
- * Compares two texts line by line: the fewest lines to take away and to add (Myers, "An O(ND) Difference Algorithm and Its
- * Variations", 1986). Texts that have hardly anything in common would take long, so beyond a limit all of the rest counts as replaced.
+ * Computes a minimal line diff (Myers, "An O(ND) Difference Algorithm and Its Variations", 1986). Very different texts
+ * would take too long, so beyond a limit the whole differing part counts as replaced.
  */
 import { countText } from "../../components/number-format.ts";
 
 export interface Line {
-  /** From 1 on. */
+  /** The line number, starting at 1. */
   readonly number: number;
   readonly text: string;
 }
 
-/** Lines that stand beside each other; null: there is none on that side. */
+/** One row of a side-by-side diff; a side is null if it has no line there. */
 export interface LinePair {
   readonly left: Line | null;
   readonly right: Line | null;
   readonly isSame: boolean;
 }
 
-/** Lines to take away and to add, in all, that are looked for. Memory grows with its square: 4 MB here. */
+/** The maximum edit distance searched. Memory grows with its square: 4 MB at this value. */
 const CHANGES_MAX = 1000;
 
 export function compareLines(left: string, right: string): readonly LinePair[] {
@@ -67,10 +67,10 @@ function lineOf(lines: readonly string[], index: number): Line {
   return { number: index + 1, text: lines[index]! };
 }
 
-/** The places of the lines that stay, in both, from top to bottom. */
+/** Returns the index pairs of the unchanged lines, in order. */
 function sharedLines(a: readonly string[], b: readonly string[]): [number, number][] {
   const most = Math.min(a.length + b.length, CHANGES_MAX);
-  // How far one gets in `a` on each diagonal (place in a − place in b) with the changes so far; `most + 1` is diagonal 0.
+  // `reached` holds the furthest index in `a` on each diagonal (index in a − index in b); `most + 1` is diagonal 0.
   const middle = most + 1;
   const reached = new Int32Array(2 * most + 3);
   const steps: Int32Array[] = [];
@@ -107,10 +107,10 @@ function backtrack(steps: readonly Int32Array[], aLength: number, bLength: numbe
   return shared.reverse();
 }
 
-/** Lines around a change that show with it. */
+/** The number of context lines around a change. */
 const AROUND = 3;
 
-/** The pairs with what is far from any change left out; a number stands for that many lines. */
+/** Collapses unchanged lines far from any change. A number represents that many hidden lines. */
 export function foldSame(pairs: readonly LinePair[]): readonly (LinePair | number)[] {
   const shown = new Uint8Array(pairs.length);
   pairs.forEach(({ isSame }, i) => {
@@ -120,7 +120,7 @@ export function foldSame(pairs: readonly LinePair[]): readonly (LinePair | numbe
   for (let i = 0; i < pairs.length; ) {
     const next = shown.indexOf(1, i);
     const hidden = (next < 0 ? pairs.length : next) - i;
-    // To say that one line is left out takes a line too.
+    // Do not collapse a single line, because the placeholder takes a line too.
     if (hidden > 1) folded.push(hidden);
     else folded.push(pairs[i]!);
     i += Math.max(hidden, 1);
@@ -135,7 +135,7 @@ export function sharedEnds(a: string, b: string): { readonly start: number; read
   while (start < shorter && a[start] === b[start]) start++;
   let end = 0;
   while (end < shorter - start && a[a.length - 1 - end] === b[b.length - 1 - end]) end++;
-  // A character outside the basic plane takes two places and stays whole.
+  // Do not split a surrogate pair.
   if (/[\ud800-\udbff]/.test(a[start - 1] ?? "")) start--;
   if (/[\udc00-\udfff]/.test(a[a.length - end] ?? "")) end--;
   return { start, end };
@@ -147,7 +147,7 @@ interface ByteDifference {
   readonly first: number;
 }
 
-/** Says in words how two values differ that are not text, and which part of them to look at. */
+/** Summarizes how two binary values differ, and returns the offset at which to start displaying them. */
 export function differingBytes(left: Uint8Array, right: Uint8Array): ByteDifference {
   const shorter = Math.min(left.length, right.length);
   let start = 0;

@@ -11,7 +11,7 @@ interface KubernetesObject {
   readonly apiVersion: string;
   readonly kind: string;
   readonly name: string;
-  /** Empty for what belongs to no namespace. */
+  /** Empty for cluster-scoped objects. */
   readonly namespace: string;
   readonly fields: readonly Field[];
 }
@@ -47,7 +47,7 @@ export function isKubernetes(value: Uint8Array): boolean {
   return MAGIC.every((byte, i) => value[i] === byte);
 }
 
-/** null: it is malformed. */
+/** Parses a Kubernetes object. Returns null if it is malformed. */
 export function readKubernetes(value: Uint8Array): KubernetesObject | null {
   const unknown = isKubernetes(value) ? splitFields(value.subarray(MAGIC.length)) : null;
   const raw = unknown === null ? undefined : bytesAt(unknown, 2);
@@ -65,7 +65,7 @@ export function readKubernetes(value: Uint8Array): KubernetesObject | null {
   };
 }
 
-/** The fields as lines, each message's further in than its own. At most `linesMax`. */
+/** Formats the fields as at most `linesMax` lines, indenting nested messages. */
 export function kubernetesLines({ fields }: KubernetesObject, linesMax: number): string[] {
   const lines: string[] = [];
   const add = (each: readonly Field[], names: Readonly<Record<number, string>>, depth: number): void => {
@@ -94,13 +94,13 @@ function read({ number, value }: RawField, depth: number): Field {
   if (typeof value === "bigint") return { number, value };
   const text = textOf(value);
   const isText = text !== null && !/[^\P{Cc}\t\n\r]/u.test(text);
-  // What looks like a line end is how a message with a field 1 begins.
+  // Text that starts with a control character may be a nested message: the tag of field 1 is a newline byte.
   if (isText && !/^[\t\n\r]/.test(text)) return { number, value: text };
   const fields = depth < DEPTH_MAX ? splitFields(value) : null;
   return { number, value: fields?.map((field) => read(field, depth + 1)) ?? (isText ? text : value) };
 }
 
-/** null: this is no message. */
+/** Splits a protobuf message into fields. Returns null if the bytes are not a valid message. */
 function splitFields(message: Uint8Array): readonly RawField[] | null {
   const fields: RawField[] = [];
   let at = 0;

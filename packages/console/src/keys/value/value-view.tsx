@@ -1,4 +1,4 @@
-/** Shows a value in the form that suits it, and as it is stored. Of a large one only the beginning is drawn until asked for more. */
+/** Displays a value, formatted for its type or as stored. Large values are truncated until the user requests more. */
 
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
@@ -7,7 +7,7 @@ import { sizeText } from "../../components/number-format.ts";
 import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 
-/** Drawn at first, and with each "more". */
+/** The amount rendered initially. Each "Show more" adds a multiple of it. */
 const DRAWN_CHARACTERS = 32 * 1024;
 const DRAWN_BYTES = 4 * 1024;
 const FIELDS_MAX = 5000;
@@ -15,7 +15,7 @@ const FIELDS_MAX = 5000;
 interface Form {
   readonly name: string;
   readonly language: Language;
-  /** null: the bytes themselves. */
+  /** Returns the text to display; null for a hex dump. */
   readonly text: (() => string) | null;
 }
 
@@ -125,7 +125,7 @@ const PATTERNS: Readonly<Record<Exclude<Language, "plain">, RegExp>> = {
 };
 const CLASSES = ["name", "text", "literal", "comment"] as const;
 
-/** Text with what a reader looks for set apart: names, texts and numbers of JSON, names and comments of YAML. */
+/** Syntax highlighting: names, strings and literals in JSON; names and comments in YAML. */
 function HighlightedText({ text, language }: { text: string; language: Language }) {
   if (language === "plain") return <>{text}</>;
   const pieces: ComponentChildren[] = [];

@@ -1,4 +1,4 @@
-/** What a value is, as far as its bytes tell, and how it looks as text. */
+/** Detects a value's format from its bytes, and formats it as text. */
 import { digitsOf, textOf } from "../../member/bytes.ts";
 import { isKubernetes } from "./kubernetes.ts";
 
@@ -24,7 +24,7 @@ const PARSED_BYTES_MAX = 8 * 1024 * 1024;
 /** YAML is recognised by its first lines. */
 const YAML_LINES = 50;
 
-/** Finds out what a value is, as far as its bytes tell. */
+/** Detects a value's format from its bytes. */
 export function readValue(value: Uint8Array): ReadValue {
   if (value.length === 0) return { kind: "empty", text: "" };
   if (isKubernetes(value)) return { kind: "kubernetes", text: null };
@@ -35,7 +35,7 @@ export function readValue(value: Uint8Array): ReadValue {
   return { kind: isJson(text) ? "json" : isYaml(text) ? "yaml" : "text", text };
 }
 
-/** An object or an array: nobody wants the number 5 called JSON. */
+/** True for a JSON object or array. Scalars such as 5 are treated as plain text. */
 function isJson(text: string): boolean {
   if (!/^\s*[[{]/.test(text)) return false;
   try {
@@ -54,8 +54,8 @@ function isYaml(text: string): boolean {
 }
 
 /**
- * Lays JSON out in lines for reading. Names, numbers and texts stay letter by letter as they are stored: a parser would round long
- * numbers and drop names that come twice.
+ * Matches JSON tokens for pretty-printing. Tokens are kept verbatim, because a parser would round long numbers and drop
+ * duplicate names.
  */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
@@ -76,7 +76,10 @@ export function layOutJson(text: string): string {
   return pieces.join("");
 }
 
-/** One line for each `perLine` bytes: `00000010  48 65 6c 6c 6f  Hello`. `first` is the place of the first byte. */
+/**
+ * Formats a hex dump with `perLine` bytes per line: `00000010 48 65 6c 6c 6f Hello`. `first` is the offset of the first
+ * byte.
+ */
 export function hexLines(bytes: Uint8Array, perLine: number, first: number = 0): string[] {
   const lines: string[] = [];
   for (let at = 0; at < bytes.length; at += perLine) {
@@ -95,7 +98,7 @@ export function hexText(bytes: Uint8Array): string {
   return lines.join("\n");
 }
 
-/** null: this is not two digits for each byte. White space does not matter. */
+/** Parses hexadecimal, ignoring whitespace. Returns null unless there are two digits per byte. */
 export function bytesOfHex(text: string): Uint8Array | null {
   const digits = text.replace(/\s+/g, "");
   if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits)) return null;
