@@ -147,7 +147,7 @@ describe("three members", () => {
       return isIt(await found());
     };
     await until("the console has both", () =>
-      isFoundWhileWriting((titles) => /The log of .* takes \d\.\d s(.|\n)*The clock/.test(titles)),
+      isFoundWhileWriting((titles) => /The WAL of .* takes \d\.\d s(.|\n)*The clock/.test(titles)),
     );
 
     const { code, stdout } = await status();
