@@ -23,7 +23,7 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
-import { freeSeats, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { allocateMembers, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -34,7 +34,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
   const ctls: Etcdctl[] = [];
 
   before(async () => {
-    const cluster = await freeSeats(3);
+    const cluster = await allocateMembers(3);
     for (const [i, seat] of cluster.entries()) {
       const flags = ["--initial-cluster-token=auth-beside-etcd"];
       const options = { ...seat, cluster, flags, waitUntilReady: false };

@@ -12,14 +12,14 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { openDestination } from "@quorate/server/backups";
 import { verifyByRestore } from "../packages/server/src/backups/restore-verification.ts";
 import {
-  type CommandEnd,
-  freeSeats,
-  PATIENCE_MS,
+  allocateMembers,
+  type CommandResult,
   RunningCommand,
   runQuorate,
   ServerProcess,
   type StartOptions,
   until,
+  WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
@@ -29,7 +29,7 @@ const KEYS = {
   AWS_SESSION_TOKEN: "",
   AWS_REGION: "us-east-1",
 };
-const PATIENT = `--command-timeout=${PATIENCE_MS}ms`;
+const PATIENT = `--command-timeout=${WAIT_TIMEOUT_MS}ms`;
 
 /** A folder and members, which are gone after the test. */
 function bench(t: TestContext): { root: string; start(options: StartOptions): Promise<ServerProcess> } {
@@ -52,12 +52,12 @@ function bench(t: TestContext): { root: string; start(options: StartOptions): Pr
   return { root, start };
 }
 
-function run(member: ServerProcess, ...words: string[]): Promise<CommandEnd> {
+function run(member: ServerProcess, ...words: string[]): Promise<CommandResult> {
   return runQuorate([...words, `--endpoints=${member.endpoint}`]);
 }
 
 /** On a busy machine the member may miss the time that the command gives it. */
-function status(member: ServerProcess): Promise<CommandEnd> {
+function status(member: ServerProcess): Promise<CommandResult> {
   return until("cluster status hears of backups", async () => {
     const end = await run(member, "cluster", "status");
     return end.stdout.includes("good backup") && end;
@@ -166,7 +166,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
 
   test("one member makes the backups and removes expired ones, and another does when it is gone", async (t) => {
     const { root, start } = bench(t);
-    const cluster = await freeSeats(3);
+    const cluster = await allocateMembers(3);
     const backingUp = [`--backup-to=${root}/shared`, "--backup-every=2s", "--backup-keep=1s"];
     const members = await Promise.all(
       cluster.map((seat, i) => start({ ...seat, cluster, flags: i === 0 ? [] : backingUp })),

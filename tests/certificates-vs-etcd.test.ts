@@ -11,7 +11,7 @@ import { createServer, type Server } from "node:tls";
 import { acceptedAs, chainPem, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { requestWithCertificate } from "../packages/server/src/testing/tls-test-client.ts";
-import { freePorts, PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
+import { freePorts, ServerProcess, sleep, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
 /** etcd dials all members within this time, and sends no request to one whose certificate it refuses. */
@@ -81,7 +81,7 @@ describe("certificates as etcd sees them", { skip: without("etcd 3.7"), timeout:
     }
     await startEtcd(others);
     const expected = acceptedAs("server");
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     while (heardFrom.size < expected.length && Date.now() < deadline) await sleep(100);
     await sleep(DIALLING_MS);
     assert.deepEqual(

@@ -9,14 +9,14 @@ import { createServer } from "node:net";
 import { test } from "node:test";
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import { VERSIONS } from "@quorate/membership";
-import { freshDirectory, isRunning, Up } from "./harness/cluster-up.ts";
+import { ClusterUpProcess, freshDirectory, isRunning } from "./harness/cluster-up.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
 test("a cluster stops with its command and comes back with its data and its ports", async (t) => {
   const directory = freshDirectory(t);
-  const first = new Up(directory, ["--members=1", "--base-port=0"]);
+  const first = new ClusterUpProcess(directory, ["--members=1", "--base-port=0"]);
   await first.untilReady();
   assert.match(first.output, /^ {2}(.+) put greeting hello\n {2}\1 cluster status$/m);
   const { endpoints } = first;
@@ -27,7 +27,7 @@ test("a cluster stops with its command and comes back with its data and its port
   assert.match(first.output, /SIGINT: stopping all members\nm1 +\| stopped\n/);
   assert.equal(isRunning(first.pids()[0]!), false);
 
-  const second = new Up(directory, []);
+  const second = new ClusterUpProcess(directory, []);
   await second.untilReady();
   assert.equal(second.endpoints, endpoints);
   assert.equal(await calls.get("k"), "v");
@@ -36,10 +36,10 @@ test("a cluster stops with its command and comes back with its data and its port
 
 test("observers come with the cluster, again at its next start, and end with its last member", async (t) => {
   const directory = freshDirectory(t);
-  const first = new Up(directory, ["--members=1", "--observers=1", "--base-port=0"]);
+  const first = new ClusterUpProcess(directory, ["--members=1", "--observers=1", "--base-port=0"]);
   await first.prints(/1 member and 1 observer ready/);
   assert.equal((await first.stop("SIGINT")).code, 0);
-  const second = new Up(directory, []);
+  const second = new ClusterUpProcess(directory, []);
   await second.prints(/1 member and 1 observer ready/);
   process.kill(second.pids("m1")[0]!, "SIGKILL");
   assert.equal((await second.end()).code, 1);
@@ -47,7 +47,7 @@ test("observers come with the cluster, again at its next start, and end with its
 });
 
 test("one Ctrl-C under npm stops the members in order, though the terminal and npm both send it", async (t) => {
-  const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0"]);
+  const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0"]);
   await up.untilReady();
   up.child.kill("SIGINT");
   await up.prints(/SIGINT: stopping all members/);
@@ -56,7 +56,7 @@ test("one Ctrl-C under npm stops the members in order, though the terminal and n
 });
 
 test("no member outlives a command that was killed", async (t) => {
-  const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0"]);
+  const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0"]);
   await up.untilReady();
   const port = up.firstPort;
   await up.stop("SIGKILL");
@@ -65,7 +65,7 @@ test("no member outlives a command that was killed", async (t) => {
 });
 
 test("a member that was killed is reported, and the command ends with the last of them", async (t) => {
-  const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0"]);
+  const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0"]);
   await up.untilReady();
   process.kill(up.pids()[0]!, "SIGKILL");
   assert.equal((await up.end()).code, 1);
@@ -74,7 +74,7 @@ test("a member that was killed is reported, and the command ends with the last o
 });
 
 test("with --restart a member that was killed comes back", async (t) => {
-  const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0", "--restart"]);
+  const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0", "--restart"]);
   await up.untilReady();
   process.kill(up.pids()[0]!, "SIGKILL");
   await up.prints(/is started again in 1 s\n(?:.*\n)*.*is ready on/);
@@ -87,7 +87,7 @@ test("members that were killed come back by a command, and the cluster is not st
   const directory = freshDirectory(t);
   const inDirectory = (command: string, ...args: string[]) =>
     runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
-  const up = new Up(directory, ["--base-port=0"]);
+  const up = new ClusterUpProcess(directory, ["--base-port=0"]);
   await up.untilReady();
   assert.doesNotMatch(up.output, /failed to find remote peer/, "members that start together know each other");
   assert.match((await inDirectory("up")).stderr, /runs already, in another terminal\. Ctrl-C there stops it/);
@@ -109,7 +109,7 @@ test("members are stopped by name, restarted one after the other, and stopped al
   const directory = freshDirectory(t);
   const inDirectory = (command: string, ...args: string[]) =>
     runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
-  const up = new Up(directory, ["--base-port=0", "--restart"]);
+  const up = new ClusterUpProcess(directory, ["--base-port=0", "--restart"]);
   await up.untilReady();
   assert.deepEqual(await inDirectory("stop", "m2"), {
     code: 0,
@@ -154,14 +154,14 @@ test("members are stopped by name, restarted one after the other, and stopped al
 });
 
 test("a member that cannot start ends the command, and what it said is shown", async (t) => {
-  const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0", "--", "--frobnicate"]);
+  const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0", "--", "--frobnicate"]);
   assert.equal((await up.end()).code, 1);
   assert.match(up.output, /m1 +\| flag provided but not defined: -frobnicate/);
   assert.match(up.output, /m1 +\| EXITED before the cluster was ready: exit code 2/);
 });
 
 test("a program that cannot be started is named, and nobody else is stopped for it", async (t) => {
-  const up = new Up(freshDirectory(t), ["--base-port=0", "--server=/nonexistent/server"]);
+  const up = new ClusterUpProcess(freshDirectory(t), ["--base-port=0", "--server=/nonexistent/server"]);
   assert.equal((await up.end()).code, 1);
   assert.match(up.output, /m1 +\| EXITED before the cluster was ready: spawn \/nonexistent\/server ENOENT/);
   // A signal to the process group would have come back to the command.
@@ -221,7 +221,7 @@ for (const [server, flags] of [
   test(`three members of ${server} are told healthy, degraded and down as they die`, {
     skip: server === "etcd" && without("etcd"),
   }, async (t) => {
-    const up = new Up(freshDirectory(t), ["--base-port=0", ...flags]);
+    const up = new ClusterUpProcess(freshDirectory(t), ["--base-port=0", ...flags]);
     await up.untilReady();
     const statusOf = (...more: string[]) => runQuorate(["cluster", "status", `--endpoints=${up.endpoints}`, ...more]);
 

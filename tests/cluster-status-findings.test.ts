@@ -16,8 +16,8 @@ import {
 } from "../packages/certificates/src/testing/certificate-builder.ts";
 import { type ClusterReport, diagnose } from "../packages/health/src/index.ts";
 import {
-  type CommandEnd,
-  freeSeats,
+  allocateMembers,
+  type CommandResult,
   MAIN,
   NODE,
   RunningCommand,
@@ -59,7 +59,7 @@ describe("three members", () => {
     writeFileSync(fileOf("new.pem"), own.pem + own.keyPem);
     renameSync(fileOf("new.pem"), fileOf("own.pem"));
   };
-  const status = (...flags: string[]): Promise<CommandEnd> =>
+  const status = (...flags: string[]): Promise<CommandResult> =>
     runQuorate(["cluster", "status", `--endpoints=${members[0]!.endpoint}`, ...flags]);
   /** The titles of the findings that the console shows. It costs no process. */
   const found = async (): Promise<string> => {
@@ -74,7 +74,7 @@ describe("three members", () => {
     certify(20);
     writeFileSync(fileOf("ca.pem"), authority.pem);
     writeFileSync(fileOf("troubles.cjs"), TROUBLES);
-    const cluster = await freeSeats(3);
+    const cluster = await allocateMembers(3);
     const flags = [
       ...["cert-file", "key-file"].map((flag) => `--peer-${flag}=${fileOf("own.pem")}`),
       `--peer-trusted-ca-file=${fileOf("ca.pem")}`,
@@ -121,9 +121,9 @@ describe("three members", () => {
       `--endpoints=${members[0]!.endpoint}`,
     ]);
     try {
-      await watch.said("Degraded: 3 certificates");
+      await watch.untilLineStartsWith("Degraded: 3 certificates");
       certify(31 * 24);
-      await watch.said("Everything is well");
+      await watch.untilLineStartsWith("Everything is well");
       assert.ok(!watch.output.includes("\x1b"), "a pipe gets plain text");
       assert.equal((await watch.stop("SIGINT")).code, 0, "it ends with the code of its last look");
     } finally {

@@ -43,7 +43,7 @@ test("only pages of the member and those that --cors names can store and read", 
   const [tunnelled, rebound] = ["app.localhost", hostName].map((name) => `http://${name}:${member.ports.client}`);
 
   const use = async (page: Page): Promise<void> => {
-    page.expectComplaint(/CORS|Failed to load|Content Security Policy|favicon/);
+    page.expectError(/CORS|Failed to load|Content Security Policy|favicon/);
     for (const [name, url, asked, seen, isStored] of [
       ["own", `${base}/version`, base, "201 with its ETag, x", true],
       ["tunnelled", `${tunnelled}/version`, tunnelled, "201 with its ETag, x", true],

@@ -6,8 +6,8 @@
  * PATH.
  */
 import test, { describe } from "node:test";
-import { AuthDuel } from "./differential/auth-runner.ts";
-import { Duel } from "./differential/differential-runner.ts";
+import { AuthDifferentialRunner } from "./differential/auth-runner.ts";
+import { DifferentialRunner } from "./differential/differential-runner.ts";
 import { without } from "./harness/programs.ts";
 
 const SEEDS = process.env.DIFFERENTIAL_SEED?.split(",").map(Number);
@@ -16,13 +16,14 @@ const STEPS = Number(process.env.DIFFERENTIAL_OPS ?? 1500);
 describe("Quorate answers as etcd does", { skip: without("etcd") }, () => {
   // As JSON the requests of seed 2 are sent by json-api-vs-etcd.test.ts.
   for (const seed of SEEDS ?? [1]) {
-    test(`to the random requests of seed ${seed}`, () => Duel.fight({ seed, steps: STEPS }));
+    test(`to the random requests of seed ${seed}`, () => DifferentialRunner.run({ seed, steps: STEPS }));
   }
 
   for (const seed of SEEDS ?? [1, 2]) {
-    test(`to users with and without permission, seed ${seed}`, () => AuthDuel.fight({ seed, steps: STEPS / 2 }));
+    test(`to users with and without permission, seed ${seed}`, () =>
+      AuthDifferentialRunner.run({ seed, steps: STEPS / 2 }));
   }
 
   test("after Quorate was killed and started again, over and over", () =>
-    Duel.fight({ seed: (SEEDS?.[0] ?? 1) + 100, steps: STEPS / 2, restartEvery: Math.ceil(STEPS / 8) }));
+    DifferentialRunner.run({ seed: (SEEDS?.[0] ?? 1) + 100, steps: STEPS / 2, restartEvery: Math.ceil(STEPS / 8) }));
 });

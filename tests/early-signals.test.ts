@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { freePorts, ServerProcess, until, withoutProcessSpaces } from "./harness/processes.ts";
+import { freePorts, ServerProcess, until, withoutPidNamespaces } from "./harness/processes.ts";
 
 describe("a signal during the start", () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-early-"));
@@ -26,7 +26,7 @@ describe("a signal during the start", () => {
 
   for (const isProcess1 of [false, true]) {
     describe(isProcess1 ? "to process 1 of a container" : "to a process", {
-      skip: isProcess1 && withoutProcessSpaces(),
+      skip: isProcess1 && withoutPidNamespaces(),
     }, () => {
       const directory = join(root, isProcess1 ? "first" : "other");
       let ports: { readonly client: number; readonly peer: number };

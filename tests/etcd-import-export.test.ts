@@ -51,7 +51,16 @@ import {
   RangeResponse,
 } from "@quorate/api/messages";
 import type { CallOptions } from "@quorate/rpc";
-import { freePorts, MAIN, NODE, PATIENCE_MS, runQuorate, ServerProcess, sleep, until } from "./harness/processes.ts";
+import {
+  freePorts,
+  MAIN,
+  NODE,
+  runQuorate,
+  ServerProcess,
+  sleep,
+  until,
+  WAIT_TIMEOUT_MS,
+} from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -103,7 +112,7 @@ class Place {
   /** A member with alarms never calls itself healthy. */
   async untilListening(): Promise<void> {
     const { client } = this.ports;
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     while (Date.now() < deadline) {
       const response = await fetch(`http://127.0.0.1:${client}/health?exclude=CORRUPT&exclude=NOSPACE`).catch(
         () => null,
@@ -391,7 +400,7 @@ function fingerprint(directory: string): string[] {
 
 /** Asks until there is an answer, because a follower may not have the revision yet. */
 async function untilAnswered<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
-  const deadline = Date.now() + PATIENCE_MS;
+  const deadline = Date.now() + WAIT_TIMEOUT_MS;
   for (;;) {
     try {
       return await ask();

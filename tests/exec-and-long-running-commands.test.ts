@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { bytes, connect, type Event, type Store } from "../packages/client/src/index.ts";
 import { lock } from "../packages/client/src/recipes/index.ts";
-import { type CommandEnd, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
+import { type CommandResult, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
 
 describe("commands that hold a lock", () => {
   let server: ServerProcess;
@@ -32,7 +32,7 @@ describe("commands that hold a lock", () => {
     return command;
   }
 
-  async function run(...args: readonly string[]): Promise<CommandEnd> {
+  async function run(...args: readonly string[]): Promise<CommandResult> {
     const command = start(...args);
     command.child.stdin!.end();
     return command.end();

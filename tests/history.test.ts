@@ -6,7 +6,13 @@ import { after, before, describe, test } from "node:test";
 import { prefixEnd } from "@quorate/api";
 import type { Init, KeyValue } from "@quorate/api/messages";
 import * as messages from "@quorate/api/messages";
-import { CHEAP_PASSWORDS, type CommandEnd, PATIENCE_MS, runQuorate, ServerProcess } from "./harness/processes.ts";
+import {
+  CHEAP_PASSWORDS,
+  type CommandResult,
+  runQuorate,
+  ServerProcess,
+  WAIT_TIMEOUT_MS,
+} from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
 describe("the history of keys", { timeout: 300_000 }, () => {
@@ -23,8 +29,8 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     await server.dispose();
   });
 
-  const run = (words: string): Promise<CommandEnd> =>
-    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`, `--command-timeout=${PATIENCE_MS}ms`]);
+  const run = (words: string): Promise<CommandResult> =>
+    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`, `--command-timeout=${WAIT_TIMEOUT_MS}ms`]);
 
   async function ok(words: string): Promise<string> {
     const { code, stdout, stderr } = await run(words);

@@ -16,7 +16,7 @@ import { after, before, describe, it } from "node:test";
 import { PutRequest, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { StatusCode } from "@quorate/rpc";
-import { PATIENCE_MS, runQuorate, ServerProcess, until } from "./harness/processes.ts";
+import { runQuorate, ServerProcess, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -156,7 +156,7 @@ describe("nonsense on the client port", () => {
         socket.destroy();
         resolve({ answer: Buffer.concat(chunks), isClosed });
       };
-      socket.setTimeout(PATIENCE_MS, () => finish(false));
+      socket.setTimeout(WAIT_TIMEOUT_MS, () => finish(false));
       socket.on("data", (chunk) => chunks.push(chunk));
       socket.on("error", () => {});
       socket.on("close", () => finish(true));

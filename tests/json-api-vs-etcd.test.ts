@@ -5,8 +5,8 @@
  * DIFFERENTIAL_SEED chooses the seed, DIFFERENTIAL_OPS the number of steps, ETCD the etcd; default: the one on PATH.
  */
 import test, { describe } from "node:test";
-import { AuthDuel } from "./differential/auth-runner.ts";
-import { Duel } from "./differential/differential-runner.ts";
+import { AuthDifferentialRunner } from "./differential/auth-runner.ts";
+import { DifferentialRunner } from "./differential/differential-runner.ts";
 import { JsonConnection } from "./differential/json-connection.ts";
 import { without } from "./harness/programs.ts";
 
@@ -15,6 +15,7 @@ const steps = Number(process.env.DIFFERENTIAL_OPS ?? 1000);
 const connect = (endpoint: string): JsonConnection => new JsonConnection(endpoint);
 
 describe("the JSON API answers as etcd's does", { skip: without("etcd 3.7") }, () => {
-  test(`to the random requests of seed ${seed}`, () => Duel.fight({ seed, steps, connect }));
-  test(`to users with and without permission, seed ${seed}`, () => AuthDuel.fight({ seed, steps: steps / 2, connect }));
+  test(`to the random requests of seed ${seed}`, () => DifferentialRunner.run({ seed, steps, connect }));
+  test(`to users with and without permission, seed ${seed}`, () =>
+    AuthDifferentialRunner.run({ seed, steps: steps / 2, connect }));
 });

@@ -51,7 +51,7 @@ describe(`kill -9, seed ${SEED}`, () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  async function start(place: Place, flags: readonly string[] = []): Promise<ServerProcess> {
+  async function start(place: MemberLocation, flags: readonly string[] = []): Promise<ServerProcess> {
     const server = await ServerProcess.quorate({
       directory: place.directory,
       ports: place.ports,
@@ -69,21 +69,21 @@ describe(`kill -9, seed ${SEED}`, () => {
 
   it(`no acknowledged write is lost in ${ROUNDS} kills, and each is watched exactly once`, async () => {
     const place = await newPlace(root, "load");
-    const book = new Book();
+    const ledger = new Ledger();
     let server = await start(place);
     for (let round = 0; round < ROUNDS; round++) {
       const calls = new Calls(place.ports.client);
-      const writers = Array.from({ length: WRITERS }, (_, i) => write(calls, book, `r${round}/w${i}`));
-      await untilWritten(book, round);
+      const writers = Array.from({ length: WRITERS }, (_, i) => write(calls, ledger, `r${round}/w${i}`));
+      await untilWritten(ledger, round);
       await sleep(20 + random() * 500);
       await end(server, "SIGKILL");
       await Promise.all(writers);
       calls.close();
       server = await start(place);
-      await verify(place, book, `round ${round}`);
+      await verify(place, ledger, `round ${round}`);
     }
-    assert.ok(book.acknowledged.size > ROUNDS * WRITERS, `only ${book.acknowledged.size} writes were acknowledged`);
-    await verifyHistory(place, book);
+    assert.ok(ledger.acknowledged.size > ROUNDS * WRITERS, `only ${ledger.acknowledged.size} writes were acknowledged`);
+    await verifyHistory(place, ledger);
 
     const before = await hash(place);
     await end(server, "SIGTERM");
@@ -92,29 +92,29 @@ describe(`kill -9, seed ${SEED}`, () => {
     await end(server, "SIGKILL");
     server = await start(place);
     assert.deepEqual(await hash(place), before, "the hash after a kill without load");
-    await verify(place, book, "at the end");
+    await verify(place, ledger, "at the end");
     await end(server, "SIGKILL");
   });
 
   // covers: WA-15 (etcd#12751)
   it("a member that forces nothing to the disk loses nothing when its process alone ends", async () => {
     const place = await newPlace(root, "unsynced");
-    const book = new Book();
+    const ledger = new Ledger();
     for (let round = 0; round < 3; round++) {
       const server = await start(place, ["--unsafe-no-fsync"]);
-      await verify(place, book, `unsynced round ${round}`);
+      await verify(place, ledger, `unsynced round ${round}`);
       const calls = new Calls(place.ports.client);
-      const writers = Array.from({ length: WRITERS }, (_, i) => write(calls, book, `r${round}/w${i}`));
-      await untilWritten(book, round);
+      const writers = Array.from({ length: WRITERS }, (_, i) => write(calls, ledger, `r${round}/w${i}`));
+      await untilWritten(ledger, round);
       await sleep(20 + random() * 200);
       await end(server, "SIGKILL");
       await Promise.all(writers);
       calls.close();
     }
-    assert.ok(book.acknowledged.size > WRITERS);
+    assert.ok(ledger.acknowledged.size > WRITERS);
     // Nor does it matter to a start that does sync.
     const server = await start(place);
-    await verify(place, book, "at the end");
+    await verify(place, ledger, "at the end");
     await end(server, "SIGKILL");
   });
 
@@ -122,17 +122,17 @@ describe(`kill -9, seed ${SEED}`, () => {
     const place = await newPlace(root, "compaction");
     let server = await start(place);
     for (let round = 0; round < 2; round++) {
-      const book = new Book();
+      const ledger = new Ledger();
       const calls = new Calls(place.ports.client);
       for (let batch = 0; batch < 20; batch++) {
         // The same keys over and over: most of this is for the compaction to remove.
         await Promise.all(
           Array.from({ length: 100 }, (_, i) =>
-            calls.put(`c/${i}`, `${round}.${batch}`).then((at) => book.note(`c/${i}`, at)),
+            calls.put(`c/${i}`, `${round}.${batch}`).then((at) => ledger.note(`c/${i}`, at)),
           ),
         );
       }
-      const at = book.highest;
+      const at = ledger.highest;
       const compacted = calls
         .unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, { revision: at, physical: true })
         .then(
@@ -144,7 +144,7 @@ describe(`kill -9, seed ${SEED}`, () => {
       await end(server, "SIGKILL");
       calls.close();
       server = await start(place);
-      await verify(place, book, `compaction round ${round}`);
+      await verify(place, ledger, `compaction round ${round}`);
       if (accepted) assert.equal((await hash(place)).compactRevision, at, "an accepted compaction holds");
       const again = new Calls(place.ports.client);
       const after = await again.put("c/last", "x");
@@ -219,12 +219,12 @@ describe(`kill -9, seed ${SEED}`, () => {
 });
 
 /** A directory and addresses that stay the same over restarts. */
-interface Place {
+interface MemberLocation {
   readonly directory: string;
   readonly ports: Ports;
 }
 
-async function newPlace(root: string, name: string): Promise<Place> {
+async function newPlace(root: string, name: string): Promise<MemberLocation> {
   return {
     directory: mkdtempSync(join(root, `${name}-`)),
     ports: await freePorts(),
@@ -232,7 +232,7 @@ async function newPlace(root: string, name: string): Promise<Place> {
 }
 
 /** What the member has promised. */
-class Book {
+class Ledger {
   /** Key to the revision its last put was acknowledged at. Keys of a kill under load are put once. */
   readonly acknowledged: Map<string, number> = new Map();
   readonly deleted: Map<string, number> = new Map();
@@ -245,13 +245,13 @@ class Book {
 }
 
 /** Every other kill comes after some writes however slow the machine is, so that there is something to lose. */
-async function untilWritten(book: Book, round: number): Promise<void> {
-  const goal = book.acknowledged.size + (round % 2) * WRITERS * 3;
-  await until("enough is acknowledged", () => book.acknowledged.size >= goal);
+async function untilWritten(ledger: Ledger, round: number): Promise<void> {
+  const goal = ledger.acknowledged.size + (round % 2) * WRITERS * 3;
+  await until("enough is acknowledged", () => ledger.acknowledged.size >= goal);
 }
 
 /** Puts one new key after the other, deletes some, until the connection is gone. */
-async function write(calls: Calls, book: Book, prefix: string): Promise<void> {
+async function write(calls: Calls, ledger: Ledger, prefix: string): Promise<void> {
   let previous = 0;
   for (let i = 0; ; i++) {
     const key = `${prefix}/${i}`;
@@ -259,7 +259,7 @@ async function write(calls: Calls, book: Book, prefix: string): Promise<void> {
       const revision = await calls.put(key, `value of ${key} ${"x".repeat((i % 7) * 100)}`);
       assert.ok(revision > previous, "a writer's revisions only grow");
       previous = revision;
-      book.note(key, revision);
+      ledger.note(key, revision);
       if (i % 5 === 4) {
         const gone = `${prefix}/${i - 2}`;
         const { header, deleted } = await calls.unary(
@@ -269,8 +269,8 @@ async function write(calls: Calls, book: Book, prefix: string): Promise<void> {
           { key: Buffer.from(gone) },
         );
         assert.equal(deleted, 1);
-        book.deleted.set(gone, header!.revision);
-        book.highest = Math.max(book.highest, header!.revision);
+        ledger.deleted.set(gone, header!.revision);
+        ledger.highest = Math.max(ledger.highest, header!.revision);
       }
     } catch (error) {
       if (error instanceof RpcError) return;
@@ -280,22 +280,22 @@ async function write(calls: Calls, book: Book, prefix: string): Promise<void> {
 }
 
 /** Everything in the book is there, at its revision; nothing acknowledged as deleted is. */
-async function verify(place: Place, book: Book, when: string): Promise<void> {
+async function verify(place: MemberLocation, ledger: Ledger, when: string): Promise<void> {
   const calls = new Calls(place.ports.client);
   const { kvs, header } = await range(calls, "\0", "\0");
   calls.close();
-  assert.ok(header!.revision >= book.highest, `${when}: revision ${header!.revision} is below ${book.highest}`);
+  assert.ok(header!.revision >= ledger.highest, `${when}: revision ${header!.revision} is below ${ledger.highest}`);
   const found = new Map(kvs.map((kv) => [Buffer.from(kv.key).toString(), kv]));
-  for (const [key, revision] of book.acknowledged) {
+  for (const [key, revision] of ledger.acknowledged) {
     const kv = found.get(key);
-    if (book.deleted.has(key)) {
+    if (ledger.deleted.has(key)) {
       assert.equal(kv, undefined, `${when}: ${key} was deleted`);
     } else if (kv === undefined) {
       // A delete may have been carried out whose answer the kill took.
       const [, writer, n] = /^(.*)\/(\d+)$/.exec(key)!;
-      assert.ok(book.acknowledged.has(`${writer}/${Number(n) + 2}`), `${when}: ${key} was lost`);
+      assert.ok(ledger.acknowledged.has(`${writer}/${Number(n) + 2}`), `${when}: ${key} was lost`);
       assert.ok((Number(n) + 2) % 5 === 4, `${when}: ${key} was lost`);
-      assert.ok(!book.acknowledged.has(`${writer}/${Number(n) + 3}`), `${when}: ${key} was lost`);
+      assert.ok(!ledger.acknowledged.has(`${writer}/${Number(n) + 3}`), `${when}: ${key} was lost`);
     } else {
       assert.equal(kv.modRevision, revision, `${when}: revision of ${key}`);
     }
@@ -303,7 +303,7 @@ async function verify(place: Place, book: Book, when: string): Promise<void> {
 }
 
 /** A watch from the beginning hears each acknowledged change exactly once, in the order of revisions. */
-async function verifyHistory(place: Place, book: Book): Promise<void> {
+async function verifyHistory(place: MemberLocation, ledger: Ledger): Promise<void> {
   const calls = new Calls(place.ports.client);
   const { header } = await range(calls, "\0", "\0");
   const last = header!.revision;
@@ -339,8 +339,8 @@ async function verifyHistory(place: Place, book: Book): Promise<void> {
     send(call, WatchRequest, { createRequest: everything });
   });
   calls.close();
-  for (const [key, revision] of book.acknowledged) assert.equal(heard.get(`put ${key}`), revision, `put of ${key}`);
-  for (const [key, revision] of book.deleted) assert.equal(heard.get(`delete ${key}`), revision, `delete of ${key}`);
+  for (const [key, revision] of ledger.acknowledged) assert.equal(heard.get(`put ${key}`), revision, `put of ${key}`);
+  for (const [key, revision] of ledger.deleted) assert.equal(heard.get(`delete ${key}`), revision, `delete of ${key}`);
 }
 
 function range(calls: Calls, key: string, rangeEnd: string): Promise<RangeResponse> {
@@ -362,7 +362,7 @@ async function compactRevisionSeen(calls: Calls, revision: number): Promise<bool
   return false;
 }
 
-async function hash(place: Place): Promise<HashKVResponse> {
+async function hash(place: MemberLocation): Promise<HashKVResponse> {
   const calls = new Calls(place.ports.client);
   const answer = await calls.unary("etcdserverpb.Maintenance/HashKV", HashKVRequest, HashKVResponse, {});
   calls.close();

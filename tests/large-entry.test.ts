@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { type Init, PutRequest, RangeRequest, RangeResponse, TxnRequest } from "@quorate/api/messages";
-import { freeSeats, ServerProcess } from "./harness/processes.ts";
+import { allocateMembers, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -67,7 +67,7 @@ test("what etcd's clients may ask for is applied by us, and an entry of 40 MB su
   timeout: 300_000,
 }, async () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-test-"));
-  const cluster = await freeSeats(3);
+  const cluster = await allocateMembers(3);
   const begin = (i: number): Promise<ServerProcess> => {
     const { name } = cluster[i]!;
     const options = { ...cluster[i]!, cluster, directory: join(root, name), flags: FLAGS, waitUntilReady: false };

@@ -63,7 +63,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
     assert.ok(PAGE.includes(ADDRESS));
     html = PAGE.replaceAll(ADDRESS, observer.clientUrl);
     page = await Page.start({});
-    page.expectComplaint(/Failed to load resource/);
+    page.expectError(/Failed to load resource/);
     await page.send("Page.addScriptToEvaluateOnNewDocument", { source: SPY });
     await page.open(origin);
   });
@@ -74,7 +74,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
     await cluster?.dispose();
     site.close();
     site.closeAllConnections();
-    assert.deepEqual(page?.complaints ?? [], []);
+    assert.deepEqual(page?.errors ?? [], []);
   });
 
   let headers: Record<string, string> = {};

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { newClusterConfigOnPorts, writeClusterConfig } from "../packages/cli/src/cluster/local/cluster-config.ts";
-import { freshDirectory, Up } from "./harness/cluster-up.ts";
+import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
@@ -33,8 +33,8 @@ function place(t: TestContext) {
     lose: (...names: string[]) => {
       for (const name of names) rmSync(join(directory, name), { recursive: true });
     },
-    up: async (...flags: string[]): Promise<Up> => {
-      const up = new Up(directory, ["--base-port=0", ...flags, ...(flags.includes("--") ? [] : QUICK)]);
+    up: async (...flags: string[]): Promise<ClusterUpProcess> => {
+      const up = new ClusterUpProcess(directory, ["--base-port=0", ...flags, ...(flags.includes("--") ? [] : QUICK)]);
       await up.untilReady();
       return up;
     },

@@ -36,7 +36,7 @@ import {
   UnlockResponse,
 } from "@quorate/api/messages";
 import type { CallOptions, RpcError } from "@quorate/rpc";
-import { PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
+import { ServerProcess, sleep, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, machineClock, send } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -83,7 +83,7 @@ class Scene {
   async keys(prefix: string, count: number): Promise<void> {
     const end = `${prefix.slice(0, -1)}${String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)}`;
     const request = { key: Buffer.from(prefix), rangeEnd: Buffer.from(end) };
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     let kvs: readonly KeyValue[];
     do {
       ({ kvs } = await this.#calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request));
@@ -152,7 +152,7 @@ class Scene {
     call.halfClose();
     return {
       news: async (count) => {
-        const deadline = Date.now() + PATIENCE_MS;
+        const deadline = Date.now() + WAIT_TIMEOUT_MS;
         while (seen.length < taken + count && Date.now() < deadline) await sleep(5);
         await sleep(30);
         for (const each of seen.slice(taken)) this.transcript.push(`observed: ${each}`);
@@ -363,7 +363,7 @@ describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () =
   });
 
   async function keysUnder(prefix: string, count: number): Promise<string[]> {
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     for (;;) {
       const keys = (await ctl.ok(["get", prefix, "--prefix", "--keys-only"])).split("\n").filter((line) => line !== "");
       if (keys.length === count || Date.now() > deadline) return keys;

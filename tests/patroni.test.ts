@@ -51,7 +51,7 @@ test(
     withCluster({ size: 3 }, async (cluster) => {
       const leader = await cluster.leader();
       const calls = startPython("python3-patroni", "patroni_calls.py", [new URL(leader.clientUrl).host]);
-      await calls.said("the member may go");
+      await calls.untilLineStartsWith("the member may go");
       await leader.end("SIGKILL");
       calls.write("\n");
       const { stdout, stderr } = await calls.end();

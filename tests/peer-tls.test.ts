@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { freeSeats, ServerProcess, until } from "./harness/processes.ts";
+import { allocateMembers, ServerProcess, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -58,7 +58,7 @@ describe("TLS between members", { skip: without("openssl") }, () => {
     });
     const good = makeCertificate("member", "member");
     const stranger = makeCertificate("stranger", "stranger");
-    const cluster = await freeSeats(3);
+    const cluster = await allocateMembers(3);
     const start = (at: number, { cert, key }: { cert: string; key: string }): Promise<ServerProcess> =>
       ServerProcess.quorate({
         ...cluster[at]!,

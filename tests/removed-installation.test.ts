@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { PATIENCE_MS, runQuorate, until } from "./harness/processes.ts";
+import { runQuorate, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 
 interface Installed {
   readonly root: string;
@@ -56,7 +56,7 @@ async function startInstalled(t: TestContext, ownsNode: boolean, more: readonly 
         "ctl",
         ...words,
         `--endpoints=${client}`,
-        `--command-timeout=${PATIENCE_MS}ms`,
+        `--command-timeout=${WAIT_TIMEOUT_MS}ms`,
       ]);
       assert.equal(code, 0, `${words.join(" ")}: ${stderr}`);
     }

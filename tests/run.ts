@@ -26,10 +26,10 @@ import { run } from "node:test";
 import { spec, type TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
-import { BESIDE_THE_CODE, testFiles } from "./selection.ts";
+import { testFiles, UNIT_TESTS } from "./selection.ts";
 
 /** Found in the text of each file that starts processes or threads, or measures its own process. */
-const APART = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
+const NEEDS_OWN_PROCESS = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Short files that last long: what they try stands elsewhere, or takes its time. */
 const LONG =
   "{tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling},upgrades/*},packages/sim/mutants/commands}.test.ts";
@@ -49,7 +49,7 @@ const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
  * last results in it. A write that blocks leaves nothing queued.
  */
 const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
-const GIVE_WAY =
+const LOWER_PRIORITY =
   'process.getBuiltinModule("os").setPriority(Math.max(10, process.getBuiltinModule("os").getPriority()))';
 
 const FLAG = { type: "boolean", default: false } as const;
@@ -70,7 +70,7 @@ const packages = [...Map.groupBy(sharing, (path) => path.split("/")[1]!)]
 
 subscribe("child_process", (message) => watch((message as { process: ChildProcess }).process));
 const cores = availableParallelism();
-const runs = [start(apart, cores + WAITING_FILES, []), start(packages, cores, [GIVE_WAY])];
+const runs = [start(apart, cores + WAITING_FILES, []), start(packages, cores, [LOWER_PRIORITY])];
 Readable.from(asOneRun(runs)).compose(spec).pipe(process.stdout);
 
 /** `first`: scripts that run first in each process. */
@@ -122,7 +122,7 @@ async function* asOneRun(runs: readonly AsyncIterable<TestEvent>[]): AsyncGenera
 }
 
 function mayShare(path: string): boolean {
-  return matchesGlob(path, BESIDE_THE_CODE) && !APART.test(readFileSync(path, "utf8"));
+  return matchesGlob(path, UNIT_TESTS) && !NEEDS_OWN_PROCESS.test(readFileSync(path, "utf8"));
 }
 
 /** What lasts long has to begin first. Mostly that is what takes many lines. */
@@ -134,13 +134,13 @@ function lengthOf(path: string): number {
 function sharedProcess(name: string, files: readonly string[]): string {
   const path = join(directory, `${name}.test.mjs`);
   const together = pathToFileURL(join(import.meta.dirname, "harness/shared-process-runner.ts"));
-  const call = `runTogether(${JSON.stringify(files)}, ${JSON.stringify(noteOf(path))});`;
+  const call = `runTogether(${JSON.stringify(files)}, ${JSON.stringify(progressFileOf(path))});`;
   writeFileSync(path, `import { runTogether } from "${together}";\n${call}\n`);
   return path;
 }
 
 /** Where a process that runs several files says which of them it is running. */
-function noteOf(path: string): string {
+function progressFileOf(path: string): string {
   return `${path}.running`;
 }
 
@@ -151,7 +151,7 @@ function watch(child: ChildProcess): void {
   const startMs = Date.now();
   let sinceMs = startMs;
   const look = (): void => {
-    const path = noteOf(child.spawnargs.at(-1)!);
+    const path = progressFileOf(child.spawnargs.at(-1)!);
     if (!existsSync(path)) return;
     running = readFileSync(path, "utf8");
     sinceMs = statSync(path).mtimeMs;

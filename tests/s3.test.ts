@@ -11,7 +11,15 @@ import { bytes, connect } from "@quorate/client";
 import { BackupWorkers } from "../packages/server/src/backups/worker-process.ts";
 import { FakeS3, listen } from "../packages/server/src/testing/fake-s3.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
-import { type CommandEnd, MAIN, NODE, RunningCommand, runQuorate, ServerProcess, until } from "./harness/processes.ts";
+import {
+  type CommandResult,
+  MAIN,
+  NODE,
+  RunningCommand,
+  runQuorate,
+  ServerProcess,
+  until,
+} from "./harness/processes.ts";
 import { olderNodes, without, withoutOlderNodes } from "./harness/programs.ts";
 
 type Variables = Readonly<Record<string, string>>;
@@ -28,7 +36,7 @@ function fileWith(contents: string): string {
 }
 
 /** Lists a bucket that tells the first credentials that they have expired. `signers` are the first two access key ids that it has seen. */
-async function list(t: TestContext, variables: Variables): Promise<CommandEnd & { signers: string[] }> {
+async function list(t: TestContext, variables: Variables): Promise<CommandResult & { signers: string[] }> {
   const s3 = await FakeS3.start(t);
   s3.faults.ListObjectsV2 = (call) => (call.count === 1 ? call.refuse(400, "ExpiredToken") : call.serve());
   const environment = { AWS_ENDPOINT_URL_S3: s3.endpoint, ...variables };
@@ -160,7 +168,7 @@ test("the compiled command has the SDK in one file, with its licence, and a fold
   const copy = join(root, "dist");
   cpSync(dist, copy, { recursive: true, filter: (path) => !path.endsWith(file!) && !path.endsWith(".ts") });
   writeFileSync(join(copy, "package.json"), '{"type":"module"}');
-  const listOf = (place: string): Promise<CommandEnd> =>
+  const listOf = (place: string): Promise<CommandResult> =>
     new RunningCommand(NODE, [join(copy, "quorate.js"), "backup", "list", place]).end();
   assert.equal((await listOf(root)).code, 0);
   assert.ok((await listOf("s3://vault")).stderr.includes(file!));

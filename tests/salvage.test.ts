@@ -18,18 +18,18 @@ import { test } from "node:test";
 import { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { DICTIONARY_BYTES_MAX } from "../packages/mvcc/src/storage/compression.ts";
 import { type ClusterMember, withCluster, withoutMounts } from "./harness/cluster.ts";
-import { CHEAP_PASSWORDS, type CommandEnd, runQuorate, until } from "./harness/processes.ts";
+import { CHEAP_PASSWORDS, type CommandResult, runQuorate, until } from "./harness/processes.ts";
 
 const KEY_COUNT = 2000;
 const keyAt = (i: number): string => `key/${String(i).padStart(5, "0")}`;
 const valueAt = (i: number): string =>
   `${"the same for all ".repeat(3)}${createHash("sha256").update(`${i}`).digest("hex")}`;
 const dataOf = (member: ClusterMember): string => join(member.directory, "data");
-const ctl = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> =>
+const ctl = (member: ClusterMember, ...args: string[]): Promise<CommandResult> =>
   runQuorate(["ctl", `--endpoints=${member.clientUrl}`, ...args]);
-const utl = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> =>
+const utl = (member: ClusterMember, ...args: string[]): Promise<CommandResult> =>
   runQuorate(["utl", ...args, "--data-dir", dataOf(member)]);
-const rescue = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> =>
+const rescue = (member: ClusterMember, ...args: string[]): Promise<CommandResult> =>
   runQuorate(["cluster", "rescue", "--data-dir", dataOf(member), ...args]);
 
 async function putAll({ calls }: ClusterMember, pairs: readonly (readonly [string, string | Buffer])[]): Promise<void> {
@@ -221,7 +221,7 @@ test("a member is healthy again once the keys that its log names are overwritten
     await member.untilHealthy();
     const gauge = async (): Promise<string | undefined> =>
       /^quorate_database_damaged (\d)$/m.exec(await (await fetch(`${member.clientUrl}/metrics`)).text())?.[1];
-    const compact = async (): Promise<CommandEnd> =>
+    const compact = async (): Promise<CommandResult> =>
       ctl(member, "compact", "--physical", `${(await member.status()).header!.revision}`);
     assert.match((await compact()).stderr, /damaged at revision 2/);
     assert.equal(await gauge(), "1");

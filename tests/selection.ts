@@ -4,11 +4,11 @@
  */
 import { globSync } from "node:fs";
 
-export const BESIDE_THE_CODE = "packages/*/src/**/*.test.ts";
+export const UNIT_TESTS = "packages/*/src/**/*.test.ts";
 const OF_TOOLS_AND_EXAMPLES = "{build,checks,examples,packages/sim/mutants}/**/*.test.ts";
 const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
 /** Files beside the code that start many processes, and take long. */
-const LONG_BESIDE_THE_CODE = [
+const LONG_UNIT_TESTS = [
   "examples/load-balancer/balancer.test.ts",
   "packages/cli/src/main.test.ts",
   "packages/server/src/system/{directory-lock,log-kill}.test.ts",
@@ -37,8 +37,8 @@ export type Selection = "main" | "rest" | "all";
 /** Paths from the working directory, which is the repository's root. */
 export function testFiles(selection: Selection): string[] {
   const listed = Object.values(MAIN_FEATURES).flatMap((names) => names.map((name) => `tests/${name}.test.ts`));
-  const long = globSync(LONG_BESIDE_THE_CODE);
-  const main = globSync([BESIDE_THE_CODE, OF_TOOLS_AND_EXAMPLES, ...listed]).filter((path) => !long.includes(path));
+  const long = globSync(LONG_UNIT_TESTS);
+  const main = globSync([UNIT_TESTS, OF_TOOLS_AND_EXAMPLES, ...listed]).filter((path) => !long.includes(path));
   const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !listed.includes(path)), ...long];
   return { main, rest, all: [...main, ...rest] }[selection];
 }

@@ -41,15 +41,15 @@ import {
   SnapshotResponse,
 } from "@quorate/api/messages";
 import {
-  type CommandEnd,
+  type CommandResult,
   freePorts,
-  PATIENCE_MS,
+  type InitialMember,
   RunningCommand,
   runQuorate,
-  type Seat,
   ServerProcess,
   sleep,
   until,
+  WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "./harness/programs.ts";
 import { Calls, send } from "./harness/rpc.ts";
@@ -149,7 +149,7 @@ function lineOf({ key, value, createRevision, modRevision, version, lease }: Key
 }
 
 /** Runs a program of etcd's to its end. */
-function run(program: string, args: readonly string[]): Promise<CommandEnd> {
+function run(program: string, args: readonly string[]): Promise<CommandResult> {
   return new RunningCommand(program, args, { env: { ...process.env, ETCDCTL_API: "3" } }).end();
 }
 
@@ -174,7 +174,7 @@ async function save(server: ServerProcess): Promise<string> {
 
 type Program = "etcd" | "quorate";
 
-interface Member extends Seat {
+interface Member extends InitialMember {
   readonly directory: string;
 }
 
@@ -330,10 +330,10 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
       await ok(pathOf("etcdctl"), [`--endpoints=${servers[1]!.endpoint}`, "put", "new", "1"]);
       const fourth = await freshMember("m4");
       const peerUrl = `http://127.0.0.1:${fourth.ports.peer}`;
-      const change = (...args: string[]): Promise<CommandEnd> =>
+      const change = (...args: string[]): Promise<CommandResult> =>
         run(pathOf("etcdctl"), [`--endpoints=${servers[0]!.endpoint}`, "member", ...args]);
-      const retried = async (attempt: () => Promise<CommandEnd>): Promise<CommandEnd> => {
-        const deadline = Date.now() + PATIENCE_MS;
+      const retried = async (attempt: () => Promise<CommandResult>): Promise<CommandResult> => {
+        const deadline = Date.now() + WAIT_TIMEOUT_MS;
         for (;;) {
           const end = await attempt();
           if (end.code === 0 || Date.now() > deadline) return end;
@@ -522,7 +522,7 @@ describe("users and roles", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) },
         await server.dispose();
       }
       await served(to, path, async ({ endpoint }) => {
-        const get = (key: string, ...flags: string[]): Promise<CommandEnd> =>
+        const get = (key: string, ...flags: string[]): Promise<CommandResult> =>
           run(pathOf("etcdctl"), [`--endpoints=${endpoint}`, ...flags, "get", key]);
         assert.equal(await ok(pathOf("etcdctl"), [`--endpoints=${endpoint}`, alice, "get", "a"]), "a\n1\n");
         assert.match((await get("b", alice)).stderr, /permission denied/);

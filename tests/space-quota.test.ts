@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Cluster } from "./harness/cluster.ts";
-import { type CommandEnd, runQuorate, ServerProcess, until } from "./harness/processes.ts";
+import { type CommandResult, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -15,7 +15,7 @@ function fill(calls: Calls, keyOf: (i: number) => string): Promise<void> {
   }, /database space exceeded/);
 }
 
-function assertEnd({ code, stdout, stderr }: CommandEnd, dueCode: number, said: RegExp): void {
+function assertEnd({ code, stdout, stderr }: CommandResult, dueCode: number, said: RegExp): void {
   assert.match(stdout + stderr, said);
   assert.equal(code, dueCode, stdout + stderr);
 }
@@ -27,7 +27,8 @@ test("the commands name what fills the quota and the history, and free it", asyn
     calls.close();
     return member.dispose();
   });
-  const quorate = (...args: string[]): Promise<CommandEnd> => runQuorate([...args, `--endpoints=${member.endpoint}`]);
+  const quorate = (...args: string[]): Promise<CommandResult> =>
+    runQuorate([...args, `--endpoints=${member.endpoint}`]);
   await calls.put("app/config", "small");
   await calls.put("tmp/1", "small");
   await fill(calls, (i) => `app/logs/${i}`);

@@ -29,7 +29,7 @@ import { after, before, describe, it } from "node:test";
 import { WatchRequest, WatchResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { withoutMounts } from "./harness/cluster.ts";
-import { type CommandEnd, freePorts, runQuorate, ServerProcess, sleep, until } from "./harness/processes.ts";
+import { type CommandResult, freePorts, runQuorate, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, send } from "./harness/rpc.ts";
 
@@ -65,12 +65,12 @@ describe("the process", () => {
     ];
   }
 
-  async function serve(args: readonly string[], environment: Record<string, string> = {}): Promise<CommandEnd> {
+  async function serve(args: readonly string[], environment: Record<string, string> = {}): Promise<CommandResult> {
     return runQuorate(["serve", ...args], { environment, cwd: root });
   }
 
   /** The start was refused: exit 1, and the reason in the field `error` of the last line. */
-  function reasonOf(end: CommandEnd, message?: string): string {
+  function reasonOf(end: CommandResult, message?: string): string {
     assert.equal(end.code, 1, end.stderr);
     const line = JSON.parse(end.stderr.trimEnd().split("\n").at(-1)!) as { msg: string; error: string; level: string };
     if (message === undefined) assert.match(line.msg, /^cannot start: /);

@@ -29,10 +29,10 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     it(`at ${address.startsWith("@") ? "an address without a file" : "a path"} hears that clients may come, and of the end`, async () => {
       const manager = new NotifySocket(address);
       await withMember({ NOTIFY_SOCKET: address }, async (server) => {
-        await manager.hears("READY=1");
+        await manager.untilReceived("READY=1");
         assert.equal((await fetch(`http://${server.endpoint}/health`)).status, 200);
         assert.equal(await server.kill("SIGTERM"), "SIGTERM");
-        await manager.hears("STOPPING=1");
+        await manager.untilReceived("STOPPING=1");
       });
       assert.ok(!manager.messages.some((message) => message.includes("WATCHDOG")), "it has not asked for that");
       manager.close();
@@ -52,13 +52,13 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
       flags: [cluster, `--listen-metrics-urls=${metrics}`],
       waitUntilReady: false,
     });
-    await manager.hears(
+    await manager.untilReceived(
       `STATUS=waiting for one more member, b at ${other}: 2 of 2 have to run before clients are served`,
     );
     assert.equal((await fetch(`${metrics}/livez`)).status, 200);
     assert.equal((await fetch(`${metrics}/health`)).status, 503);
     assert.equal(await server.kill("SIGTERM"), "SIGTERM");
-    await manager.hears("STOPPING=1");
+    await manager.untilReceived("STOPPING=1");
     assert.ok(!manager.messages.some((message) => message.includes("READY=1")));
     await server.dispose();
     manager.close();
@@ -68,7 +68,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     const address = join(root, "watchdog");
     const manager = new NotifySocket(address);
     await withMember({ NOTIFY_SOCKET: address, WATCHDOG_USEC: "200000" }, async () => {
-      await manager.hears("WATCHDOG=1");
+      await manager.untilReceived("WATCHDOG=1");
     });
     manager.close();
   });

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import type * as testing from "../packages/library/src/testing.ts";
-import { libraryModule, PATIENCE_MS, until } from "./harness/processes.ts";
+import { libraryModule, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
 const TESTING = libraryModule("testing");
@@ -180,14 +180,14 @@ describe("nothing is left of a test cluster", () => {
   });
 });
 
-function put(member: TestMember, key: string, value: string, withinMs = PATIENCE_MS): Promise<number> {
+function put(member: TestMember, key: string, value: string, withinMs = WAIT_TIMEOUT_MS): Promise<number> {
   return ask(member, (calls) => calls.put(key, value, { deadlineMs: performance.now() + withinMs }));
 }
 
 function get(
   member: TestMember,
   key: string,
-  { withinMs = PATIENCE_MS, serializable = false } = {},
+  { withinMs = WAIT_TIMEOUT_MS, serializable = false } = {},
 ): Promise<string | undefined> {
   return ask(member, (calls) => calls.get(key, { serializable, deadlineMs: performance.now() + withinMs }));
 }

@@ -15,7 +15,7 @@ import { PutRequest, PutResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { RpcClient } from "@quorate/rpc";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
-import { freePorts, freeSeats, ServerProcess, sleep, until } from "./harness/processes.ts";
+import { allocateMembers, freePorts, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { machineClock, machineTimers } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -333,7 +333,7 @@ describe("certificates of our own", () => {
   });
 
   it("carry a cluster, each member with its own", async () => {
-    const cluster = await freeSeats(3);
+    const cluster = await allocateMembers(3);
     const options = { cluster, hasPeerTls: true, flags: ["--peer-auto-tls"], waitUntilReady: false };
     const members = await Promise.all(cluster.map((seat) => ServerProcess.quorate({ ...seat, ...options })));
     servers.push(...members);

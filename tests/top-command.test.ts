@@ -3,18 +3,18 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { connect } from "@quorate/client";
-import { type CommandEnd, freeSeats, runQuorate, ServerProcess, until } from "./harness/processes.ts";
+import { allocateMembers, type CommandResult, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
 let members: ServerProcess[] = [];
 
 before(async () => {
-  const cluster = await freeSeats(3);
+  const cluster = await allocateMembers(3);
   members = await Promise.all(cluster.map((seat) => ServerProcess.quorate({ ...seat, cluster })));
 });
 after(() => Promise.all(members.map((member) => member.dispose())));
 
-function quorate(...args: string[]): Promise<CommandEnd> {
+function quorate(...args: string[]): Promise<CommandResult> {
   return runQuorate([...args, `--endpoints=${members[0]!.endpoint}`]);
 }
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { connect } from "@quorate/client";
 import { NOT_ON_WINDOWS } from "@quorate/platform";
-import { type CommandEnd, libraryModule, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
+import { type CommandResult, libraryModule, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const AS_WINDOWS = "--import=data:text/javascript,Object.defineProperty(process,'platform',{value:'win32'})";
@@ -20,7 +20,7 @@ describe("on Windows", () => {
     return new RunningCommand(NODE, [AS_WINDOWS, ...args], { cwd: folder, env });
   }
 
-  async function run(...args: string[]): Promise<CommandEnd> {
+  async function run(...args: string[]): Promise<CommandResult> {
     const end = await start(...args).end();
     assert.deepEqual(readdirSync(folder), []);
     return end;
@@ -57,7 +57,7 @@ describe("on Windows", () => {
     t.after(() => member.dispose());
     const groups = 'kill -s 0 -- -$$ 2>/dev/null && echo "group: own" || echo "group: none"; exec sleep 600';
     using exec = start(MAIN, "exec", "--lock=job", `--endpoints=${member.endpoint}`, "--", "sh", "-c", groups);
-    assert.equal(await exec.said("group"), "group: none");
+    assert.equal(await exec.untilLineStartsWith("group"), "group: none");
     await using store = connect(member.endpoint);
     await store.delete((await store.getAll("job/"))[0]!.key);
     assert.notEqual((await exec.end()).code, 0);

@@ -8,7 +8,7 @@ import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { withPage } from "./console/browser.ts";
-import { PATIENCE_MS, ServerProcess, until } from "./harness/processes.ts";
+import { ServerProcess, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { enableUsers } from "./harness/rpc.ts";
 
@@ -61,7 +61,7 @@ class Talk {
   }
 
   async #until(what: string, isSo: () => boolean): Promise<void> {
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     while (!isSo()) {
       const leftMs = deadline - Date.now();
       if (leftMs <= 0) throw new Error(`waited in vain for ${what}; heard ${this.heard.length}: ${this.heard.at(-1)}`);
@@ -249,7 +249,7 @@ describe("WebSockets of pages", { skip: without("chromium"), timeout: 300_000 },
       `(${useFromPage})(${JSON.stringify(member.endpoint)}, ${JSON.stringify(protocols)})`;
 
     await withPage(async (page) => {
-      page.expectComplaint(/WebSocket|favicon/);
+      page.expectError(/WebSocket|favicon/);
       const foreign = `http://localhost:${port}/`;
       for (const [url, seen] of [
         [`${base}/version`, btoa("hi")],

@@ -48,7 +48,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     await voter.start();
     await cluster.untilHealthy();
     observer = await cluster.observe();
-    distance.weather = { ...FAIR, delayMs: 25 };
+    distance.conditions = { ...FAIR, delayMs: 25 };
     farUrl = `http://127.0.0.1:${await distance.relayTo(voter.host.ports.client)}`;
     writer = connect(voter.clientUrl);
     await healed();
@@ -70,14 +70,14 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
 
   /** Whatever is sent from now on arrives late, and the line is too slow for any bound. */
   function slowDown(): void {
-    line.weather = { ...FAIR, delayMs: 700 };
+    line.conditions = { ...FAIR, delayMs: 700 };
   }
 
   test("an observer behind a slow line answers at once within a bound, and waits for a revision", async (t) => {
     const store = connected(t, observer.clientUrl, { maxAge: "1h" });
     await writer.put("slow/a", "1");
     assert.equal((await store.get("slow/a", { maxAge: 0 })).value, "1");
-    line.weather = { ...FAIR, delayMs: 100 };
+    line.conditions = { ...FAIR, delayMs: 100 };
     const waitedCount = await metric(observer, "quorate_bounded_reads_waited_total");
     assert.equal(await store.count("slow/"), 1);
     assert.equal(await metric(observer, "quorate_bounded_reads_waited_total"), waitedCount);
@@ -212,7 +212,7 @@ test("etcd ignores bounds, and they hold all the same", { skip: without("etcd 3.
     const store = connected(t, follower.clientUrl);
     await Promise.all([writer.get("k"), store.get("k")]);
     // The follower hears of each commit later than the writer does.
-    (cluster.network as RelayedNetwork).weather = { ...FAIR, delayMs: 50 };
+    (cluster.network as RelayedNetwork).conditions = { ...FAIR, delayMs: 50 };
     const { revision } = await writer.put("k", "1");
     assert.equal((await store.get("k", { minReadRevision: revision })).value, "1");
     for (const value of ["2", "3"]) {

@@ -9,7 +9,7 @@ test("whatever hangs on a store ends with it, and lets its process end", async (
   using program = new RunningCommand(NODE, [join(import.meta.dirname, "closing-process.ts"), server.endpoint]);
   try {
     // Its message names all that came before: the last of them did not end.
-    await program.said("all have ended");
+    await program.untilLineStartsWith("all have ended");
     assert.ok(program.printed.length > 20);
   } finally {
     await server.dispose();

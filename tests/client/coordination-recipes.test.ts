@@ -83,11 +83,11 @@ onBothStores({ size: 3 }, (clusters) => {
       const waiting = ours.wait();
       using waiter = go(cluster, "wait", "ours");
       using holder = go(cluster, "hold", "gos");
-      await holder.said("held");
+      await holder.untilLineStartsWith("held");
       const theirs = barrier(store, "gos").wait();
       assert.equal(await ours.release(), true);
       holder.write("release\n");
-      await Promise.all([waiting, theirs, waiter.said("open")]);
+      await Promise.all([waiting, theirs, waiter.untilLineStartsWith("open")]);
       await ours.wait();
     }),
   );
@@ -102,14 +102,14 @@ onBothStores({ size: 3 }, (clusters) => {
       await store.get("round");
       assert.equal(entered, 0);
       using third = go(cluster, "double", "round", "3");
-      await Promise.all([...entering, third.said("entered")]);
+      await Promise.all([...entering, third.untilLineStartsWith("entered")]);
       await assert.rejects(doubleBarrier(store, "round", { count: 3 }).enter(), { name: "ConflictError" });
       let left = 0;
       const leaving = rounds.map((round) => round.leave().then(() => left++));
       await store.get("round");
       assert.equal(left, 0);
       third.write("leave\n");
-      await Promise.all([...leaving, third.said("left")]);
+      await Promise.all([...leaving, third.untilLineStartsWith("left")]);
       for await (const page of store.list("round")) assert.deepEqual([...page], []);
     }),
   );
@@ -163,13 +163,13 @@ onBothStores({ size: 3 }, (clusters) => {
       await using jobs = queue(store, "jobs");
       await jobs.add("once");
       using paused = run(cluster, "consume", "jobs");
-      await paused.said("took once");
+      await paused.untilLineStartsWith("took once");
       paused.child.kill("SIGSTOP");
       const item = await jobs.take();
       assert.equal(item.value, "once");
       paused.child.kill("SIGCONT");
       paused.write("go on\n");
-      await paused.said("refused LeaseLostError");
+      await paused.untilLineStartsWith("refused LeaseLostError");
       await item.done();
     }));
 
@@ -213,25 +213,25 @@ onBothStores({ size: 3 }, (clusters) => {
       await using plain = queue(store, "shared");
       await using urgent = priorityQueue(store, "urgent");
       using producer = go(cluster, "enqueue", "shared", "a", "b");
-      await producer.said("enqueued");
+      await producer.untilLineStartsWith("enqueued");
       const values: string[] = [];
       for (const from of [plain, plain]) values.push(await nextValue(from));
       assert.deepEqual(values, ["a", "b"]);
       await plain.add("c");
       await plain.add("d");
       using consumer = go(cluster, "dequeue", "shared", "2");
-      await consumer.said("item d");
+      await consumer.untilLineStartsWith("item d");
       assert.deepEqual(consumer.printed, ["item c", "item d"]);
 
       await urgent.add("ours, later", { priority: 7 });
       await urgent.add("ours", { priority: 3 });
       for (const [priority, value] of Object.entries({ 3: "Go's", 1: "Go's first" })) {
         using other = go(cluster, "prioritize", "urgent", priority, value);
-        await other.said("enqueued");
+        await other.untilLineStartsWith("enqueued");
       }
       assert.equal(await nextValue(urgent), "Go's first");
       using last = go(cluster, "dequeue-first", "urgent", "3");
-      await last.said("item ours, later");
+      await last.untilLineStartsWith("item ours, later");
       assert.deepEqual(last.printed, ["item ours", "item Go's", "item ours, later"]);
     }),
   );
@@ -243,7 +243,7 @@ onBothStores({ size: 3 }, (clusters) => {
       const changes = checkout.changes();
       await changes.next();
       using resolver = go(cluster, "resolve", "checkout");
-      await resolver.said("watching");
+      await resolver.untilLineStartsWith("watching");
       let isHealthy = true;
       const me = await registerService(store, "checkout", {
         address: "10.0.0.7:8080",
@@ -251,13 +251,16 @@ onBothStores({ size: 3 }, (clusters) => {
         check: () => isHealthy,
         checkEvery: 10,
       });
-      assert.equal(await resolver.said("instance"), "instance checkout/10.0.0.7:8080 10.0.0.7:8080 ours");
+      assert.equal(
+        await resolver.untilLineStartsWith("instance"),
+        "instance checkout/10.0.0.7:8080 10.0.0.7:8080 ours",
+      );
       await changes.next();
       using other = go(cluster, "endpoint", "checkout", "go-1", "10.0.0.8:8080");
       const { members } = (await changes.next()).value!;
       assert.deepEqual(members.get("go-1"), { address: "10.0.0.8:8080", metadata: "go" });
       isHealthy = false;
-      assert.equal(await resolver.said("gone"), "gone checkout/10.0.0.7:8080");
+      assert.equal(await resolver.untilLineStartsWith("gone"), "gone checkout/10.0.0.7:8080");
       assert.deepEqual((await changes.next()).value!.left, [me.id]);
       isHealthy = true;
       assert.deepEqual((await changes.next()).value!.joined, [me.id]);

@@ -23,7 +23,7 @@ import {
   UnknownOutcomeError,
 } from "@quorate/client";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { PATIENCE_MS } from "../harness/processes.ts";
+import { WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { ModelStore } from "./reference-model.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
@@ -201,7 +201,7 @@ onBothStores({ size: 1 }, (clusters) => {
     await Promise.all(
       Array.from({ length: 20 }, async () => {
         for (let i = 0; i < 5; i++) {
-          await counter.update((current) => current + 1, { initial: 0, timeout: PATIENCE_MS });
+          await counter.update((current) => current + 1, { initial: 0, timeout: WAIT_TIMEOUT_MS });
         }
       }),
     );

@@ -32,7 +32,7 @@ onBothStores({ size: 3 }, (clusters) => {
         endpointsOf(cluster).join(","),
         "paused",
       ]);
-      const token = Number((await holder.said("holds")).split(" ")[1]);
+      const token = Number((await holder.untilLineStartsWith("holds")).split(" ")[1]);
       holder.child.kill("SIGSTOP");
       // It will read this as the first thing when it wakes.
       holder.write("who holds the lock?\n");
@@ -41,7 +41,7 @@ onBothStores({ size: 3 }, (clusters) => {
       const written = await store.txn().if(mine.held).then(put("guarded", "mine")).commit();
       assert.equal(written.succeeded, true);
       holder.child.kill("SIGCONT");
-      await holder.said("refused");
+      await holder.untilLineStartsWith("refused");
       assert.deepEqual(holder.printed.slice(1), ["lost", "refused"]);
       assert.equal((await store.get("guarded")).value, "mine");
     }));
@@ -155,13 +155,13 @@ onBothStores({ size: 3 }, (clusters) => {
       await untilWaiting(store, "shared/", 2);
       assert.deepEqual(go.printed, []);
       await ours.close();
-      await go.said("locked");
+      await go.untilLineStartsWith("locked");
       const waiting = lock(store, "shared");
       await untilWaiting(store, "shared/", 2);
       assert.equal(await tryLock(store, "shared"), undefined);
       go.write("unlock\n");
       await (await waiting).close();
-      await go.said("unlocked");
+      await go.untilLineStartsWith("unlocked");
     }),
   );
 
@@ -177,7 +177,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await ours.proclaim("ours again");
       assert.equal((await seen.next()).value!.value, "ours again");
       await ours.resign();
-      await go.said("elected");
+      await go.untilLineStartsWith("elected");
       const leader = (await seen.next()).value!;
       assert.equal(leader.value, "go's");
       assert.ok(leader.token > ours.token);
@@ -197,7 +197,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await using store = connect(endpointsOf(cluster));
       const reader = await readLock(store, "book");
       using goReader = goProgram(cluster, "read-lock", "book");
-      await goReader.said("locked");
+      await goReader.untilLineStartsWith("locked");
       using goWriter = goProgram(cluster, "write-lock", "book");
       await untilWaiting(store, "book/", 3);
       const late = readLock(store, "book");
@@ -205,7 +205,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await reader.close();
       assert.deepEqual(goWriter.printed, []);
       goReader.write("unlock\n");
-      await goWriter.said("locked");
+      await goWriter.untilLineStartsWith("locked");
       const writer = writeLock(store, "book");
       await untilWaiting(store, "book/", 3);
       goWriter.write("unlock\n");

@@ -8,7 +8,7 @@
  *       await page.untilText("No keys yet");
  *     }));
  *
- * Whatever the page waits for is asked for again and again, up to {@link PATIENCE_MS}. A test fails if the page throws, writes an
+ * Whatever the page waits for is asked for again and again, up to {@link WAIT_TIMEOUT_MS}. A test fails if the page throws, writes an
  * error to the browser's console, or violates its content security policy.
  */
 import assert from "node:assert/strict";
@@ -18,7 +18,7 @@ import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { PATIENCE_MS, sleep } from "../harness/processes.ts";
+import { sleep, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { type ProgramName, pathOf, without } from "../harness/programs.ts";
 import { FIND, type Role } from "./element-locators.ts";
 
@@ -69,7 +69,7 @@ export async function withPage(use: (page: Page) => Promise<void>, options: Page
   const page = await Page.start(options);
   try {
     await use(page);
-    assert.deepEqual(page.complaints, [], "the page has complained");
+    assert.deepEqual(page.errors, [], "the page has complained");
   } finally {
     await page.close();
   }
@@ -157,7 +157,7 @@ interface Waiting {
 
 export class Page {
   /** Errors in the browser's console, exceptions and violations of the content security policy. */
-  readonly complaints: string[] = [];
+  readonly errors: string[] = [];
   readonly #socket: WebSocket;
   readonly #waiting = new Map<number, Waiting>();
   readonly #expected: RegExp[] = [];
@@ -291,18 +291,18 @@ export class Page {
 
   /** Asks again and again until `isSo`. */
   async until(claim: string, isSo: () => Promise<boolean>): Promise<void> {
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     while (!(await isSo())) {
       if (Date.now() > deadline) {
         const seen = await this.text().catch(() => "nothing");
-        throw new Error(`waited in vain until ${claim}; complaints: ${this.complaints.join("; ")}; it shows:\n${seen}`);
+        throw new Error(`waited in vain until ${claim}; complaints: ${this.errors.join("; ")}; it shows:\n${seen}`);
       }
       await sleep(25);
     }
   }
 
   /** Errors like this are part of the test: a member that is killed does not answer, for instance. */
-  expectComplaint(pattern: RegExp): void {
+  expectError(pattern: RegExp): void {
     this.#expected.push(pattern);
   }
 
@@ -345,14 +345,13 @@ export class Page {
       else waiting?.reject(new Error(error.message));
     } else if (method === "Page.loadEventFired") this.#loads++;
     else {
-      const complaint = complaintOf(method, params);
-      if (complaint !== null && !this.#expected.some((pattern) => pattern.test(complaint)))
-        this.complaints.push(complaint);
+      const complaint = errorOf(method, params);
+      if (complaint !== null && !this.#expected.some((pattern) => pattern.test(complaint))) this.errors.push(complaint);
     }
   }
 }
 
-function complaintOf(method: string | undefined, params: unknown): string | null {
+function errorOf(method: string | undefined, params: unknown): string | null {
   if (method === "Runtime.exceptionThrown") {
     const { text, exception } = (params as { exceptionDetails: { text: string; exception?: { description?: string } } })
       .exceptionDetails;

@@ -91,7 +91,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       const others = cluster.members.filter((each) => each !== asked);
       assert.ok((await fetch(`${asked.clientUrl}/kv/kept`, { method: "PUT", body: "a value" })).ok);
       await withPage(async (page) => {
-        page.expectComplaint(/Failed to load resource/);
+        page.expectError(/Failed to load resource/);
         await page.open(`${asked.clientUrl}/ui/`);
         await page.untilText("Everything is well");
         await Promise.all(others.map((each) => each.end("SIGKILL")));
@@ -110,7 +110,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
     shared.with(async (cluster) => {
       const [asked, other] = [await cluster.follower(), await cluster.leader()];
       await withPage(async (page) => {
-        page.expectComplaint(/Failed to load resource/);
+        page.expectError(/Failed to load resource/);
         await page.open(`${asked.clientUrl}/ui/`);
         await page.untilText("Everything is well");
         await asked.end("SIGKILL");

@@ -274,7 +274,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     }
     await call("auth/enable", {});
     await withPage(async (page) => {
-      page.expectComplaint(/status of 40[013]/);
+      page.expectError(/status of 40[013]/);
       await openKeys(page);
       await page.type("User", "ann");
       await page.type("Password", "secret");

@@ -57,7 +57,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
   it("turns authentication on: adds root, and logs the user in", () =>
     withPage(async (page) => {
       // The page may look at the users just before it is logged in.
-      page.expectComplaint(REFUSED);
+      page.expectError(REFUSED);
       await page.open(url);
       await page.click("Turn it on …", "button");
       await page.untilText("There is 1 user besides root.");
@@ -71,7 +71,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
 
   it("asks who somebody is, says if the password is wrong, and shows users what they may touch", () =>
     withPage(async (page) => {
-      page.expectComplaint(REFUSED);
+      page.expectError(REFUSED);
       await page.open(url);
       await page.untilText("You must log in to see this.");
       await page.click("Log in", "button");
@@ -93,7 +93,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
 
   it("asks again when a log-in has ended, and keeps what was typed", () =>
     withPage(async (page) => {
-      page.expectComplaint(REFUSED);
+      page.expectError(REFUSED);
       await page.open(`${url}/role/app`);
       await page.click("Log in", "button");
       await logIn(page, "root", "secret");
@@ -114,7 +114,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
 
   it("turns authentication off", () =>
     withPage(async (page) => {
-      page.expectComplaint(REFUSED);
+      page.expectError(REFUSED);
       await page.open(url);
       await page.click("Log in", "button");
       await logIn(page, "root", "secret2");

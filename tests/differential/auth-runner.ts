@@ -77,9 +77,9 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { Metadata } from "@quorate/rpc";
-import { PATIENCE_MS, ServerProcess } from "../harness/processes.ts";
+import { ServerProcess, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { Connection } from "./connection.ts";
-import { both, type DuelOptions, type Pair, Steps, startBoth } from "./differential-runner.ts";
+import { both, type DifferentialOptions, type Pair, Steps, startBoth } from "./differential-runner.ts";
 import { corrected, isBefore } from "./known-differences.ts";
 import { type Operation, operation, show, showOperation } from "./operation.ts";
 import { type Answer, comparable, comparableHeader, decodeAnswer } from "./response-comparison.ts";
@@ -95,11 +95,11 @@ const OPEN_END = Buffer.of(0);
 const LEASES = [11n, 12n, 13n];
 const TTL_SECONDS = 10_000;
 /** Callers without a user: one with a forged token, one with none. */
-const STRANGERS = ["forged", null] as const;
+const ANONYMOUS_TOKENS = ["forged", null] as const;
 /** The most steps for which auth stays off. */
 const OFF_STEPS = 15;
 
-export class AuthDuel {
+export class AuthDifferentialRunner {
   readonly #seeded: Seeded;
   readonly #connections: Pair<Connection>;
   /** The last token that each server gave, by user. */
@@ -121,21 +121,24 @@ export class AuthDuel {
   }
 
   /** Throws an Error that says how to see it again at the first answer that differs. */
-  static async fight(options: Pick<DuelOptions, "connect" | "seed" | "steps">): Promise<void> {
+  static async run(options: Pick<DifferentialOptions, "connect" | "seed" | "steps">): Promise<void> {
     const { connect = (endpoint: string) => new Connection(endpoint) } = options;
     const servers = await startBoth(() => [ServerProcess.etcd(), ServerProcess.quorate()]);
-    const duel = new AuthDuel(options.seed, [connect(servers[0].endpoint), connect(servers[1].endpoint)]);
+    const runner = new AuthDifferentialRunner(options.seed, [
+      connect(servers[0].endpoint),
+      connect(servers[1].endpoint),
+    ]);
     try {
-      await duel.#fight(options.steps);
+      await runner.#run(options.steps);
     } catch (error) {
-      throw duel.#steps.failure(duel.#version, error);
+      throw runner.#steps.failure(runner.#version, error);
     } finally {
-      for (const connection of duel.#connections) connection.close();
+      for (const connection of runner.#connections) connection.close();
       await both(servers, (server) => server.dispose());
     }
   }
 
-  async #fight(steps: number): Promise<void> {
+  async #run(steps: number): Promise<void> {
     const status = await this.#connections[0].unary("/etcdserverpb.Maintenance/Status", StatusRequest.encode({}));
     this.#version = StatusResponse.decode(status.messages[0]!).version;
     this.#isOld = isBefore(this.#version, "3.7");
@@ -349,7 +352,7 @@ export class AuthDuel {
       this.#connections.map(async (connection, side) => {
         const stream = connection.stream(path, undefined, metadata[side]!);
         stream.send(bytes);
-        await stream.until(() => stream.messages.length > 0, PATIENCE_MS);
+        await stream.until(() => stream.messages.length > 0, WAIT_TIMEOUT_MS);
         const [first] = stream.messages;
         if (first === undefined) {
           const { code, message } = await stream.ended;
@@ -381,7 +384,8 @@ export class AuthDuel {
         : { ...answer, response: shown(answer.response as Response) };
     const right = corrected(op, visible(theirs), this.#version);
     const [expected, actual] = [comparable(op, right, visible(ours)), comparable(op, visible(ours), right)];
-    if (!isStrangerTurnedAway(op, theirs, ours)) assert.equal(actual, expected, `${showOperation(op)} by ${caller}`);
+    if (!isAnonymousCallerRejected(op, theirs, ours))
+      assert.equal(actual, expected, `${showOperation(op)} by ${caller}`);
     if (theirs.code === StatusCode.Ok) this.#learn(op, [theirs.response!, ours.response!]);
   }
 
@@ -420,7 +424,7 @@ export class AuthDuel {
 
   #strangers(): Pair<string> | undefined {
     if (this.#isOld) return undefined;
-    const token = this.#seeded.pick(STRANGERS);
+    const token = this.#seeded.pick(ANONYMOUS_TOKENS);
     return token === null ? undefined : [token, token];
   }
 
@@ -444,18 +448,18 @@ export class AuthDuel {
 }
 
 /** etcd may tell a caller without a user what is wrong with the request first, and lets it make a txn that does nothing. */
-function isStrangerTurnedAway(op: Operation, theirs: Answer, ours: Answer): boolean {
+function isAnonymousCallerRejected(op: Operation, theirs: Answer, ours: Answer): boolean {
   const isToldMore = theirs.code === StatusCode.InvalidArgument;
   if (ours.message === ERRORS.InvalidAuthToken.message) return isToldMore;
   if (ours.message !== ERRORS.UserEmpty.message || !op.path.startsWith("/etcdserverpb.KV/")) return false;
-  const doesNothing = (op.responseType as unknown) === TxnResponse && isOfNothing(op.request as Init<TxnRequest>);
+  const doesNothing = (op.responseType as unknown) === TxnResponse && isEmptyTxn(op.request as Init<TxnRequest>);
   return isToldMore || doesNothing;
 }
 
 /** Whether a txn has no operations, or only txns that have none. */
-function isOfNothing({ compare = [], success = [], failure = [] }: Init<TxnRequest>): boolean {
+function isEmptyTxn({ compare = [], success = [], failure = [] }: Init<TxnRequest>): boolean {
   const ops = [...success, ...failure];
-  return compare.length === 0 && ops.every(({ requestTxn }) => requestTxn !== undefined && isOfNothing(requestTxn));
+  return compare.length === 0 && ops.every(({ requestTxn }) => requestTxn !== undefined && isEmptyTxn(requestTxn));
 }
 
 const auth: typeof operation = (name, ...rest) => operation(`/etcdserverpb.Auth/${name}`, ...rest);

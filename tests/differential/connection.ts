@@ -6,7 +6,7 @@ import type { ClientCall, Metadata, RpcClient, RpcError } from "@quorate/rpc";
 import { Calls } from "../harness/rpc.ts";
 
 /** How one call ended. */
-export interface Ending {
+export interface CallResult {
   /** gRPC's number, 0 for OK. */
   readonly code: number;
   readonly message: string;
@@ -28,7 +28,7 @@ export class Connection {
     this.#client = new Calls(Number(port), host).client;
   }
 
-  unary(path: string, message: Uint8Array, metadata: Metadata = []): Promise<Ending> {
+  unary(path: string, message: Uint8Array, metadata: Metadata = []): Promise<CallResult> {
     return new Promise((resolve) => {
       this.#client.unary(path, message, { metadata, deadlineMs: now() + DEADLINE_MS }, (error, response) => {
         resolve(ending(error, response === null ? [] : [response]));
@@ -37,7 +37,7 @@ export class Connection {
   }
 
   /** One request, and everything until the stream ends. */
-  async serverStream(path: string, message: Uint8Array, metadata: Metadata = []): Promise<Ending> {
+  async serverStream(path: string, message: Uint8Array, metadata: Metadata = []): Promise<CallResult> {
     const stream = this.stream(path, undefined, metadata);
     stream.send(message);
     stream.halfClose();
@@ -57,14 +57,14 @@ export class Connection {
 export abstract class Stream {
   /** Everything received so far that was not taken. */
   readonly messages: Uint8Array[] = [];
-  readonly ended: Promise<Ending>;
+  readonly ended: Promise<CallResult>;
   readonly #take: ((message: Uint8Array) => void) | undefined;
-  readonly #resolve: (ending: Ending) => void;
+  readonly #resolve: (ending: CallResult) => void;
   #isOpen = true;
   #wake: () => void = () => {};
 
   constructor(take?: (message: Uint8Array) => void) {
-    const { promise, resolve } = Promise.withResolvers<Ending>();
+    const { promise, resolve } = Promise.withResolvers<CallResult>();
     this.ended = promise;
     this.#resolve = resolve;
     this.#take = take;
@@ -91,9 +91,9 @@ export abstract class Stream {
     this.#wake();
   }
 
-  /** Waits until `reached`, asked again after each message; false if the stream ends or `patienceMs` pass first. */
-  async until(reached: () => boolean, patienceMs: number): Promise<boolean> {
-    const deadline = now() + patienceMs;
+  /** Waits until `reached`, asked again after each message; false if the stream ends or `timeoutMs` pass first. */
+  async until(reached: () => boolean, timeoutMs: number): Promise<boolean> {
+    const deadline = now() + timeoutMs;
     while (!reached()) {
       const leftMs = deadline - now();
       if (leftMs <= 0 || !this.#isOpen) return false;
@@ -135,6 +135,6 @@ class RpcStream extends Stream {
   }
 }
 
-function ending(error: RpcError | null, messages: readonly Uint8Array[]): Ending {
+function ending(error: RpcError | null, messages: readonly Uint8Array[]): CallResult {
   return { code: error?.code ?? 0, message: error?.message ?? "", messages };
 }

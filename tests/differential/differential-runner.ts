@@ -21,7 +21,7 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
-import { PATIENCE_MS, ServerProcess, until } from "../harness/processes.ts";
+import { ServerProcess, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { Connection, type Stream } from "./connection.ts";
 import { askedOfReference, corrected, isBefore, knownDifferences, reduced } from "./known-differences.ts";
 import { History, KnownState } from "./known-state.ts";
@@ -42,7 +42,7 @@ const REMEMBERED_STEPS = 25;
 
 export type Pair<T> = readonly [T, T];
 
-export interface DuelOptions {
+export interface DifferentialOptions {
   readonly seed: number;
   readonly steps: number;
   /** Both servers are stopped and started again after so many steps. Default: never. */
@@ -51,8 +51,8 @@ export interface DuelOptions {
   readonly connect?: (endpoint: string) => Connection;
 }
 
-export class Duel {
-  readonly #options: DuelOptions;
+export class DifferentialRunner {
+  readonly #options: DifferentialOptions;
   readonly #known = new KnownState();
   readonly #generator: Generator;
   readonly #steps: Steps;
@@ -64,7 +64,7 @@ export class Duel {
   #history!: History;
   #keepAlive!: Pair<Stream>;
 
-  private constructor(options: DuelOptions, servers: Pair<ServerProcess>) {
+  private constructor(options: DifferentialOptions, servers: Pair<ServerProcess>) {
     this.#options = options;
     this.#steps = new Steps(options.seed);
     this.#servers = servers;
@@ -73,22 +73,22 @@ export class Duel {
   }
 
   /** Starts both servers, takes all the steps and compares all the answers. Throws AssertionError at the first that differs. */
-  static async fight(options: DuelOptions): Promise<void> {
+  static async run(options: DifferentialOptions): Promise<void> {
     const servers = await startBoth(() => [ServerProcess.etcd(), ServerProcess.quorate()]);
-    const duel = new Duel(options, servers);
+    const runner = new DifferentialRunner(options, servers);
     try {
-      await duel.#fight();
+      await runner.#run();
     } catch (error) {
-      const { version, revision, compactRevision } = duel.#known;
-      throw duel.#steps.failure(version, error, `revision ${revision}, compacted ${compactRevision}; `);
+      const { version, revision, compactRevision } = runner.#known;
+      throw runner.#steps.failure(version, error, `revision ${revision}, compacted ${compactRevision}; `);
     } finally {
-      for (const connection of duel.#connections ?? []) connection.close();
-      await both(duel.#servers, (server) => server.dispose());
-      await both(duel.#owners, (server) => server.dispose());
+      for (const connection of runner.#connections ?? []) connection.close();
+      await both(runner.#servers, (server) => server.dispose());
+      await both(runner.#owners, (server) => server.dispose());
     }
   }
 
-  async #fight(): Promise<void> {
+  async #run(): Promise<void> {
     const { steps, restartEvery = Number.POSITIVE_INFINITY } = this.#options;
     let isRestartDue = false;
     await this.#open();
@@ -215,7 +215,7 @@ export class Duel {
   async #renew(ID: bigint): Promise<void> {
     const answers = await both(this.#keepAlive, async (stream) => {
       stream.send(LeaseKeepAliveRequest.encode({ ID }));
-      const isThere = await stream.until(() => stream.messages.length > 0, PATIENCE_MS);
+      const isThere = await stream.until(() => stream.messages.length > 0, WAIT_TIMEOUT_MS);
       assert.ok(isThere, "a keep-alive is answered");
       const response = LeaseKeepAliveResponse.decode(stream.messages.pop()!);
       return show({ ...response, header: comparableHeader(response.header) });

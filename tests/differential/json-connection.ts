@@ -7,7 +7,7 @@ import { Agent, type ClientRequest, type IncomingMessage, request } from "node:h
 import { METHODS, type MethodRow, StatusCode } from "@quorate/api";
 import { fromJson, MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
 import type { Metadata } from "@quorate/rpc";
-import { Connection, type Ending, Stream } from "./connection.ts";
+import { type CallResult, Connection, Stream } from "./connection.ts";
 import { jsonForm } from "./encodings.ts";
 import { Seeded } from "./seeded-random.ts";
 
@@ -33,7 +33,7 @@ export class JsonConnection extends Connection {
     this.#address = { host, port: Number(port) };
   }
 
-  override async unary(path: string, message: Uint8Array, metadata: Metadata = []): Promise<Ending> {
+  override async unary(path: string, message: Uint8Array, metadata: Metadata = []): Promise<CallResult> {
     const row = ROWS.get(path);
     if (row === undefined) return super.unary(path, message, metadata);
     const asked = request({
@@ -121,7 +121,7 @@ function jsonOf({ request: name }: MethodRow, bytes: Uint8Array): string {
   return jsonForm(type, message, seeded);
 }
 
-function endingOf({ response }: MethodRow, { statusCode }: IncomingMessage, text: string): Ending {
+function endingOf({ response }: MethodRow, { statusCode }: IncomingMessage, text: string): CallResult {
   if (statusCode === 200) return { code: 0, message: "", messages: [protobufOf(response, text)] };
   const { code, message } = JSON.parse(text) as Status;
   return { code, message: malformedPattern.test(message) ? "malformed" : message, messages: [] };

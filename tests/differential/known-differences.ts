@@ -75,7 +75,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     reason: "a transaction wrong in several ways is refused for the first of them since 3.7; puts were looked at first",
     before: "3.7",
     covers: ({ path }, theirs, ours) =>
-      path === TXN && APPLY_REFUSALS.includes(theirs.message) && APPLY_REFUSALS.includes(ours.message),
+      path === TXN && APPLY_ERRORS.includes(theirs.message) && APPLY_ERRORS.includes(ours.message),
   },
   {
     reason: "a status says its own version, and later ones more",
@@ -144,7 +144,7 @@ function hashOf({ response }: Answer): HashKVResponse | null {
 }
 
 /** What the operations of a transaction may be refused for when it is applied. */
-const APPLY_REFUSALS: readonly string[] = [
+const APPLY_ERRORS: readonly string[] = [
   ERRORS.KeyNotFound.message,
   ERRORS.LeaseNotFound.message,
   ERRORS.Compacted.message,

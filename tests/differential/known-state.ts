@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { EventType } from "@quorate/api";
 import { type Event, WatchRequest, WatchResponse } from "@quorate/api/messages";
-import { PATIENCE_MS } from "../harness/processes.ts";
+import { WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import type { Connection, Stream } from "./connection.ts";
 import { show } from "./operation.ts";
 
@@ -48,18 +48,18 @@ const EVERYTHING = Buffer.of(0);
 /** Watches all keys on both servers. Both must report the same events, and these are the history the duel knows. */
 export class History {
   readonly #known: KnownState;
-  readonly #stories: readonly Story[];
+  readonly #watches: readonly FullWatch[];
 
-  private constructor(known: KnownState, stories: readonly Story[]) {
+  private constructor(known: KnownState, stories: readonly FullWatch[]) {
     this.#known = known;
-    this.#stories = stories;
+    this.#watches = stories;
   }
 
   /** From the revision after the known one. */
   static async open(connections: readonly Connection[], known: KnownState): Promise<History> {
-    const stories = connections.map((connection) => new Story(connection, known.revision + 1));
+    const stories = connections.map((connection) => new FullWatch(connection, known.revision + 1));
     for (const story of stories) {
-      assert.ok(await story.stream.until(() => story.isOpen, PATIENCE_MS), "a watch of everything is answered");
+      assert.ok(await story.stream.until(() => story.isOpen, WAIT_TIMEOUT_MS), "a watch of everything is answered");
     }
     return new History(known, stories);
   }
@@ -71,8 +71,8 @@ export class History {
   static async untilWatchersAreSynced(connections: readonly Connection[], { revision }: KnownState): Promise<void> {
     if (revision === 1) return;
     for (const connection of connections) {
-      const late = new Story(connection, revision);
-      const isThere = await late.stream.until(() => late.events.length > 0, PATIENCE_MS);
+      const late = new FullWatch(connection, revision);
+      const isThere = await late.stream.until(() => late.events.length > 0, WAIT_TIMEOUT_MS);
       assert.ok(isThere, "a late watch of everything gets the last change");
       late.stream.cancel();
     }
@@ -80,17 +80,17 @@ export class History {
 
   /** Waits until both servers have told everything up to the revision. */
   async reach(revision: number): Promise<void> {
-    for (const { stream, events } of this.#stories) {
-      const isThere = await stream.until(() => (events.at(-1)?.kv?.modRevision ?? 0) >= revision, PATIENCE_MS);
+    for (const { stream, events } of this.#watches) {
+      const isThere = await stream.until(() => (events.at(-1)?.kv?.modRevision ?? 0) >= revision, WAIT_TIMEOUT_MS);
       assert.ok(isThere, `a watch of everything hears of revision ${revision}`);
     }
-    const [theirs, ours] = this.#stories.map(({ events }) => events.splice(0)) as [Event[], Event[]];
+    const [theirs, ours] = this.#watches.map(({ events }) => events.splice(0)) as [Event[], Event[]];
     assert.equal(show(ours), show(theirs), `the events up to revision ${revision}`);
     for (const event of theirs) this.#known.learn(event);
   }
 }
 
-class Story {
+class FullWatch {
   readonly stream: Stream;
   readonly events: Event[] = [];
   isOpen = false;

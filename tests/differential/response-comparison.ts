@@ -18,7 +18,7 @@ import {
   type TxnRequest,
   TxnResponse,
 } from "@quorate/api/messages";
-import type { Ending } from "./connection.ts";
+import type { CallResult } from "./connection.ts";
 import { type Operation, show } from "./operation.ts";
 
 const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
@@ -32,7 +32,7 @@ export interface Answer {
   readonly http: string;
 }
 
-export function decodeAnswer({ path, responseType }: Operation, ending: Ending): Answer {
+export function decodeAnswer({ path, responseType }: Operation, ending: CallResult): Answer {
   const { code, message, messages, http = "" } = ending;
   if (code !== StatusCode.Ok) return { code, message, response: null, http };
   const response = path === RANGE_STREAM ? mergeChunks(messages) : responseType.decode(messages[0]!);

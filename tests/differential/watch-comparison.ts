@@ -14,7 +14,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { PATIENCE_MS } from "../harness/processes.ts";
+import { WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import type { Connection, Stream } from "./connection.ts";
 import type { KnownState } from "./known-state.ts";
 import { show } from "./operation.ts";
@@ -94,7 +94,7 @@ export class WatchPair {
       side.progress.length = 0;
       side.send({ progressRequest: {} });
       if (isBlocked) continue;
-      const deadline = performance.now() + PATIENCE_MS;
+      const deadline = performance.now() + WAIT_TIMEOUT_MS;
       while (!(await side.stream.until(() => side.progress.length > 0, PROGRESS_RETRY_MS))) {
         assert.ok(performance.now() < deadline, `${side.name} does not tell the progress of a stream`);
         side.send({ progressRequest: {} });
@@ -114,7 +114,7 @@ export class WatchPair {
       const count = watcher.isTooLate ? 1 : expected.length;
       for (const side of this.#sides) {
         const got = side.events.get(watcher.id)!;
-        const isThere = await side.stream.until(() => got.length >= count, PATIENCE_MS);
+        const isThere = await side.stream.until(() => got.length >= count, WAIT_TIMEOUT_MS);
         assert.ok(isThere, `${side.name}: ${nameOf(watcher)} got ${got.length} of ${count}:\n${got.join("\n")}`);
         assert.equal(
           got.length,
@@ -152,7 +152,7 @@ export class WatchPair {
   async #nextControl(): Promise<WatchResponse> {
     const index = this.#controls++;
     for (const side of this.#sides) {
-      const isThere = await side.stream.until(() => side.controls.length > index, PATIENCE_MS);
+      const isThere = await side.stream.until(() => side.controls.length > index, WAIT_TIMEOUT_MS);
       assert.ok(isThere, `${side.name} does not answer a watch request`);
     }
     const [theirs, ours] = this.#sides;

@@ -3,7 +3,7 @@
  * that names the server is replaced, so that two of them can be compared.
  */
 import { mkdirSync } from "node:fs";
-import { PATIENCE_MS, sleep } from "../harness/processes.ts";
+import { sleep, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { Etcdctl } from "../harness/third-party-clients.ts";
 import type { Line } from "./command-lines.ts";
 
@@ -60,7 +60,7 @@ export class Terminal {
       const end = command.end().finally(() => {
         hasEnded = true;
       });
-      const deadline = Date.now() + PATIENCE_MS;
+      const deadline = Date.now() + WAIT_TIMEOUT_MS;
       while (!hasEnded && Date.now() < deadline) await sleep(10);
       if (!hasEnded) {
         await command.stop();

@@ -27,7 +27,7 @@ test("old members are fenced over a link whose round trip takes longer than any 
     await Promise.all(old.map((member) => member.untilHealthy()));
     await writer.untilWritten();
 
-    network.weather = SLOW;
+    network.conditions = SLOW;
     await restored.start();
     await until("the old members have exited", () => old.every(({ hasExited: hasEnded }) => hasEnded));
     for (const { log } of old) assert.match(log, /the cluster was restored at .* and goes on without this member/);
@@ -61,7 +61,7 @@ test("members that are partitioned behind proxies during a rescue are fenced ove
     await store.put("side", "new");
     await writer.untilWritten();
 
-    network.weather = { ...SLOW, delayMs: 250 };
+    network.conditions = { ...SLOW, delayMs: 250 };
     network.unreachable = [];
     await until("the old members have exited", () => old.every(({ hasExited: hasEnded }) => hasEnded));
     for (const { log } of old) assert.match(log, /the cluster was rescued at .* and goes on without this member/);

@@ -159,7 +159,7 @@ class LoadClient {
   readonly #padding: string;
   readonly #calls: Map<ClusterMember, Calls> = new Map();
   /** The modification revision this client last heard of, by key. */
-  readonly #heard: Map<string, number> = new Map();
+  readonly #knownRevisions: Map<string, number> = new Map();
   /** Which member it talks to: an index that runs on. */
   #at: number;
   #count = 0;
@@ -188,16 +188,16 @@ class LoadClient {
     if (chance < 0.35) return { kind: "get", key };
     if (chance < 0.65) return { kind: "put", key, value };
     if (chance < 0.75) return { kind: "delete", key };
-    const compare: Compare = { target: "mod", modRevision: this.#heard.get(key) ?? 0 };
+    const compare: Compare = { target: "mod", modRevision: this.#knownRevisions.get(key) ?? 0 };
     return { kind: "txn", key, compare, write: chance < 0.95 ? value : null };
   }
 
   async carryOut(input: KvInput): Promise<KvOutput> {
     const output = await this.#call(input);
     const { revision } = output;
-    if ("found" in output && output.found !== null) this.#heard.set(input.key, output.found.modRevision);
-    else if (output.kind === "get") this.#heard.set(input.key, 0);
-    else this.#heard.set(input.key, input.kind === "delete" ? 0 : revision);
+    if ("found" in output && output.found !== null) this.#knownRevisions.set(input.key, output.found.modRevision);
+    else if (output.kind === "get") this.#knownRevisions.set(input.key, 0);
+    else this.#knownRevisions.set(input.key, input.kind === "delete" ? 0 : revision);
     return output;
   }
 

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { type Cluster, type ClusterMember, SharedCluster, withCluster } from "../harness/cluster.ts";
-import { NamespacedNetwork, RelayedNetwork, withoutDisturbance, withoutNamespaces } from "../harness/network.ts";
+import { NamespacedNetwork, RelayedNetwork, withoutNamespaces, withoutNetem } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { Load } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
@@ -138,16 +138,16 @@ describe("slow and unreliable connections between peers", { timeout: 600_000 }, 
     return withCluster({ size: 3, network }, async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(100);
-      network.weather = { delayMs: 10, jitterMs: 20, stallShare: 0, stallMs: 0 };
+      network.conditions = { delayMs: 10, jitterMs: 20, stallShare: 0, stallMs: 0 };
       await load.untilAnswered(200);
-      network.weather = { delayMs: 1, jitterMs: 5, stallShare: 0.05, stallMs: 200 };
+      network.conditions = { delayMs: 1, jitterMs: 5, stallShare: 0.05, stallMs: 200 };
       await load.untilAnswered(200);
       for (let round = 0; round < 6; round++) {
         network.breakConnections();
         await sleep(300);
       }
       // As long as an election takes at least: leaders come and go.
-      network.weather = { delayMs: 250, jitterMs: 300, stallShare: 0.05, stallMs: 500 };
+      network.conditions = { delayMs: 250, jitterMs: 300, stallShare: 0.05, stallMs: 500 };
       await sleep(LONGER_THAN_AN_ELECTION_MS);
       network.heal();
       await load.untilAnswered(200);
@@ -156,7 +156,7 @@ describe("slow and unreliable connections between peers", { timeout: 600_000 }, 
   });
 });
 
-describe("slow and lossy networks", { timeout: 600_000, skip: await withoutDisturbance() }, () => {
+describe("slow and lossy networks", { timeout: 600_000, skip: await withoutNetem() }, () => {
   const withScene = scenes();
 
   it("delays and lost packets cost time, nothing else", () =>

@@ -50,7 +50,7 @@ function keysOf(group: number): string[] {
   return Array.from({ length: KEYS_PER_GROUP }, (_, key) => `${group}/${key}`);
 }
 
-export class Audience {
+export class WatcherLoad {
   readonly #cluster: Cluster;
   readonly #random: SeededRandom;
   readonly #stores: Store[] = [];
@@ -103,7 +103,7 @@ export class Audience {
   }
 
   /** Ends the writes, and asserts all that must hold. The cluster must be whole. Resolves with the counts, for people. */
-  async judge(): Promise<string> {
+  async verify(): Promise<string> {
     clearInterval(this.#writer);
     await Promise.all(this.#writes);
     const { members, observers } = this.#cluster;
@@ -122,7 +122,7 @@ export class Audience {
     const puts = history.flatMap(({ key, value }) => (value === undefined || value === LAST ? [] : `${key} ${value}`));
     assert.equal(new Set(puts).size, puts.length, "no write is made twice");
 
-    const eventCount = await this.#judgeWatchers(history);
+    const eventCount = await this.#verifyWatchers(history);
     const writes = `${this.#writeCount} writes, of which ${this.#unansweredCount} failed or got no answer`;
     return `${writes}; ${revision} revisions; ${eventCount} events told to ${this.#watchers.length} watchers`;
   }
@@ -132,7 +132,7 @@ export class Audience {
     for (const store of this.#stores) void store.close();
   }
 
-  async #judgeWatchers(history: readonly Change[]): Promise<number> {
+  async #verifyWatchers(history: readonly Change[]): Promise<number> {
     let eventCount = 0;
     for (const [path, watchers] of Map.groupBy(this.#watchers, ({ path }) => path)) {
       const due = history.filter(({ key }) => (isPrefix(path) ? key.startsWith(path) : key === path)).map(textOf);

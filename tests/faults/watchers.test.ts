@@ -11,7 +11,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
-import { Audience, WATCHERS } from "./watcher-load.ts";
+import { WATCHERS, WatcherLoad } from "./watcher-load.ts";
 
 const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
 const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
@@ -30,18 +30,18 @@ test(`${WATCHERS} watchers get every event once and in order through faults, see
   return withCluster({ size: 3, network, flags: FLAGS }, async (cluster) => {
     for (let i = 0; i < 2; i++) await cluster.observe();
     for (const observer of cluster.observers) await observer.untilHealthy();
-    const audience = new Audience(cluster, new SeededRandom(SEED + 1));
-    const rounds = new Rounds(cluster, network, audience);
+    const watcherLoad = new WatcherLoad(cluster, new SeededRandom(SEED + 1));
+    const rounds = new Rounds(cluster, network, watcherLoad);
     await rounds.untilAllWatch();
     for (const member of rounds.everybody) assert.ok((await watchersAt(member)) > 0, `${member.name} has watchers`);
 
-    audience.beginWrites();
+    watcherLoad.beginWrites();
     const endMs = performance.now() + LEAST_MS;
     await rounds.everyFault({ mayBeLong: false });
     while (performance.now() < endMs) await rounds.everyFault({ mayBeLong: true });
     // By chance, faults may have hit only members whose watchers had left before.
     if (rounds.missing.length > 0) await rounds.everyFault({ mayBeLong: false });
-    t.diagnostic(await audience.judge());
+    t.diagnostic(await watcherLoad.verify());
 
     const { counts, fetches } = rounds;
     t.diagnostic(
@@ -61,15 +61,15 @@ class Rounds {
   readonly fetches = new Set<string>();
   readonly #cluster: Cluster;
   readonly #network: NamespacedNetwork;
-  readonly #audience: Audience;
+  readonly #audience: WatcherLoad;
   readonly #random = new SeededRandom(SEED);
   /** The cluster's own list changes its order when a member is replaced. */
   readonly #voters: readonly ClusterMember[];
 
-  constructor(cluster: Cluster, network: NamespacedNetwork, audience: Audience) {
+  constructor(cluster: Cluster, network: NamespacedNetwork, watcherLoad: WatcherLoad) {
     this.#cluster = cluster;
     this.#network = network;
-    this.#audience = audience;
+    this.#audience = watcherLoad;
     this.#voters = [...cluster.members];
   }
 

@@ -27,9 +27,9 @@ const PACKAGES = join(import.meta.dirname, "../../packages");
 /** Later rounds count on from the seed, and must stay within 32 bits. */
 const SEED_END = 2 ** 30;
 /** A round takes seconds at most. A process that overstays its time by this much is taken to loop for ever. */
-const OVERSTAY_MS = 120_000;
+const HANG_TIMEOUT_MS = 120_000;
 
-interface Wishes {
+interface FuzzOptions {
   readonly names: readonly string[];
   readonly minutes: number;
   readonly seed: number;
@@ -41,10 +41,10 @@ interface Outcome {
   readonly failure: { readonly seed: number; readonly output: string } | null;
 }
 
-const wishes = wishesOf(process.argv.slice(2));
-if (wishes !== null) fuzz(wishes);
+const fuzzOptions = parseOptions(process.argv.slice(2));
+if (fuzzOptions !== null) fuzz(fuzzOptions);
 
-function fuzz({ names, minutes, seed }: Wishes): void {
+function fuzz({ names, minutes, seed }: FuzzOptions): void {
   const untilMs = performance.now() + minutes * 60_000;
   const repeats: string[] = [];
   console.log(`seeds from ${seed} on\n${row("parser", "rounds", "cases", "refused")}`);
@@ -70,7 +70,7 @@ function tryFile(path: string, seed: number, shareMs: number): Outcome {
     // Below another test runner Node would report to that one, in its binary form.
     env: { ...process.env, ...asked, NODE_TEST_CONTEXT: undefined },
     encoding: "utf8",
-    timeout: Math.ceil(shareMs) + OVERSTAY_MS,
+    timeout: Math.ceil(shareMs) + HANG_TIMEOUT_MS,
     killSignal: "SIGKILL",
   });
   const lines = readFileSync(reportPath, "utf8").split("\n").slice(0, -1);
@@ -86,7 +86,7 @@ function tryFile(path: string, seed: number, shareMs: number): Outcome {
 }
 
 /** Null if there is nothing to try: help, the list or a complaint was printed. */
-function wishesOf(args: string[]): Wishes | null {
+function parseOptions(args: string[]): FuzzOptions | null {
   const [text, truth] = [{ type: "string" }, { type: "boolean" }] as const;
   try {
     const options = { minutes: text, seed: text, list: truth, help: truth };

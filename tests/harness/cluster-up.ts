@@ -7,7 +7,7 @@ import { portProblem } from "@quorate/local-cluster/free-ports";
 import { MAIN, NODE, RunningCommand, until } from "./processes.ts";
 
 /** `quorate cluster up` while it runs. */
-export class Up extends RunningCommand {
+export class ClusterUpProcess extends RunningCommand {
   constructor(directory: string, args: readonly string[]) {
     super(NODE, [MAIN, "cluster", "up", `--data-dir=${directory}`, ...args]);
     started.push(this);
@@ -53,7 +53,7 @@ export class Up extends RunningCommand {
   }
 }
 
-const started: Up[] = [];
+const started: ClusterUpProcess[] = [];
 
 /** A directory for this test's clusters. When the test ends, they are stopped and the directory is removed. */
 export function freshDirectory(t: TestContext): string {

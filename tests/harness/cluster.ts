@@ -92,8 +92,8 @@ export class SharedCluster {
 
   async with(test: (cluster: Cluster) => Promise<void>): Promise<void> {
     try {
-      await test(await this.#whole());
-      this.#cluster!.dismissGuests();
+      await test(await this.#restored());
+      this.#cluster!.abandonClients();
     } catch (error) {
       const logs = this.#cluster?.logs();
       await this.dispose();
@@ -102,7 +102,7 @@ export class SharedCluster {
   }
 
   /** The cluster with its original number of members, all running: the test before may have stopped or removed some. */
-  async #whole(): Promise<Cluster> {
+  async #restored(): Promise<Cluster> {
     this.#cluster ??= await Cluster.make(this.#options());
     const cluster = this.#cluster;
     await Promise.all(cluster.members.filter((member) => member.hasExited).map((member) => member.start()));
@@ -134,7 +134,7 @@ export class Cluster {
   readonly #program: Program;
   /** Every member there ever was. */
   readonly #all: ClusterMember[] = [];
-  readonly #guests: { abandon(): void }[] = [];
+  readonly #clients: { abandon(): void }[] = [];
   /** Kills what is left when the test process ends, because a test that times out does not clean up. */
   readonly #atExit = (): void => {
     for (const member of this.#all) void member.end("SIGKILL");
@@ -172,12 +172,12 @@ export class Cluster {
 
   /** Registers a client of the members. It is told to give up when the cluster is disposed of, so that a failed test ends too. */
   attach(guest: { abandon(): void }): void {
-    this.#guests.push(guest);
+    this.#clients.push(guest);
   }
 
   /** Tells all registered clients to give up, before the next test uses the cluster. */
-  dismissGuests(): void {
-    for (const guest of this.#guests.splice(0)) guest.abandon();
+  abandonClients(): void {
+    for (const guest of this.#clients.splice(0)) guest.abandon();
   }
 
   get running(): ClusterMember[] {
@@ -338,7 +338,7 @@ export class Cluster {
 
   async dispose(): Promise<void> {
     process.off("exit", this.#atExit);
-    this.dismissGuests();
+    this.abandonClients();
     await Promise.all(this.#all.map((member) => member.dispose()));
     this.network.dispose();
     rmSync(this.#root, { recursive: true, force: true });

@@ -43,7 +43,7 @@ function loopbackHost(ports: Host["ports"]): Host {
   return { address: "127.0.0.1", ports, command: (program, args) => [program, args] };
 }
 
-export interface Weather {
+export interface LinkConditions {
   /** Every chunk of bytes takes this long, plus up to `jitterMs`. Order is kept. */
   readonly delayMs: number;
   readonly jitterMs: number;
@@ -52,7 +52,7 @@ export interface Weather {
   readonly stallMs: number;
 }
 
-const FAIR: Weather = { delayMs: 0, jitterMs: 0, stallShare: 0, stallMs: 0 };
+const NO_DELAY: LinkConditions = { delayMs: 0, jitterMs: 0, stallShare: 0, stallMs: 0 };
 
 /**
  * Ports of 127.0.0.1 on which peers reach each other only through relays of ours, one before each member, that hold back
@@ -60,7 +60,7 @@ const FAIR: Weather = { delayMs: 0, jitterMs: 0, stallShare: 0, stallMs: 0 };
  * TCP makes of a lost packet is a stall of its connection, so stalls stand for losses.
  */
 export class RelayedNetwork implements Network {
-  weather: Weather = FAIR;
+  conditions: LinkConditions = NO_DELAY;
   /** The relays before these hosts close each new connection, as a proxy does that cannot reach its backend. */
   unreachable: readonly Host[] = [];
   readonly #servers: Server[] = [];
@@ -92,7 +92,7 @@ export class RelayedNetwork implements Network {
   }
 
   heal(): void {
-    this.weather = FAIR;
+    this.conditions = NO_DELAY;
     this.unreachable = [];
   }
 
@@ -111,7 +111,7 @@ export class RelayedNetwork implements Network {
   #carry(from: Socket, to: Socket): void {
     this.#connections.add(from);
     from.setNoDelay(true);
-    const line = new Line(() => this.#delay());
+    const line = new DelayQueue(() => this.#delay());
     from.on("data", (chunk) => line.send(() => to.write(chunk)));
     from.on("end", () => line.send(() => to.end()));
     from.on("error", () => to.destroy());
@@ -122,7 +122,7 @@ export class RelayedNetwork implements Network {
   }
 
   #delay(): number {
-    const { delayMs, jitterMs, stallShare, stallMs } = this.weather;
+    const { delayMs, jitterMs, stallShare, stallMs } = this.conditions;
     return delayMs + Math.random() * jitterMs + (Math.random() < stallShare ? stallMs : 0);
   }
 }
@@ -131,7 +131,7 @@ export class RelayedNetwork implements Network {
  * One direction of a connection: everything comes out in the order it went in, each after a delay of its own or when what
  * went in before has come out. Timers alone keep no order: they count whole milliseconds.
  */
-class Line {
+class DelayQueue {
   readonly #delay: () => number;
   readonly #underway: { readonly due: number; readonly arrive: () => void }[] = [];
 
@@ -155,7 +155,7 @@ class Line {
   }
 }
 
-const NOBODY = "02:00:00:00:00:01";
+const UNUSED_MAC_ADDRESS = "02:00:00:00:00:01";
 
 export class NamespacedNetwork implements Network {
   readonly #name: string;
@@ -189,7 +189,7 @@ export class NamespacedNetwork implements Network {
     const number = this.#hosts.length + 1;
     const host = new NamespacedHost(`${this.#name}n${number}`, `${this.#subnet}.${number}`);
     this.#hosts.push(host);
-    const cable = this.#cable(number);
+    const cable = this.#vethName(number);
     ip("netns", "add", host.namespace);
     ip("link", "add", cable, "type", "veth", "peer", "name", "eth0", "netns", host.namespace);
     ip("link", "set", cable, "master", this.#name, "up");
@@ -201,7 +201,19 @@ export class NamespacedNetwork implements Network {
 
   /** Whatever `from` sends to `to` is lost from now on. */
   cut(from: Host, to: Host): void {
-    ip("-n", namespaceOf(from), "neigh", "replace", to.address, "lladdr", NOBODY, "dev", "eth0", "nud", "permanent");
+    ip(
+      "-n",
+      namespaceOf(from),
+      "neigh",
+      "replace",
+      to.address,
+      "lladdr",
+      UNUSED_MAC_ADDRESS,
+      "dev",
+      "eth0",
+      "nud",
+      "permanent",
+    );
   }
 
   cutBothWays(a: Host, b: Host): void {
@@ -232,14 +244,14 @@ export class NamespacedNetwork implements Network {
   dispose(): void {
     process.off("exit", this.#atExit);
     this.#hosts.forEach(({ namespace }, i) => {
-      attempt("ip", ["link", "del", this.#cable(i + 1)]);
+      attempt("ip", ["link", "del", this.#vethName(i + 1)]);
       attempt("ip", ["netns", "del", namespace]);
     });
     attempt("ip", ["link", "del", this.#name]);
   }
 
   /** The end of a host's cable that is in the bridge. */
-  #cable(number: number): string {
+  #vethName(number: number): string {
     return `${this.#name}v${number}`;
   }
 }
@@ -265,7 +277,7 @@ export function withoutNamespaces(): string | false {
 }
 
 /** For the option `skip`: false if packets can be delayed and lost here, else why not. */
-export async function withoutDisturbance(): Promise<string | false> {
+export async function withoutNetem(): Promise<string | false> {
   const missing = withoutNamespaces();
   if (missing !== false) return missing;
   const network = new NamespacedNetwork();

@@ -28,7 +28,7 @@ export class NotifySocket {
   }
 
   /** Waits for a datagram that has this line. */
-  async hears(line: string): Promise<void> {
+  async untilReceived(line: string): Promise<void> {
     await until(`the service manager hears ${line}`, () => {
       this.read();
       return this.messages.some((message) => message.split("\n").includes(line));

@@ -30,7 +30,7 @@ export function libraryModule(name: "index" | "testing"): string {
  * How long to wait for what comes by itself. It passes in full only if a test fails, so it is long enough for a machine that
  * does much else: test files run side by side.
  */
-export const PATIENCE_MS = 60_000;
+export const WAIT_TIMEOUT_MS = 60_000;
 
 /** At the usual cost each log-in takes a tenth of a second of a processor, by a thread that stands back behind all others. */
 export const CHEAP_PASSWORDS = "--bcrypt-cost=4";
@@ -46,13 +46,13 @@ export async function freePorts(): Promise<Ports> {
 }
 
 /** One of the members that know each other from the start. */
-export interface Seat {
+export interface InitialMember {
   readonly name: string;
   readonly ports: Ports;
 }
 
 /** Seats for m1, m2 and so on. */
-export function freeSeats(count: number): Promise<Seat[]> {
+export function allocateMembers(count: number): Promise<InitialMember[]> {
   return Promise.all(Array.from({ length: count }, async (_, i) => ({ name: `m${i + 1}`, ports: await freePorts() })));
 }
 
@@ -64,7 +64,7 @@ export interface StartOptions {
   /** Default: "default". */
   readonly name?: string;
   /** The seats of the whole cluster, the member's own among them. Default: it is alone. */
-  readonly cluster?: readonly Seat[];
+  readonly cluster?: readonly InitialMember[];
   /** Members reach each other by https://. Default: false. */
   readonly hasPeerTls?: boolean;
   readonly flags?: readonly string[];
@@ -79,13 +79,13 @@ export interface StartOptions {
   readonly program?: string;
   /** `ulimit -n`; default: the test's. */
   readonly openFiles?: number;
-  /** Runs the server as process 1, as in a container; see {@link withoutProcessSpaces}. Default: false. */
+  /** Runs the server as process 1, as in a container; see {@link withoutPidNamespaces}. Default: false. */
   readonly isProcess1?: boolean;
   /** `ulimit -v`, in KiB; default: the test's. */
   readonly addressSpaceKiB?: number;
 }
 
-const IN_OWN_SPACE = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"] as const;
+const IN_PID_NAMESPACE = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"] as const;
 
 export class ServerProcess extends MemberProcess {
   readonly directory: string;
@@ -129,7 +129,7 @@ export class ServerProcess extends MemberProcess {
       ...(addressSpaceKiB === undefined ? [] : [`ulimit -v ${addressSpaceKiB}`]),
     ];
     const limited = limits.length === 0 ? [] : ["sh", "-c", `${limits.join("; ")}; exec "$@"`, "sh"];
-    const [program, ...args] = [...(isProcess1 ? IN_OWN_SPACE : []), ...limited, ...command, ...flags];
+    const [program, ...args] = [...(isProcess1 ? IN_PID_NAMESPACE : []), ...limited, ...command, ...flags];
     server.launch({ program: program!, args, environment: { ...process.env, ...options.environment } });
     if (options.waitUntilReady ?? true) {
       try {
@@ -184,12 +184,12 @@ export class ServerProcess extends MemberProcess {
 }
 
 /** For the option `skip`: false if a process can be process 1 of a space of its own here, else why not. */
-export function withoutProcessSpaces(): string | false {
-  const [program, ...flags] = IN_OWN_SPACE;
+export function withoutPidNamespaces(): string | false {
+  const [program, ...flags] = IN_PID_NAMESPACE;
   return unless(() => execFileSync(program, [...flags, "true"], { stdio: "pipe" }), "no process can be number 1 here");
 }
 
-export interface CommandEnd {
+export interface CommandResult {
   /** Exit code, or the name of the signal that ended it. */
   readonly code: number | string;
   readonly stdout: string;
@@ -203,7 +203,7 @@ export class RunningCommand implements Disposable {
   #stderr = "";
   #read = 0;
   #hasEnded = false;
-  readonly #ended: Promise<CommandEnd>;
+  readonly #ended: Promise<CommandResult>;
 
   constructor(program: string, args: readonly string[], options: SpawnOptions = {}) {
     const child = spawn(program, args, { ...options, stdio: "pipe" });
@@ -248,7 +248,7 @@ export class RunningCommand implements Disposable {
   }
 
   /** The first of all its lines that begins with `word`. */
-  said(word: string): Promise<string> {
+  untilLineStartsWith(word: string): Promise<string> {
     return this.until(`it says ${word}`, () => this.printed.find((line) => line.startsWith(word)));
   }
 
@@ -265,11 +265,11 @@ export class RunningCommand implements Disposable {
     this.child.stdin!.write(text);
   }
 
-  end(): Promise<CommandEnd> {
+  end(): Promise<CommandResult> {
     return this.#ended;
   }
 
-  async stop(signal: NodeJS.Signals = "SIGKILL"): Promise<CommandEnd> {
+  async stop(signal: NodeJS.Signals = "SIGKILL"): Promise<CommandResult> {
     this.child.kill(signal);
     return this.#ended;
   }
@@ -283,14 +283,14 @@ export class RunningCommand implements Disposable {
 export async function runQuorate(
   args: readonly string[],
   options: { readonly environment?: Readonly<Record<string, string>>; readonly cwd?: string } = {},
-): Promise<CommandEnd> {
+): Promise<CommandResult> {
   const command = new RunningCommand(NODE, [MAIN, ...args], {
     env: { ...process.env, ...options.environment },
     cwd: options.cwd,
   });
   command.child.stdin!.end();
   // What should be refused but runs would hold the suite.
-  const timer = setTimeout(() => command.child.kill("SIGKILL"), PATIENCE_MS);
+  const timer = setTimeout(() => command.child.kill("SIGKILL"), WAIT_TIMEOUT_MS);
   return command.end().finally(() => clearTimeout(timer));
 }
 
@@ -301,7 +301,7 @@ export async function runQuorate(
 export async function until<Found>(
   claim: string,
   find: () => Found | Missing | Promise<Found | Missing>,
-  withinMs: number = PATIENCE_MS,
+  withinMs: number = WAIT_TIMEOUT_MS,
 ): Promise<Found> {
   const startMs = performance.now();
   for (;;) {

@@ -5,11 +5,11 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
-import { type CommandEnd, RunningCommand } from "./processes.ts";
+import { type CommandResult, RunningCommand } from "./processes.ts";
 import { pathOf, without } from "./programs.ts";
 
 /** A command gives up after 5 s by itself, and a log-in after 2. Of two such flags the last counts. */
-const PATIENCE = ["--command-timeout=30s", "--dial-timeout=30s"];
+const TIMEOUT_FLAGS = ["--command-timeout=30s", "--dial-timeout=30s"];
 
 export class Etcdctl {
   readonly #globalFlags: readonly string[];
@@ -21,12 +21,12 @@ export class Etcdctl {
    * flags.
    */
   constructor(endpoint: string, flags: readonly string[] = [], program: readonly string[] = [pathOf("etcdctl")]) {
-    this.#globalFlags = [`--endpoints=${endpoint}`, ...PATIENCE, ...flags];
+    this.#globalFlags = [`--endpoints=${endpoint}`, ...TIMEOUT_FLAGS, ...flags];
     this.#program = program;
   }
 
   /** Runs a command to its end, with `stdin` as its whole input. */
-  async run(args: readonly string[], stdin = ""): Promise<CommandEnd> {
+  async run(args: readonly string[], stdin = ""): Promise<CommandResult> {
     const command = this.start(args);
     command.child.stdin!.end(stdin);
     return command.end();

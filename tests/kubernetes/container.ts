@@ -17,8 +17,8 @@ const WORKING_DIRECTORY = [...DOCKERFILE.matchAll(/^WORKDIR (.*)$/gm)].at(-1)![1
 /** The image runs Node under this name (packaging/quorate.sh), by which `pidof` finds a member. */
 const IMAGE_NODE = "/opt/quorate/lib/quorate";
 const SIGTERM_BIT = 1n << 14n;
-const SPACES = ["--mount", "--uts", "--pid", "--fork"];
-const OF_THE_MACHINE = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/dev"].filter(existsSync);
+const NAMESPACE_FLAGS = ["--mount", "--uts", "--pid", "--fork"];
+const HOST_DIRECTORIES = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/dev"].filter(existsSync);
 
 export interface ContainerOptions {
   readonly host: Host;
@@ -41,7 +41,7 @@ export interface ContainerOptions {
 export class Container {
   readonly process: MemberProcess;
   /** A script that runs its arguments with the container's network, files and variables, as `kubectl exec` does. */
-  readonly entrance: string;
+  readonly execScript: string;
   readonly #command: readonly string[];
   #hasStarted = false;
   #wasKilled = false;
@@ -61,7 +61,7 @@ export class Container {
       writeFileSync(root + path, text, { mode: 0o755 });
     }
     const folders = {
-      ...Object.fromEntries(OF_THE_MACHINE.map((path) => [path, path])),
+      ...Object.fromEntries(HOST_DIRECTORIES.map((path) => [path, path])),
       "/opt/checkout": ROOT,
       ...options.mounts,
     };
@@ -81,9 +81,9 @@ export class Container {
         `${line("setpriv", `--reuid=${user}`, `--regid=${group}`, `--groups=${volumeGroup}`)} ` +
         `${line("env", "-i", ...variables.map((each) => each.join("=")))} "$@"`,
     ];
-    const [program, args] = host.command("unshare", [...SPACES, "sh", "-ec", inside.join("\n"), "sh"]);
-    this.entrance = join(directory, "enter");
-    writeFileSync(this.entrance, `#!/bin/sh\nexec ${line(program, ...args)} "$@"\n`, { mode: 0o755 });
+    const [program, args] = host.command("unshare", [...NAMESPACE_FLAGS, "sh", "-ec", inside.join("\n"), "sh"]);
+    this.execScript = join(directory, "enter");
+    writeFileSync(this.execScript, `#!/bin/sh\nexec ${line(program, ...args)} "$@"\n`, { mode: 0o755 });
     this.process = new MemberProcess(hostname);
     this.#command = options.command ?? IMAGE_COMMAND;
   }
@@ -95,7 +95,7 @@ export class Container {
   start(): void {
     this.#hasStarted = true;
     this.#wasKilled = false;
-    this.process.launch({ program: this.entrance, args: this.#command });
+    this.process.launch({ program: this.execScript, args: this.#command });
   }
 
   /** Whether the program has ended by itself, as a member does that cannot go on. */
@@ -118,7 +118,7 @@ export class Container {
     });
   }
 
-  /** Runs a shell's command among the processes of the running container, which {@link entrance} does not. */
+  /** Runs a shell's command among the processes of the running container, which {@link execScript} does not. */
   runBeside(command: string): void {
     execFileSync("nsenter", [
       `--target=${this.#firstPid()}`,
@@ -151,7 +151,7 @@ export class Container {
 
 /** For the option `skip`: false if containers can be made here, else why not. */
 export function withoutContainers(): string | false {
-  const words = [...SPACES, "--mount-proc", "--root=/", "setpriv", "--reuid=2379", "true"];
+  const words = [...NAMESPACE_FLAGS, "--mount-proc", "--root=/", "setpriv", "--reuid=2379", "true"];
   return unless(() => execFileSync("unshare", words, { stdio: "pipe" }), "no container can be made here");
 }
 

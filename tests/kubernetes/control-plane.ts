@@ -28,7 +28,7 @@ export class ControlPlane {
   /** The file by which kubectl and helm are this cluster's administrator. */
   readonly kubeconfig: string;
   /** The file by which clients know the API server. */
-  readonly authority: string;
+  readonly caFile: string;
   readonly #directory: string;
   readonly #token: string = randomUUID();
   readonly #agent: Agent = new Agent({ keepAlive: true });
@@ -42,7 +42,7 @@ export class ControlPlane {
     this.address = address;
     this.#directory = directory;
     this.kubeconfig = join(directory, "kubeconfig");
-    this.authority = join(directory, "apiserver.crt");
+    this.caFile = join(directory, "apiserver.crt");
   }
 
   /** The end of what the API server has logged. */
@@ -115,7 +115,7 @@ export class ControlPlane {
     };
     const options = { host: this.address, port: this.port, method, path, headers, agent: this.#agent };
     return new Promise<IncomingMessage>((resolve, reject) => {
-      request({ ...options, ca: readFileSync(this.authority) }, resolve)
+      request({ ...options, ca: readFileSync(this.caFile) }, resolve)
         .once("error", reject)
         .end(text);
     });
@@ -134,12 +134,12 @@ export class ControlPlane {
   async #until(program: MemberProcess, path: string): Promise<void> {
     await until(`${program.name} has started`, () => {
       if (program.hasExited) throw new Error(`${program.name} has ended:\n${program.log.slice(-2000)}`);
-      return existsSync(this.authority) && this.call("GET", path).catch(() => null);
+      return existsSync(this.caFile) && this.call("GET", path).catch(() => null);
     });
   }
 
   #writeKubeconfig(): void {
-    const cluster = { server: `https://${this.address}:${this.port}`, "certificate-authority": this.authority };
+    const cluster = { server: `https://${this.address}:${this.port}`, "certificate-authority": this.caFile };
     const config = {
       apiVersion: "v1",
       kind: "Config",

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freeSeats, runQuorate, ServerProcess, sleep, until } from "../harness/processes.ts";
+import { allocateMembers, runQuorate, ServerProcess, sleep, until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { ControlPlane } from "./control-plane.ts";
 
@@ -16,7 +16,7 @@ const skip =
 
 test("three etcd members are swapped for Quorate and back without a lost write", { skip }, async (context) => {
   const root = mkdtempSync(join(tmpdir(), "swap-"));
-  const cluster = await freeSeats(3);
+  const cluster = await allocateMembers(3);
   const plane = new ControlPlane("127.0.0.1", root);
   const members: ServerProcess[] = [];
   let isWriting = true;

@@ -14,7 +14,7 @@ import type { Metadata, Pod, Probe, Variable } from "./objects.ts";
 import { DOMAIN, Services } from "./services.ts";
 
 const NODE_NAME = "node";
-const LOOK_EVERY_MS = 250;
+const POLL_INTERVAL_MS = 250;
 const RESTART_AFTER_MS = 1000;
 const ADMISSION_ATTEMPTS = 100;
 /** A pod that names no ids gets these, as from OpenShift's restricted SCC. */
@@ -31,13 +31,13 @@ export interface RunningPod {
 export class Kubelet {
   readonly services: Services;
   /** Has for each pod's name a script that runs a command in it. */
-  readonly entrances: string;
+  readonly execScripts: string;
   /** All that it has started, also those that have ended, oldest first. */
   readonly pods: RunningPod[] = [];
   /** The same for pods that run once. The API server deletes these by itself when they have completed. */
   readonly hooks: RunningPod[] = [];
   /** What should not have happened. */
-  readonly troubles: string[] = [];
+  readonly problems: string[] = [];
   /** The main files of images other than this checkout's. Null: the image cannot be pulled, and its pods stay pending. */
   readonly images: Map<string, string | null> = new Map();
   /** The containers of pods with these names are not started, as in a crash loop. */
@@ -58,8 +58,8 @@ export class Kubelet {
     this.#network = network;
     this.#directory = directory;
     this.services = new Services(plane);
-    this.entrances = join(directory, "entrances");
-    mkdirSync(this.entrances);
+    this.execScripts = join(directory, "entrances");
+    mkdirSync(this.execScripts);
     process.once("exit", this.#atExit);
     this.#begin(this.#follow());
   }
@@ -81,12 +81,12 @@ export class Kubelet {
   }
 
   #begin(task: Promise<void>): void {
-    this.#tasks.push(task.catch((error: Error) => this.troubles.push(error.stack!)));
+    this.#tasks.push(task.catch((error: Error) => this.problems.push(error.stack!)));
   }
 
   async #follow(): Promise<void> {
     await this.#plane.call("POST", "/api/v1/nodes", { metadata: { name: NODE_NAME } });
-    for (; !this.#isStopped; await sleep(LOOK_EVERY_MS)) {
+    for (; !this.#isStopped; await sleep(POLL_INTERVAL_MS)) {
       await this.services.refresh();
       for (const pod of await this.#plane.list<Pod>("/api/v1/pods")) {
         const running = [...this.pods, ...this.hooks].find((each) => each.pod.metadata.uid === pod.metadata.uid);
@@ -104,7 +104,7 @@ export class Kubelet {
     } catch (error) {
       const count = (this.#failedAdmissions.get(pod.metadata.uid) ?? 0) + 1;
       this.#failedAdmissions.set(pod.metadata.uid, count);
-      if (count === ADMISSION_ATTEMPTS) this.troubles.push((error as Error).stack!);
+      if (count === ADMISSION_ATTEMPTS) this.problems.push((error as Error).stack!);
     }
   }
 
@@ -167,8 +167,8 @@ export class Kubelet {
         "/etc/nsswitch.conf": "hosts: files dns\n",
       },
     });
-    rmSync(join(this.entrances, metadata.name), { force: true });
-    symlinkSync(container.entrance, join(this.entrances, metadata.name));
+    rmSync(join(this.execScripts, metadata.name), { force: true });
+    symlinkSync(container.execScript, join(this.execScripts, metadata.name));
     const running: RunningPod = { pod, host, container, deadlineMs: null };
     const runsOnce = spec.restartPolicy === "Never";
     (runsOnce ? this.hooks : this.pods).push(running);
@@ -189,7 +189,7 @@ export class Kubelet {
     try {
       while (isWanted()) {
         if (this.broken.has(pod.metadata.name)) {
-          await sleep(LOOK_EVERY_MS);
+          await sleep(POLL_INTERVAL_MS);
           continue;
         }
         container.start();
@@ -197,7 +197,7 @@ export class Kubelet {
         if (!isWanted()) break;
         // A real kubelet waits up to five minutes before it starts such a container again, so nothing may rely on that.
         if (await container.hasFailed())
-          this.troubles.push(`${pod.metadata.name} has failed: ${container.process.exitReason}`);
+          this.problems.push(`${pod.metadata.name} has failed: ${container.process.exitReason}`);
         await this.#report(running, false);
         await sleep(RESTART_AFTER_MS);
       }
@@ -206,7 +206,7 @@ export class Kubelet {
         // Here a member is always process 1, which loses a SIGTERM while Node starts. In a shared process namespace none is lost.
         if (!isTold || pod.spec.shareProcessNamespace) isTold = container.terminate();
         if (performance.now() < running.deadlineMs!) continue;
-        this.troubles.push(`${pod.metadata.name} has not ended within its grace period`);
+        this.problems.push(`${pod.metadata.name} has not ended within its grace period`);
         break;
       }
       if (wasRunning) this.stops.push({ name: pod.metadata.name, running: this.#runningNames() });
@@ -233,8 +233,8 @@ export class Kubelet {
         .catch(() => false);
     };
     await this.#report(running, false);
-    while (goesOn() && !(await passes(startupProbe))) await sleep(LOOK_EVERY_MS);
-    for (let wasReady = false; goesOn(); await sleep(LOOK_EVERY_MS)) {
+    while (goesOn() && !(await passes(startupProbe))) await sleep(POLL_INTERVAL_MS);
+    for (let wasReady = false; goesOn(); await sleep(POLL_INTERVAL_MS)) {
       const isReady = await passes(readinessProbe);
       if (isReady !== wasReady) await this.#report(running, isReady);
       wasReady = isReady;
@@ -283,7 +283,7 @@ export class Kubelet {
     const answer = await this.#plane.call<{ status: { token: string } }>("POST", path, { spec });
     return {
       [`${folder}/token`]: answer!.status.token,
-      [`${folder}/ca.crt`]: readFileSync(this.#plane.authority, "latin1"),
+      [`${folder}/ca.crt`]: readFileSync(this.#plane.caFile, "latin1"),
       [`${folder}/namespace`]: namespace,
     };
   }

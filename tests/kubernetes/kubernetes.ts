@@ -56,7 +56,7 @@ export class Kubernetes {
     const programs = `
       helm() { command ${line(pathOf("helm"))} "$@"; }
       kubectl() {
-        if [ "$1" = exec ]; then pod=$2; shift 3; ${line(this.kubelet.entrances)}/$pod "$@"
+        if [ "$1" = exec ]; then pod=$2; shift 3; ${line(this.kubelet.execScripts)}/$pod "$@"
         else command ${line(pathOf("kubectl"))} "$@"; fi
       }`;
     // Nothing of the user's own, which could lead to another cluster.
@@ -71,7 +71,7 @@ export class Kubernetes {
     await until(
       `the pods of ${name} are ready`,
       async () => {
-        assert.deepEqual(this.kubelet.troubles, []);
+        assert.deepEqual(this.kubelet.problems, []);
         const path = `/apis/apps/v1/namespaces/${namespace}/statefulsets/${name}`;
         const { metadata, spec, status } = (await this.plane.call<StatefulSet>("GET", path))!;
         const counts = [status.replicas, status.readyReplicas ?? 0, status.updatedReplicas ?? 0];

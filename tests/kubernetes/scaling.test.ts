@@ -53,7 +53,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
   let hasFailed = false;
 
   /** In the evening there are `count` members, of which only those in `anew` have not been there in the morning. */
-  function day(name: string, count: number, anew: readonly number[], scene: () => Promise<unknown>): void {
+  function scenario(name: string, count: number, anew: readonly number[], scene: () => Promise<unknown>): void {
     it(name, async (t) => {
       if (hasFailed) return t.skip("an earlier day has failed");
       hasFailed = true;
@@ -125,7 +125,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     kubernetes.kubelet.broken.clear();
   });
 
-  day(
+  scenario(
     "forms a cluster of three, which a client with a certificate reaches by the Service's name",
     3,
     [0, 1, 2],
@@ -146,9 +146,11 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     },
   );
 
-  day("grows to five", 5, [3, 4], () => type(shown(`helm upgrade quorate ${CHART} --reuse-values --set replicas=5`)));
+  scenario("grows to five", 5, [3, 4], () =>
+    type(shown(`helm upgrade quorate ${CHART} --reuse-values --set replicas=5`)),
+  );
 
-  day("keeps its secret, its size and its pods at helm upgrade", 5, [], async () => {
+  scenario("keeps its secret, its size and its pods at helm upgrade", 5, [], async () => {
     const state = "kubectl get secret/quorate-join statefulset/quorate -o jsonpath='{..data} {..metadata.generation}'";
     const before = await type(state);
     await type(shown(`helm upgrade quorate ${CHART} --reuse-values`));
@@ -157,51 +159,51 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     assert.match(await type(rendered, 1), /field is immutable/);
   });
 
-  day("keeps its size at a rollback of that upgrade", 5, [], () => type(shown("helm rollback quorate")));
+  scenario("keeps its size at a rollback of that upgrade", 5, [], () => type(shown("helm rollback quorate")));
 
-  day("shrinks to three by kubectl, which an upgrade and its rollback do not undo", 3, [], async () => {
+  scenario("shrinks to three by kubectl, which an upgrade and its rollback do not undo", 3, [], async () => {
     await scale(3);
     const upgrade = `helm upgrade quorate ${CHART} --reuse-values`;
     assert.match(await type(upgrade), /replicas is 5, but the StatefulSet was scaled to 3/);
     await type(`${upgrade}; helm rollback quorate`);
   });
 
-  day("shrinks to one by Helm, which overrides kubectl", 1, [], () =>
+  scenario("shrinks to one by Helm, which overrides kubectl", 1, [], () =>
     type(`helm upgrade quorate ${CHART} --reuse-values --set replicas=1`),
   );
-  day("grows again by kubectl and a rollback, on the volumes of members that have left", 3, [1, 2], async () => {
+  scenario("grows again by kubectl and a rollback, on the volumes of members that have left", 3, [1, 2], async () => {
     await scale(2);
     await type("helm rollback quorate");
     assert.doesNotMatch(await type("kubectl get pods,serviceaccounts,roles,rolebindings"), /quorate[.-]replicas/);
   });
 
-  day("takes a pod back that was killed, at another address", 3, [], () =>
+  scenario("takes a pod back that was killed, at another address", 3, [], () =>
     replacing(["quorate-1"], async () => {
       kubernetes.kubelet.pod("quorate-1").container.kill();
       await type("kubectl delete --wait=false pod/quorate-1");
     }),
   );
 
-  day("replaces a member whose volume is lost", 3, [2], () =>
+  scenario("replaces a member whose volume is lost", 3, [2], () =>
     replacing(["quorate-2"], () => type(shown(loss("quorate-2")))),
   );
-  day("does so for the first pod too, which begins no second cluster", 3, [0], () =>
+  scenario("does so for the first pod too, which begins no second cluster", 3, [0], () =>
     replacing(["quorate-0"], () => type(loss("quorate-0"))),
   );
 
-  day("restarts one member after the other for new settings", 3, [], () =>
+  scenario("restarts one member after the other for new settings", 3, [], () =>
     type(`helm upgrade quorate ${CHART} --reuse-values --set env.ETCD_AUTO_COMPACTION_RETENTION=1h`),
   );
 
-  day("rests with no replicas, and wakes with the same members", 3, [], async () => {
+  scenario("rests with no replicas, and wakes with the same members", 3, [], async () => {
     await scale(0);
     await kubernetes.untilSettled("quorate");
     await scale(3);
   });
 
   // A rescue may lose what only the others had, so nothing is written meanwhile.
-  day("waits when most volumes are lost, and goes on after a rescue", 3, [0, 1, 2], () =>
-    writer.rest(async () => {
+  scenario("waits when most volumes are lost, and goes on after a rescue", 3, [0, 1, 2], () =>
+    writer.whilePaused(async () => {
       const keys = "kubectl exec quorate-2 -- quorate ctl get --prefix --keys-only load/";
       const before = await type(keys);
       const lost = ["quorate-0", "quorate-1"];

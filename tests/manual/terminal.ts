@@ -18,7 +18,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
-import { PATIENCE_MS, sleep } from "../harness/processes.ts";
+import { sleep, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { unless, without } from "../harness/programs.ts";
 import { hasPrinted } from "./page.ts";
 
@@ -101,7 +101,7 @@ export class Checkout {
 const NOT_YET = /etcdserver: (unhealthy cluster|can only promote a learner member which is in sync with leader)/;
 
 /** With the address of the machine that it is for, if it is for a certain one. */
-const INVITATION = /(?:--address (\S+) )?--join (q1-[\w-]{20,})/g;
+const JOIN_TOKEN = /(?:--address (\S+) )?--join (q1-[\w-]{20,})/g;
 
 export class Terminal {
   readonly #shell: ChildProcess;
@@ -110,7 +110,7 @@ export class Terminal {
   readonly #started: Map<string, string> = new Map();
   #count = 0;
   /** The latest for each address, and under "" that for any. */
-  readonly #invitations: Map<string, string> = new Map();
+  readonly #joinTokens: Map<string, string> = new Map();
 
   constructor(checkout: Checkout) {
     this.#shell = spawn("unshare", [...OWN_MACHINE, "bash", "--norc"], {
@@ -126,7 +126,7 @@ export class Terminal {
   async run(typed: string, output: readonly string[], machine?: string): Promise<void> {
     const command = this.#on(machine, typed);
     const file = this.#nextFile();
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     let code: string;
     let printed: string;
     do {
@@ -135,16 +135,16 @@ export class Terminal {
     } while (code !== "0" && NOT_YET.test(printed) && Date.now() < deadline);
     if (code !== "0") throw new Error(`$ ${command}\nended with ${code}:\n${printed}`);
     if (!hasPrinted(printed, output)) throw new Error(`$ ${command}\nprinted something else:\n${printed}`);
-    this.#keepInvitations(printed);
+    this.#rememberJoinTokens(printed);
   }
 
-  #keepInvitations(printed: string): void {
-    for (const [, address = "", code] of printed.matchAll(INVITATION)) this.#invitations.set(address, code!);
+  #rememberJoinTokens(printed: string): void {
+    for (const [, address = "", code] of printed.matchAll(JOIN_TOKEN)) this.#joinTokens.set(address, code!);
   }
 
   /** As it is typed on a machine. What the page shows of an invitation stands for the last one that was printed. */
   #on(machine: string | undefined, typed: string): string {
-    const command = typed.replace(/\bq1-\w+…/, () => this.#invitations.get(/--address (\S+)/.exec(typed)?.[1] ?? "")!);
+    const command = typed.replace(/\bq1-\w+…/, () => this.#joinTokens.get(/--address (\S+)/.exec(typed)?.[1] ?? "")!);
     return machine === undefined ? command : `on ${machine} '${command.replaceAll("'", "'\\''")}'`;
   }
 
@@ -156,14 +156,14 @@ export class Terminal {
       `{ { ${command}\n} >${file} 2>&1 </dev/null; echo $? >${file}.ended; } & staying="$staying $!"; echo`,
     );
     this.#started.set(command, file);
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     while (!hasPrinted(readFileSync(file, "utf8"), output)) {
       if (existsSync(`${file}.ended`) || Date.now() > deadline) {
         throw new Error(`$ ${command}\ndid not come to what the page shows:\n${readFileSync(file, "utf8")}`);
       }
       await sleep(20);
     }
-    this.#keepInvitations(readFileSync(file, "utf8"));
+    this.#rememberJoinTokens(readFileSync(file, "utf8"));
   }
 
   /** Throws if a command that was started has ended with an error by itself. */
@@ -202,7 +202,7 @@ export class Terminal {
 
   #ask(line: string): Promise<string> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`no end in sight: ${line}`)), PATIENCE_MS);
+      const timer = setTimeout(() => reject(new Error(`no end in sight: ${line}`)), WAIT_TIMEOUT_MS);
       this.#answers.once("line", (answer) => {
         clearTimeout(timer);
         resolve(answer);

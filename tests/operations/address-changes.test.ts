@@ -34,7 +34,7 @@ function ip(machine: Machine, words: string): void {
 
 /** The flags that follow `lead` in the member's error. */
 async function advised(machine: Machine, lead: RegExp): Promise<string[]> {
-  const log = await machine.untilEnded();
+  const log = await machine.untilExited();
   const flags = new RegExp(`${lead.source} ((?:--[a-z-]+ [^ ";]+ ?)+)`).exec(log);
   assert.ok(flags !== null, log);
   return flags[1]!.trim().split(" ");
@@ -121,7 +121,7 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
     // The members have no route to the second address.
     ip(b, `address add ${PUBLIC}/32 dev lo`);
     const token = /q1-\S+/.exec(await a.run("cluster invite"))![0];
-    const log = await b.serve(["--address", PUBLIC, "--join", token]).untilEnded();
+    const log = await b.serve(["--address", PUBLIC, "--join", token]).untilExited();
     assert.match(
       log,
       new RegExp(`cannot reach this machine .* has .*${b.address}.* give --address the address at which`),

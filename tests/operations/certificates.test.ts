@@ -10,7 +10,7 @@ import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
-import { ended, type Machine, Machines, QUORATE, Writer } from "./simulated-machines.ts";
+import { expectExit, type Machine, Machines, QUORATE, Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 const DAY_MS = 86_400_000;
@@ -19,7 +19,7 @@ const LAST_YEAR = { wallMs: () => Date.now() - 366 * DAY_MS, monotonicMs: () => 
 /** Runs a line of a shell on that machine. */
 function shell({ host, directory }: Machine, line: string, code = 0): Promise<string> {
   const script = `quorate() { "${NODE}" "${MAIN}" "$@"; }; ${line}`;
-  return ended(new RunningCommand(...host.command("sh", ["-c", script]), { cwd: directory }), code);
+  return expectExit(new RunningCommand(...host.command("sh", ["-c", script]), { cwd: directory }), code);
 }
 
 describe("a cluster with an authority of its own", { skip: withoutNamespaces(), timeout: 300_000 }, () => {
@@ -41,9 +41,9 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       await a.run("cluster client early --days 30");
       const resize = a.type("cluster", "resize", a.address, b.address, c.address, "--yes");
       await Promise.all(
-        [b, c].map(async (each) => (await each.serveAsTold(resize)).untilLogged(/this member votes now/)),
+        [b, c].map(async (each) => (await each.serveWithPrintedCommand(resize)).untilLogged(/this member votes now/)),
       );
-      await ended(resize);
+      await expectExit(resize);
       writeFileSync(fileOn(app), await b.run("cluster client app --out -"));
       writer = new Writer([`${a.address}:2379`], { file: fileOn(app) });
     });

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { addressesOf, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+import { addressesOf, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 /** A member that was away for a moment needs a snapshot, which the leader sends to its peer URL. */
@@ -94,9 +94,9 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     // Only one other member can reach the original.
     machines.network.cutBothWays(copy.host, c.host);
     machines.network.cutBothWays(b.host, c.host);
-    assert.match(await copy.serve(c.flags).untilEnded(), new RegExp(`cannot start: .* runs at .*${c.address}:2380`));
+    assert.match(await copy.serve(c.flags).untilExited(), new RegExp(`cannot start: .* runs at .*${c.address}:2380`));
     machines.network.heal();
-    assert.deepEqual((await untilWell(c)).voters, addressesOf([a, b, c]));
+    assert.deepEqual((await untilHealthy(c)).voters, addressesOf([a, b, c]));
 
     const flags = ["--join", await tokenOf(a), "--data-dir", basename(copy.dataDirectory)];
     await copy.serve(flags).untilLogged(/this member votes now/);
@@ -110,13 +110,13 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     const writer = new Writer([`http://${c.address}:2379`]);
     t.after(() => writer.stop());
     await writer.untilWritten();
-    const { term } = await untilWell(a);
+    const { term } = await untilHealthy(a);
     const copy = await machines.add();
     clone(c, copy);
-    const log = await copy.serve(c.flags).untilEnded();
+    const log = await copy.serve(c.flags).untilExited();
     assert.match(log, new RegExp(`cannot start: .* runs at .*${c.address}:2380.* a copy of it`));
     assert.doesNotMatch(log, READY);
-    assert.equal((await untilWell(a)).term, term);
+    assert.equal((await untilHealthy(a)).term, term);
     await writer.verify(t);
   });
 
@@ -156,13 +156,13 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
         await c2.run("ctl member list"),
         new RegExp(`https://${c2.address}:2380, https://${c2.address}:2379`),
       );
-      assert.deepEqual((await untilWell(c2)).voters, addressesOf([a, b, c2]));
+      assert.deepEqual((await untilHealthy(c2)).voters, addressesOf([a, b, c2]));
       assert.match(await a.run(`cluster replace ${c.address} --with ${c2.address} --yes`), /no member .* it has moved/);
 
       await b.kill();
       for (const near of [b, c]) for (const far of [a, c2]) machines.network.cutBothWays(near.host, far.host);
       b.serve();
-      const log = await c.serve().untilEnded();
+      const log = await c.serve().untilExited();
       assert.match(log, new RegExp(`runs at .*${c2.address}:2380`));
       assert.doesNotMatch(log, READY);
       machines.network.heal();
@@ -196,7 +196,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     await a2.kill();
     const flag = ["--new-addresses", addressesOf(moved).join()];
     await Promise.all(moved.map((each) => each.serve(["--address", each.address, ...flag]).untilLogged(READY)));
-    assert.deepEqual((await untilWell(b)).voters, addressesOf(moved));
+    assert.deepEqual((await untilHealthy(b)).voters, addressesOf(moved));
     assert.deepEqual(await idsAt(b), before);
     await writer.verify(t);
   });
@@ -205,14 +205,14 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     const [a, b, c] = await add(machines, 3);
     const flags = ["--join", addressesOf([a, b, c]).join(), ...SECRET, "--data-dir", "data.etcd"];
     await Promise.all([a, b, c].map((each) => each.serve(flags).untilLogged(READY)));
-    await until("all vote", async () => (await untilWell(a)).voters.length === 3);
+    await until("all vote", async () => (await untilHealthy(a)).voters.length === 3);
     const writer = await writerAt(t, [a]);
     const [b2, c2] = await add(machines, 2);
     await Promise.all([b.kill(), c.kill()]);
     move(b, b2);
     move(c, c2);
     await Promise.all([b2, c2].map((each) => each.serve(flags).untilLogged(READY)));
-    assert.deepEqual((await untilWell(a)).voters, addressesOf([a, b2, c2]));
+    assert.deepEqual((await untilHealthy(a)).voters, addressesOf([a, b2, c2]));
     await writer.verify(t);
   });
 
@@ -229,7 +229,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
       // The latest restore is rejected before it serves, because an earlier one has taken a write.
       await a.serve().untilLogged(READY);
       await a.run("put from-a 1");
-      const log = await c.serve().untilEnded();
+      const log = await c.serve().untilExited();
       assert.match(log, new RegExp(`the cluster goes on at https://${a.address}:2380`));
       assert.doesNotMatch(log, READY);
 
@@ -238,7 +238,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
       await b.serve().untilLogged(READY);
       await b.run("put from-b 1");
       machines.network.heal();
-      assert.match(await a.untilEnded(), /goes on without this member\. Keep its data directory/);
+      assert.match(await a.untilExited(), /goes on without this member\. Keep its data directory/);
       const status = (await b.run("cluster status", 1)).replace(/\s+/g, " ");
       assert.match(status, new RegExp(`made a second cluster.* held by https://${a.address}:2380`));
       const merge = /"quorate (cluster merge [^"]+)"/.exec(status)![1]!;
@@ -263,7 +263,8 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     await Promise.all([b, c].map((each) => each.serve().untilLogged(READY)));
     await b.run("put from-b 1");
     await a2.serve(["--address", a2.address]).untilLogged(READY);
-    for (const each of [b, c]) assert.match(await each.untilEnded(), /has had a rescue .* goes on without this member/);
+    for (const each of [b, c])
+      assert.match(await each.untilExited(), /has had a rescue .* goes on without this member/);
     const status = (await a2.run("cluster status", 1)).replace(/\s+/g, " ");
     assert.match(status, new RegExp(`alongside the rescued one.* held by .*${b.address}:2380`));
     await b.run(`${/"quorate (cluster merge [^"]+)"/.exec(status)![1]} --yes`);
@@ -279,12 +280,12 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     await a.serve([...a.flags, "--force-new-cluster"]).untilLogged(READY);
     await a.run("put from-a 1");
     machines.network.heal();
-    for (const each of [b, c]) assert.match(await each.untilEnded(), /has had a start with --force-new-cluster/);
+    for (const each of [b, c]) assert.match(await each.untilExited(), /has had a start with --force-new-cluster/);
     const status = (await a.run("cluster status", 1)).replace(/\s+/g, " ");
     assert.match(status, new RegExp(`alongside the forced one.* held by .*${b.address}:2380`));
     await b.run(`${/"quorate (cluster merge [^"]+)"/.exec(status)![1]} --yes`);
     assert.match(await a.run("get from- --prefix"), /from-a[\s\S]*from-b/);
-    await untilWell(a);
+    await untilHealthy(a);
   });
 
   scene("a member that was left out of a snapshot restore with the same IDs is fenced", async (machines, t) => {
@@ -303,7 +304,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     const writer = new Writer([`http://${a.address}:2379`]);
     t.after(() => writer.stop());
     await writer.untilWritten();
-    assert.match(await c.serve().untilEnded(), /has had a restore at .* goes on without this member/);
+    assert.match(await c.serve().untilExited(), /has had a restore at .* goes on without this member/);
     assert.doesNotMatch(await b.run("ctl get after-backup"), /after-backup/);
     await writer.verify(t);
   });
@@ -318,7 +319,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     await a.serve(`--name ${a.address} ${listen} --force-new-cluster`.split(" ")).untilLogged(READY);
     await until("the lease has expired", async () => !/lock/.test(await a.run("ctl get lock")));
     machines.network.heal();
-    assert.match(await a.untilEnded(), /the cluster goes on at/);
+    assert.match(await a.untilExited(), /the cluster goes on at/);
     await b.run("put from-b 1");
   });
 });

@@ -20,7 +20,7 @@ import { after, before, describe, it, type TestContext } from "node:test";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const VOTES = /this member votes now/;
 const DAY_MS = 86_400_000;
@@ -46,7 +46,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   });
 
   /** `at`: a machine that lasts. `voters`: who should vote in the evening. */
-  function day(
+  function scenario(
     name: string,
     at: () => Machine,
     voters: () => Machine[],
@@ -55,9 +55,9 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   ) {
     it(name, (t) =>
       machines.during(async () => {
-        const { term } = await untilWell(at());
+        const { term } = await untilHealthy(at());
         await scene(t);
-        const evening = await untilWell(at());
+        const evening = await untilHealthy(at());
         assert.deepEqual(evening.voters, addressesOf(voters()));
         assert.ok(evening.term - term <= elections, `from term ${term} to ${evening.term}`);
         await writer.verify(t);
@@ -76,16 +76,16 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       );
       await writer.untilWritten();
       const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
-      await Promise.all([b.serveAsTold(resize), c.serveAsTold(resize)]);
+      await Promise.all([b.serveWithPrintedCommand(resize), c.serveWithPrintedCommand(resize)]);
       assert.match(
-        await ended(resize),
+        await expectExit(resize),
         /Done: 3 of 3 voters answer, and 2 are needed.\nClients find the cluster at (https:\S+){3}/,
       );
       await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
       await writer.verify(t);
     }));
 
-  day(
+  scenario(
     "tells the first machine that it has lost its disk, and takes it back by an invitation",
     () => b,
     () => [a, b, c],
@@ -93,38 +93,38 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     async () => {
       await a.loseDisk();
       assert.match(
-        await a.serve().untilEnded(),
+        await a.serve().untilExited(),
         /has no data, but a member at \S+ calls it as one of its cluster.*cluster invite/,
       );
-      await (await a.serveAsTold(b.type("cluster", "invite"))).untilLogged(VOTES);
+      await (await a.serveWithPrintedCommand(b.type("cluster", "invite"))).untilLogged(VOTES);
     },
   );
 
-  day(
+  scenario(
     "replaces a burnt machine, also if the command is interrupted",
     () => b,
     () => [b, c, d],
     1,
     async () => {
-      await machines.burn(a);
+      await machines.destroy(a);
       await writer.untilWritten();
       const words = ["cluster", "replace", a.address, "--with", d.address];
       assert.match(
-        await ended(b.type(...words, "--dry-run")),
+        await expectExit(b.type(...words, "--dry-run")),
         /1\. add .* as a learner.*\n.*2\. wait.*\n.*3\. remove \S+ after this step 2 of 2 voters answer.*\n.*4\. give .* its vote/,
       );
       const first = b.type(...words, "--yes");
-      await first.said("... wait");
+      await first.untilLineStartsWith("... wait");
       await first.stop("SIGINT");
       const second = b.type(...words, "--yes");
-      await d.serveAsTold(first);
-      assert.match(await ended(second), new RegExp(`Clients find the cluster at .*${d.address}:2379`));
-      assert.match(await ended(b.type(...words, "--yes")), /^Nothing is left to do/);
+      await d.serveWithPrintedCommand(first);
+      assert.match(await expectExit(second), new RegExp(`Clients find the cluster at .*${d.address}:2379`));
+      assert.match(await expectExit(b.type(...words, "--yes")), /^Nothing is left to do/);
       await d.untilLogged(VOTES);
     },
   );
 
-  day(
+  scenario(
     "has a member with a damaged log keep it aside, and get its data from the others",
     () => b,
     () => [b, c, d],
@@ -140,13 +140,13 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     },
   );
 
-  day(
+  scenario(
     "lets no member vote that was put back from an old copy, and heals it",
     () => b,
     () => [b, c, d],
     1,
     async () => {
-      const { leader } = await untilWell(b);
+      const { leader } = await untilHealthy(b);
       const machine = leader === c.address ? d : c;
       const [member, old] = ["member", "old"].map((name) => join(machine.dataDirectory, name)) as [string, string];
       await machine.member.end("SIGTERM");
@@ -158,7 +158,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       // Without any data it begins no cluster, though it has the authority's key.
       const flags = machine.flags;
       assert.match(
-        await machine.serve(["--address", machine.address]).untilEnded(),
+        await machine.serve(["--address", machine.address]).untilExited(),
         /has been a member, and its data is gone/,
       );
       renameSync(old, member);
@@ -167,7 +167,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     },
   );
 
-  day(
+  scenario(
     "renews certificates that ended last night by itself",
     () => b,
     () => [b, c, d],
@@ -189,7 +189,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   );
 
   // covers: MB-20
-  day(
+  scenario(
     "goes on when two are gone for good, turns them away when they return, and grows to three again",
     () => b,
     () => [b, c, e],
@@ -214,23 +214,23 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       );
       await writer.verify(t);
 
-      for (const log of await Promise.all([c.serve().untilEnded(), d.serve().untilEnded()])) {
+      for (const log of await Promise.all([c.serve().untilExited(), d.serve().untilExited()])) {
         assert.match(log, /the cluster was rescued at .* goes on without this member. Keep its data directory/);
         assert.doesNotMatch(log, /ready to serve client requests/);
       }
-      assert.match(await d.serve().untilEnded(), /cannot start: the cluster was rescued/);
+      assert.match(await d.serve().untilExited(), /cannot start: the cluster was rescued/);
       assert.match(await d.run("cluster rescue --yes", 1), /already recovered without this member, at/);
       // The WAL of c may end with one write more than the copy's, which was never acknowledged.
       await b.run("cluster merge --dismiss --yes");
 
       const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
-      await Promise.all([c.serveAsTold(resize), e.serveAsTold(resize)]);
-      await ended(resize);
+      await Promise.all([c.serveWithPrintedCommand(resize), e.serveWithPrintedCommand(resize)]);
+      await expectExit(resize);
       await Promise.all([c.untilLogged(VOTES), e.untilLogged(VOTES)]);
     },
   );
 
-  day(
+  scenario(
     "goes back to yesterday on all machines, and has old watches read anew",
     () => c,
     () => [b, c, e],
@@ -240,7 +240,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       await store.put("day", "yesterday");
       await c.run("ctl snapshot save backup.db");
       const { revision } = await store.put("day", "today");
-      await writer.rest(async () => {
+      await writer.whilePaused(async () => {
         assert.match(await c.run("cluster restore backup.db --yes"), /Done: 3 of 3 voters answer/);
       });
       for (const machine of [b, c, e]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
@@ -251,7 +251,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     },
   );
 
-  day(
+  scenario(
     "shrinks to one machine, whoever leads",
     () => e,
     () => [e],
@@ -260,7 +260,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       const plan = await e.run(`cluster remove ${b.address} --dry-run --endpoints=https://${e.address}:2379`);
       assert.match(plan, /remove \S+: after this step 2 of 2 voters answer/);
       await e.run(`cluster resize ${e.address} --yes`);
-      for (const log of await Promise.all([b.untilEnded(), c.untilEnded()])) assert.match(log, /removed from/);
+      for (const log of await Promise.all([b.untilExited(), c.untilExited()])) assert.match(log, /removed from/);
     },
   );
 });
@@ -276,13 +276,13 @@ describe("a member that is left alone without the authority's key", {
     await machines.during(async () => {
       await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
       await a.run("put k v");
-      await b.serveAsTold(a.type("cluster", "invite"));
+      await b.serveWithPrintedCommand(a.type("cluster", "invite"));
       await b.untilLogged(/ready to serve client requests/);
       await Promise.all([a.kill(), b.kill()]);
       rmSync(join(b.dataDirectory, "authority/authority.key"), { force: true });
       assert.match(await b.run("cluster rescue --yes"), /create a new CA/);
       await b.serve(["--address", b.address]).untilLogged(/ready to serve client requests/);
-      await (await c.serveAsTold(b.type("cluster", "invite"))).untilLogged(VOTES);
+      await (await c.serveWithPrintedCommand(b.type("cluster", "invite"))).untilLogged(VOTES);
       assert.equal(await c.run("get k --print-value-only"), "v\n");
     });
   });

@@ -6,7 +6,7 @@ import { after, before, describe, it } from "node:test";
 import { readCachedMemberList } from "@quorate/server/recovery";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const VOTES = /this member votes now/;
 const READY = /ready to serve client requests/;
@@ -47,9 +47,9 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
       { tls },
     );
     const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
-    await Promise.all([b.serveAsTold(resize), c.serveAsTold(resize)]);
+    await Promise.all([b.serveWithPrintedCommand(resize), c.serveWithPrintedCommand(resize)]);
     await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
-    await ended(resize);
+    await expectExit(resize);
     // A member whose WAL is corrupt knows the voters from this file alone.
     await until(
       "c has recorded the voters",
@@ -131,7 +131,7 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
         ["both", "deleted", "job"].map(async (key) => (await writer.store.get(key)).value),
       );
       assert.deepEqual(values, ["later", undefined, undefined]);
-      assert.deepEqual((await untilWell(a)).voters, addressesOf([a, b, c]));
+      assert.deepEqual((await untilHealthy(a)).voters, addressesOf([a, b, c]));
       assert.equal(readdirSync(join(b.dataDirectory, "aside")).length, 1);
     }));
 });

@@ -44,7 +44,7 @@ test("three copies have one leader and do the nightly job once, also when one is
   });
   const saying = (line: string): RunningCommand[] => copies.filter(({ printed }) => printed.includes(line));
 
-  for (const copy of copies) await copy.said("ready for the next night");
+  for (const copy of copies) await copy.untilLineStartsWith("ready for the next night");
   const leader = await until("one leads", () => saying("this copy leads")[0]);
   assert.equal(saying("this copy leads").length, 1);
 
@@ -53,7 +53,7 @@ test("three copies have one leader and do the nightly job once, also when one is
   rmSync(machine.directory, { recursive: true });
   const successor = launch(machine, text, variables);
   copies.push(successor);
-  await successor.said("ready for the next night");
+  await successor.untilLineStartsWith("ready for the next night");
   await until("another leads", () => saying("this copy leads").length === 2);
   assert.equal(saying("this copy does the nightly job").length, 1);
   assert.equal((await successor.stop("SIGTERM")).code, 0, successor.output);

@@ -5,7 +5,15 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { pathOf, without } from "../harness/programs.ts";
-import { addressesOf, ended, type Machine, Machines, QUORATE, untilWell, Writer } from "./simulated-machines.ts";
+import {
+  addressesOf,
+  expectExit,
+  type Machine,
+  Machines,
+  QUORATE,
+  untilHealthy,
+  Writer,
+} from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 
@@ -48,16 +56,16 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       const segment = join(log, readdirSync(log).find((name) => name.endsWith(".wal"))!);
       writeFileSync(segment, readFileSync(segment).fill("rot", 10, 13));
       assert.match(
-        await b.serve().untilEnded(),
+        await b.serve().untilExited(),
         /cannot start: .*; if most of the other members are healthy, run \\"quorate cluster replace b/,
       );
       const replace = a.type("cluster", "replace", "b", "--yes", at(a));
-      await replace.said("On ");
+      await replace.untilLineStartsWith("On ");
       await b.serve().untilLogged(READY);
-      await ended(replace);
+      await expectExit(replace);
       const [aside] = readdirSync(join(b.dataDirectory, "aside"));
       assert.match(readdirSync(join(b.dataDirectory, "aside", aside!, "member/wal")).join(), /\.wal/);
-      assert.deepEqual((await untilWell(a, at(a))).voters, addressesOf([a, b, c]));
+      assert.deepEqual((await untilHealthy(a, at(a))).voters, addressesOf([a, b, c]));
       await writer.verify(t);
     }));
 
@@ -79,13 +87,13 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
     machines.during(async () => {
       await a.run(`ctl snapshot save backup.db ${at(a)}`);
       await writer.store.put("later", "yes");
-      await writer.rest(async () => void (await a.run("cluster restore backup.db --wal-dir log --yes")));
+      await writer.whilePaused(async () => void (await a.run("cluster restore backup.db --wal-dir log --yes")));
       assert.equal((await writer.store.get("later")).version, 0);
       await writer.verify(t);
       const aside = join("a.etcd/aside", readdirSync(join(a.dataDirectory, "aside"))[0]!);
-      await writer.rest(async () => void (await a.run(`cluster restore ${aside} --wal-dir log --yes`)));
+      await writer.whilePaused(async () => void (await a.run(`cluster restore ${aside} --wal-dir log --yes`)));
       assert.equal((await writer.store.get("later")).value, "yes");
-      assert.deepEqual((await untilWell(c, at(c))).voters, addressesOf([a, b, c]));
+      assert.deepEqual((await untilHealthy(c, at(c))).voters, addressesOf([a, b, c]));
     }));
 
   it("is restored by one command at a time when two are typed at once", (t) =>
@@ -101,7 +109,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
         /^0,[01]$/,
         JSON.stringify(ends),
       );
-      assert.deepEqual((await untilWell(c, at(c))).voters, addressesOf([a, b, c]));
+      assert.deepEqual((await untilHealthy(c, at(c))).voters, addressesOf([a, b, c]));
       await writer.untilWritten();
       for (const { code, stdout } of ends) if (code === 0) writer.restored(stdout);
       await writer.verify(t);
@@ -129,9 +137,9 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
 
   it("has a roll stop at a command that restarts nobody, and go back for the only member that it was told of", () =>
     machines.during(async () => {
-      await untilWell(a, at(a));
+      await untilHealthy(a, at(a));
       const roll = (first: Machine, ...words: string[]) =>
-        ended(a.type("cluster", "roll", ...words, "--wait=1s", "--yes", "--no-snapshot", at(first)), 1);
+        expectExit(a.type("cluster", "roll", ...words, "--wait=1s", "--yes", "--no-snapshot", at(first)), 1);
       const idle = await roll(a, "--run=true");
       assert.match(idle, /the command has not restarted [abc]; no further member was touched/);
       const name = /1\. ([abc]):/.exec(idle)![1] as "a" | "b" | "c";
@@ -160,10 +168,10 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       assert.match(await remove(`${id} --yes`), /Done: 2 of 2 voters answer/);
 
       // The leader is removed through its own endpoint.
-      const isFirstLeader = (await untilWell(first, at(first))).leader === first.address;
+      const isFirstLeader = (await untilHealthy(first, at(first))).leader === first.address;
       const [leader, follower] = isFirstLeader ? [first, second] : [second, first];
       assert.match(await remove(`${leader.address} --yes`, 0, leader), /1\. .*leadership(.|\n)*Done: 1 of 1 voter/);
-      assert.match(await leader.untilEnded(), /removed from/);
+      assert.match(await leader.untilExited(), /removed from/);
       assert.match(await remove(`${follower.address} --yes`, 1, follower), /no voter is left: refused/);
       await writer.verify(t);
     }));
@@ -181,8 +189,11 @@ describe("a cluster of etcd members", { skip: withoutNamespaces() || without("et
       await b.loseDisk();
       await writer.untilWritten();
       const replace = a.type("cluster", "replace", "b", "--with", d.address, "--yes", at(a));
-      await d.serveAsTold(replace);
-      assert.match(await ended(replace), /accepts no learner while a voter is down(.|\n)*Done: 3 of 3 voters answer/);
+      await d.serveWithPrintedCommand(replace);
+      assert.match(
+        await expectExit(replace),
+        /accepts no learner while a voter is down(.|\n)*Done: 3 of 3 voters answer/,
+      );
       await writer.verify(t);
 
       await Promise.all([a.kill(), c.kill(), d.kill()]);
@@ -197,7 +208,7 @@ describe("a cluster of etcd members", { skip: withoutNamespaces() || without("et
       // No member could report the latest revision, so it comes from the clock.
       const { revision } = await writer.store.put("k", "");
       assert.ok(revision > 1e12 && revision < 1e14, `revision ${revision}`);
-      assert.match(await c.serve().untilEnded(), /permanently removed from the cluster/);
+      assert.match(await c.serve().untilExited(), /permanently removed from the cluster/);
     });
   });
 });

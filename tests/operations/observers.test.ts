@@ -29,7 +29,7 @@ describe("an observer of a cluster with an authority of its own", {
   });
   after(() => machines.dispose());
 
-  const day = (name: string, scene: () => Promise<void>): void => void it(name, () => machines.during(scene));
+  const scenario = (name: string, scene: () => Promise<void>): void => void it(name, () => machines.during(scene));
   const fileOf = ({ dataDirectory }: Machine, name: string): string => join(dataDirectory, "authority", name);
   const readyCount = ({ member }: Machine): number => member.log.split(READY).length - 1;
   const untilReads = (machine: Machine, value: string): Promise<boolean> =>
@@ -38,7 +38,7 @@ describe("an observer of a cluster with an authority of its own", {
       return stdout.trim() === value;
     });
 
-  day("waits for the cluster of its secret, and does not begin one", async () => {
+  scenario("waits for the cluster of its secret, and does not begin one", async () => {
     const joining = ["--join", voter.address, SECRET, "--join-count=1"];
     await other.serve([...joining, "--observer"]).untilLogged(/waiting to be let in: no cluster is found/);
     await voter.serve([...joining, "--address", voter.address]).untilLogged(READY);
@@ -46,12 +46,12 @@ describe("an observer of a cluster with an authority of its own", {
     await other.run("ctl put key first");
   });
 
-  day("comes by the line that invite prints, and changes nothing in the cluster", async () => {
+  scenario("comes by the line that invite prints, and changes nothing in the cluster", async () => {
     const line = await voter.run("cluster invite --observer --for 8760h");
     assert.match(line, /^On any number of machines, within 8760 hours: .* serve --join q1-\S+ --observer\n$/);
     code = /q1-\S+/.exec(line)![0];
     assert.match(
-      await observer.serve(["--join", code]).untilEnded(),
+      await observer.serve(["--join", code]).untilExited(),
       /this join token is for observers: add --observer/,
     );
     await observer.serve(["--join", code, "--observer"]).untilLogged(READY);
@@ -68,7 +68,7 @@ describe("an observer of a cluster with an authority of its own", {
     );
   });
 
-  day("gets neither the authority's key nor a hearing from raft, even with a voter's address", async () => {
+  scenario("gets neither the authority's key nor a hearing from raft, even with a voter's address", async () => {
     const own = new BuiltInCa(fileOf(observer, ""));
     const clock = { wallMs: () => Date.now(), monotonicMs: () => 0 };
     const cert = new BuiltInCa(fileOf(voter, "")).certifyObserver(
@@ -92,7 +92,7 @@ describe("an observer of a cluster with an authority of its own", {
     }
   });
 
-  day("comes back after two years with a damaged log, without its flag and its code", async () => {
+  scenario("comes back after two years with a damaged log, without its flag and its code", async () => {
     await observer.kill();
     const own = new BuiltInCa(fileOf(observer, ""));
     const then = { wallMs: () => Date.now() - 730 * DAY_MS, monotonicMs: () => 0 };
@@ -112,7 +112,7 @@ describe("an observer of a cluster with an authority of its own", {
     await untilReads(observer, "first");
   });
 
-  day("follows a restored cluster by itself, and keeps its files", async () => {
+  scenario("follows a restored cluster by itself, and keeps its files", async () => {
     await observer.run("ctl snapshot save backup.db");
     await observer.run("ctl put key second");
     await voter.run(`cluster restore ${join(observer.directory, "backup.db")} --yes`);
@@ -127,17 +127,20 @@ describe("an observer of a cluster with an authority of its own", {
     );
   });
 
-  day("is refused the data directory of a voter, and does not stand in the way of a new cluster there", async () => {
-    await voter.kill();
-    const { flags } = voter;
-    assert.match(
-      await voter.serve([...flags, "--observer"]).untilEnded(),
-      /is the data directory of a member that votes/,
-    );
-    await voter.loseDisk();
-    await voter.serve(flags).untilLogged(READY);
-    await other.untilLogged(/the names of --join lead to a new cluster with the same secret/);
-    await voter.run("ctl put key third");
-    await untilReads(other, "third");
-  });
+  scenario(
+    "is refused the data directory of a voter, and does not stand in the way of a new cluster there",
+    async () => {
+      await voter.kill();
+      const { flags } = voter;
+      assert.match(
+        await voter.serve([...flags, "--observer"]).untilExited(),
+        /is the data directory of a member that votes/,
+      );
+      await voter.loseDisk();
+      await voter.serve(flags).untilLogged(READY);
+      await other.untilLogged(/the names of --join lead to a new cluster with the same secret/);
+      await voter.run("ctl put key third");
+      await untilReads(other, "third");
+    },
+  );
 });

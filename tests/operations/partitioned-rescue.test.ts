@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { Machines, untilWell, Writer } from "./simulated-machines.ts";
+import { Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 
@@ -18,9 +18,11 @@ test("writes of the old side are reported until one command has merged them", {
   await machines.during(async () => {
     await all[0].serve(["--address", all[0].address]).untilLogged(READY);
     for (const machine of all.slice(1)) {
-      await (await machine.serveAsTold(all[0].type("cluster", "invite"))).untilLogged(/this member votes now/);
+      await (await machine.serveWithPrintedCommand(all[0].type("cluster", "invite"))).untilLogged(
+        /this member votes now/,
+      );
     }
-    const { leader } = await untilWell(all[0]);
+    const { leader } = await untilHealthy(all[0]);
     const rescued = all.find(({ address }) => address === leader)!;
     const old = all.filter((machine) => machine !== rescued);
     const write = (machine: (typeof all)[number], words: string): Promise<boolean> =>
@@ -49,14 +51,14 @@ test("writes of the old side are reported until one command has merged them", {
     for (const words of ["put both new", "put other new", "put job new", "del job"]) await write(rescued, words);
     await Promise.all([oldSide.untilWritten(), newSide.untilWritten()]);
     machines.network.heal();
-    await Promise.all(old.map((machine) => machine.untilEnded()));
+    await Promise.all(old.map((machine) => machine.untilExited()));
 
     await rescued.kill();
     await rescued.serve().untilLogged(READY);
     const status = (await rescued.run("cluster status", 1)).replace(/\s+/g, " ");
     assert.match(status, /acknowledged writes that are missing here: its revisions \d+ to \d+ or later are held by/);
     const [, address, merge] = /On the machine of https:\/\/([\d.]+).*?"quorate (cluster merge .*?)"/.exec(status)!;
-    const added = await (await machines.add()).serveAsTold(rescued.type("cluster", "invite"));
+    const added = await (await machines.add()).serveWithPrintedCommand(rescued.type("cluster", "invite"));
     await added.untilLogged(/this member votes now/);
     await until("a new member has copied the finding", () => existsSync(join(added.dataDirectory, "unmerged.json")));
     const holder = old.find((machine) => machine.address === address)!;
@@ -76,7 +78,7 @@ test("writes of the old side are reported until one command has merged them", {
     await write(rescued, "role add r");
     assert.match(await holder.run(`${merge} --overwrite --yes`), /Done: 2 changes applied/);
     assert.equal(await contents(), "both old changed old created old job old kept before other new");
-    await untilWell(rescued);
+    await untilHealthy(rescued);
     await oldSide.verifyAt(newSide.store);
     await newSide.verify(t);
   });

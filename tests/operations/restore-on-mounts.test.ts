@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { withoutMounts } from "../harness/cluster.ts";
 import { withoutNamespaces } from "../harness/network.ts";
-import { ended, type Machine, Machines, Writer } from "./simulated-machines.ts";
+import { expectExit, type Machine, Machines, Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 const skip = withoutNamespaces() || withoutMounts();
@@ -72,7 +72,7 @@ test("members with volumes and links in their data directories are restored in p
       await a.run("cluster rescue --data-dir data --yes", 1),
       /member\/wal is a link that leads to no directory/,
     );
-    await ended(b.type("cluster", "restore", join(memberOf(a), "aside", kept!), "--data-dir", "data", "--yes"));
+    await expectExit(b.type("cluster", "restore", join(memberOf(a), "aside", kept!), "--data-dir", "data", "--yes"));
     await b.serve().untilLogged(READY);
     assert.equal(await b.run("get key --print-value-only"), "new\n");
     assert.ok(hasWal(bound));

@@ -57,7 +57,7 @@ export class Machine {
   }
 
   /** Starts the member by the line that `command` prints for this machine, or for any new one. */
-  async serveAsTold(command: RunningCommand): Promise<this> {
+  async serveWithPrintedCommand(command: RunningCommand): Promise<this> {
     const line = await command.until(`it says what to run on ${this.address}`, () =>
       command.printed.find((each) => new RegExp(`^On (${this.address}|the new machine)[,:]`).test(each)),
     );
@@ -73,7 +73,7 @@ export class Machine {
     });
   }
 
-  async untilEnded(): Promise<string> {
+  async untilExited(): Promise<string> {
     await until(`${this.address} ends`, () => this.member.hasExited);
     return this.member.log;
   }
@@ -87,7 +87,7 @@ export class Machine {
 
   /** Resolves with what the command has printed; throws unless it ends with `code`. */
   async run(words: string, code = 0): Promise<string> {
-    return ended(this.type(...words.split(" ")), code);
+    return expectExit(this.type(...words.split(" ")), code);
   }
 
   async kill(): Promise<void> {
@@ -102,7 +102,7 @@ export class Machine {
 }
 
 /** Resolves with what the command has printed; throws unless it ends with `code`. */
-export async function ended(command: RunningCommand, code = 0): Promise<string> {
+export async function expectExit(command: RunningCommand, code = 0): Promise<string> {
   assert.equal((await command.end()).code, code, command.output);
   return command.output;
 }
@@ -119,15 +119,15 @@ export class Machines {
   }
 
   /** Nothing answers at its address any more, not even with a refusal. */
-  async burn(machine: Machine): Promise<void> {
+  async destroy(machine: Machine): Promise<void> {
     for (const other of this.#all) if (other !== machine) this.network.cutBothWays(machine.host, other.host);
     await machine.kill();
   }
 
-  /** Runs `day`; if it fails, the error says where the members' logs end. */
-  async during(day: () => Promise<void>): Promise<void> {
+  /** Runs `scenario`; if it fails, the error says where the members' logs end. */
+  async during(scenario: () => Promise<void>): Promise<void> {
     try {
-      await day();
+      await scenario();
     } catch (error) {
       const logs = this.#all.map(
         ({ address, member }) => `--- ${address} wrote:\n${member.log.slice(-LOG_CHARACTERS_SHOWN)}`,
@@ -151,7 +151,7 @@ export class Writer {
   readonly #revisions = new Map<string, number>();
   #longestPauseMs = 0;
   #isStopped = false;
-  #isResting = false;
+  #isPaused = false;
   #writing: Promise<unknown> = Promise.resolve();
 
   /** `prefix`: of its keys. */
@@ -164,7 +164,7 @@ export class Writer {
   async #write(): Promise<void> {
     for (let count = 0, lastMs = performance.now(); !this.#isStopped; count++) {
       const key = `${this.#prefix}${count}`;
-      if (this.#isResting) lastMs = performance.now();
+      if (this.#isPaused) lastMs = performance.now();
       else {
         this.#writing = this.store.put(key, "").then(
           ({ revision }) => {
@@ -191,12 +191,12 @@ export class Writer {
   }
 
   /** Runs `work` while nothing is written. Afterwards only the keys that the store has then are expected. */
-  async rest(work: () => Promise<void>): Promise<void> {
-    this.#isResting = true;
+  async whilePaused(work: () => Promise<void>): Promise<void> {
+    this.#isPaused = true;
     await this.#writing;
     await work();
     this.#acknowledged = await until("the store answers", () => this.#stored().catch(() => null));
-    this.#isResting = false;
+    this.#isPaused = false;
   }
 
   /**
@@ -244,14 +244,14 @@ export class Writer {
   }
 }
 
-export interface Standing {
+export interface ClusterState {
   /** The addresses of the voters, sorted. */
   readonly voters: readonly string[];
   readonly leader: string;
   readonly term: number;
 }
 
-interface Shown {
+interface MemberReport {
   readonly endpoint: string;
   readonly role: string;
   readonly isLearner: boolean;
@@ -259,12 +259,12 @@ interface Shown {
 }
 
 /** Waits until `cluster status` on this machine finds all well. */
-export async function untilWell(machine: Machine, ...flags: string[]): Promise<Standing> {
-  const { members }: { members: Shown[] } = await until("all is well", async () => {
+export async function untilHealthy(machine: Machine, ...flags: string[]): Promise<ClusterState> {
+  const { members }: { members: MemberReport[] } = await until("all is well", async () => {
     const { code, stdout } = await machine.type("cluster", "status", "-w", "json", ...flags).end();
     return code === 0 && JSON.parse(stdout);
   });
-  const addressOf = ({ endpoint }: Shown): string =>
+  const addressOf = ({ endpoint }: MemberReport): string =>
     endpoint.replace("127.0.0.1", machine.address).replace(/:\d+$/, "");
   const leader = members.find(({ role }) => role === "leader")!;
   const voters = members.filter(({ isLearner }) => !isLearner).map(addressOf);

@@ -108,10 +108,10 @@ export class Pods {
     });
   }
 
-  /** Runs `day`; if it fails, the error says where the pods' logs end. */
-  async during(day: () => Promise<void>): Promise<void> {
+  /** Runs `scenario`; if it fails, the error says where the pods' logs end. */
+  async during(scenario: () => Promise<void>): Promise<void> {
     try {
-      await day();
+      await scenario();
     } catch (error) {
       const logs = [...this.#pods.values()].map(
         ({ name, process }) => `--- ${name} wrote:\n${process.log.slice(-2500)}`,

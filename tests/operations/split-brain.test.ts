@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { type RunningCommand, until } from "../harness/processes.ts";
-import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 const VOTES = /this member votes now/;
@@ -11,7 +11,7 @@ const LOGGED = /two clusters claim one address/;
 
 type Three = readonly [Machine, Machine, Machine];
 
-async function day(t: TestContext, events: (all: Three, machines: Machines) => Promise<void>): Promise<void> {
+async function scenario(t: TestContext, events: (all: Three, machines: Machines) => Promise<void>): Promise<void> {
   const machines = new Machines();
   t.after(() => machines.dispose());
   const all = [await machines.add(), await machines.add(), await machines.add()] as const;
@@ -57,14 +57,14 @@ describe("a reinstalled machine that has started a second cluster", {
   concurrency: true,
 }, () => {
   it("is named by both sides, and rejoins by the printed command without a lost write", (t) =>
-    day(t, async (all, machines) => {
+    scenario(t, async (all, machines) => {
       const [a, b, c] = all;
       await a.serve(["--address", a.address]).untilLogged(READY);
       const urls = all.map(({ address }) => `https://${address}:2379`);
       const writer = writerAt(t, urls, a.certificates);
       const resize = a.type("cluster", "resize", ...addressesOf(all), "--yes");
-      for (const each of [b, c]) await (await each.serveAsTold(resize)).untilLogged(VOTES);
-      await ended(resize);
+      for (const each of [b, c]) await (await each.serveWithPrintedCommand(resize)).untilLogged(VOTES);
+      await expectExit(resize);
       await writer.untilWritten();
 
       await Promise.all([a.loseDisk(), b.kill(), c.kill()]);
@@ -85,7 +85,7 @@ describe("a reinstalled machine that has started a second cluster", {
       assert.match(await a.run(`${forged} --yes`, 1), /nothing was changed/);
       await stray.untilWritten();
       const said = await a.run(`${rejoin} --yes`);
-      assert.doesNotMatch(await ended(replace), /cacert/);
+      assert.doesNotMatch(await expectExit(replace), /cacert/);
       await a.untilLogged(VOTES);
       const [, count, merge] = /It holds (\d+) changes.* (cluster merge .*)/.exec(said)!;
       assert.ok(Number(count) >= stray.acknowledged.length, said);
@@ -102,13 +102,13 @@ describe("a reinstalled machine that has started a second cluster", {
       await a.member.end("SIGTERM");
       machines.network.heal();
       const again = b.type("cluster", "replace", a.address, "--yes");
-      await (await a.serveAsTold(again)).untilLogged(VOTES);
+      await (await a.serveWithPrintedCommand(again)).untilLogged(VOTES);
       assert.match(a.member.log, /It holds 1 change\./);
-      await ended(again);
+      await expectExit(again);
       await mergeAdvisedAt(a);
       await a.run("cluster merge --dismiss --yes");
       await writer.verify(t);
-      assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
+      assert.deepEqual((await untilHealthy(a)).voters, addressesOf(all));
     }));
 
   const ways: Record<string, (machine: Machine, among: readonly Machine[]) => string[]> = {
@@ -129,10 +129,10 @@ describe("a reinstalled machine that has started a second cluster", {
   };
   for (const [way, flagsOf] of Object.entries(ways)) {
     it(`rejoins by one command with ${way}, and keeps its flags`, (t) =>
-      day(t, async (all, machines) => {
+      scenario(t, async (all, machines) => {
         const [a, b, c] = all;
         await Promise.all(all.map((each) => each.serve(flagsOf(each, all)).untilLogged(READY)));
-        await until("all vote", async () => (await untilWell(b)).voters.length === 3);
+        await until("all vote", async () => (await untilHealthy(b)).voters.length === 3);
         await b.run("put side many");
         await Promise.all([a.loseDisk(), b.kill(), c.kill()]);
         await a.serve(flagsOf(a, [a])).untilLogged(READY);
@@ -153,7 +153,7 @@ describe("a reinstalled machine that has started a second cluster", {
         assert.equal(await a.run("ctl get s t"), "side\nmany\n");
         assert.match(await a.run(`${rejoin} --yes`, 1), /has rejoined already/);
         await a.run(`${await mergeAdvisedAt(a)} --yes`);
-        assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
+        assert.deepEqual((await untilHealthy(a)).voters, addressesOf(all));
         assert.equal(await b.run("ctl get s t"), "side\nmany\nstray\n1\n");
         if (way === "--join-secret") return;
 
@@ -164,8 +164,8 @@ describe("a reinstalled machine that has started a second cluster", {
         machines.network.heal();
         const replace = b.type(.../ (cluster replace \S+) /.exec(await splitSeenFrom(b))![1]!.split(" "), "--yes");
         assert.match(await a.run(`${await printedFor(a, replace)} --yes`), /It holds no change/);
-        await ended(replace);
-        assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
+        await expectExit(replace);
+        assert.deepEqual((await untilHealthy(a)).voters, addressesOf(all));
       }));
   }
 });

@@ -8,7 +8,7 @@ import { suggestedCtlCommand } from "../../packages/cli/src/cluster/suggested-co
 import { diagnoseMembers, member } from "../../packages/health/src/testing/reports.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
-import { ended, type Machine, Machines, untilWell, Writer } from "./simulated-machines.ts";
+import { expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const VOTES = /this member votes now/;
 
@@ -20,20 +20,20 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
     [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
     await machines.during(async () => {
       await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
-      await (await b.serveAsTold(a.type("cluster", "invite"))).untilLogged(VOTES);
-      await untilWell(a);
+      await (await b.serveWithPrintedCommand(a.type("cluster", "invite"))).untilLogged(VOTES);
+      await untilHealthy(a);
     });
   });
   after(() => machines.dispose());
 
   it("names the missing certificates when `replace` runs in another directory, and advises no rescue", async () => {
     const replace = a.host.command(NODE, [MAIN, "cluster", "replace", b.address, "--yes"]);
-    const said = await ended(new RunningCommand(...replace, { cwd: tmpdir() }), 1);
+    const said = await expectExit(new RunningCommand(...replace, { cwd: tmpdir() }), 1);
     assert.match(said, /nothing was changed.*\n.*unknown authority.*\n.*--data-dir/);
     assert.doesNotMatch(said, /rescue|restore/);
     const status = a.host.command(NODE, [MAIN, "cluster", "status", "--data-dir", a.dataDirectory]);
     assert.match(
-      await ended(new RunningCommand(...status, { cwd: tmpdir() })),
+      await expectExit(new RunningCommand(...status, { cwd: tmpdir() })),
       /env ETCD_DATA_DIR=\S+ .* cluster roll/,
     );
   });
@@ -73,7 +73,7 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
       }
       await b.member.end("SIGTERM");
       await b.serve(flags).untilLogged(/ready to serve client/);
-      await untilWell(a);
+      await untilHealthy(a);
     }));
 
   it("lets a running client follow a resize to all new machines, and tells how to update client files", (t) =>
@@ -85,10 +85,10 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
       t.after(() => writer.stop());
       await writer.untilWritten();
       const resize = a.type("cluster", "resize", c.address, "--yes");
-      await c.serveAsTold(resize);
-      const said = await ended(resize);
+      await c.serveWithPrintedCommand(resize);
+      const said = await expectExit(resize);
       assert.match(said, /No voter keeps its address.*kube-apiserver.*\nOn /);
-      await Promise.all([a.untilEnded(), b.untilEnded()]);
+      await Promise.all([a.untilExited(), b.untilExited()]);
       await writer.verify(t);
       const [, renew] = /Client files .* (cluster certificates --renew) FILE/.exec(said)!;
       await c.untilLogged(VOTES);

@@ -7,7 +7,7 @@ import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
 import { release, withoutReleases } from "../upgrades/release-builder.ts";
-import { ended, type Machine, Machines, QUORATE } from "./simulated-machines.ts";
+import { expectExit, type Machine, Machines, QUORATE } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 const VOTES = /this member votes now/;
@@ -30,7 +30,7 @@ function setClock({ directory }: Machine, offsetMs: number): void {
 }
 
 function runOn({ host, directory }: Machine, program: string, ...args: string[]): Promise<string> {
-  return ended(new RunningCommand(...host.command(program, args), { cwd: directory }));
+  return expectExit(new RunningCommand(...host.command(program, args), { cwd: directory }));
 }
 
 function hand(name: string, from: Machine, to: Machine): void {
@@ -70,7 +70,7 @@ async function clientsGetIn(t: TestContext, app: Machine, member: Machine): Prom
   });
 }
 
-function day(
+function scenario(
   name: string,
   skip: string | false,
   play: (t: TestContext, a: Machine, b: Machine) => Promise<void>,
@@ -83,7 +83,7 @@ function day(
   });
 }
 
-day(
+scenario(
   "a first start a year ahead locks nobody out, and another cluster's client file is not good",
   false,
   async (t, a, b) => {
@@ -113,7 +113,7 @@ day(
   },
 );
 
-day(
+scenario(
   "an earlier release's first start three days ahead is named, and an upgrade repairs it",
   withoutReleases(EARLIER),
   async (t, a, b) => {

@@ -49,7 +49,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { RpcError } from "@quorate/rpc";
-import { PATIENCE_MS, ServerProcess, sleep, until } from "../harness/processes.ts";
+import { ServerProcess, sleep, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 
 const READ = 0;
@@ -388,7 +388,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
     ] as const) {
       const since = server.log.length;
       await (isGood ? logIn(name, password) : assert.rejects(logIn(name, password)));
-      const deadline = Date.now() + PATIENCE_MS;
+      const deadline = Date.now() + WAIT_TIMEOUT_MS;
       while (!isGood && failures(since).length === 0 && Date.now() < deadline) await sleep(10);
       const said = failures(since);
       assert.equal(said.length, isGood ? 0 : 1, `${name}: ${said.join("\n")}`);

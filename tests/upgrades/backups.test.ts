@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freeSeats, RunningCommand, ServerProcess, until } from "../harness/processes.ts";
+import { allocateMembers, RunningCommand, ServerProcess, until } from "../harness/processes.ts";
 import { LAST_RELEASE, release, withoutReleases } from "./release-builder.ts";
 
 const madeBy = (member: ServerProcess): string[] => member.logged("made a backup").map(({ name }) => String(name));
@@ -32,7 +32,7 @@ test("members of both releases back up to one folder, and the last release lists
     return stdout;
   };
   const place = join(root, "shared");
-  const cluster = await freeSeats(3);
+  const cluster = await allocateMembers(3);
   const start = async (i: number, options: { main?: string; flags?: string[] }): Promise<ServerProcess> => {
     const flags = ["--unsafe-no-fsync", ...(options.flags ?? [])];
     const member = await ServerProcess.quorate({

@@ -79,9 +79,9 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE
     const options = { environment: { NOTIFY_SOCKET: address }, flags: [`--listen-metrics-urls=${metrics}`] };
     const server = await ServerProcess.quorate({ ...options, directory, waitUntilReady: false });
     try {
-      await manager.hears("EXTEND_TIMEOUT_USEC=60000000");
+      await manager.untilReceived("EXTEND_TIMEOUT_USEC=60000000");
       assert.equal((await fetch(`${metrics}/livez`)).status, 200);
-      await manager.hears("READY=1");
+      await manager.untilReceived("READY=1");
       assert.equal((await fetch(`${metrics}/readyz`)).status, 200);
       assert.match(manager.messages.join("\n"), /^STATUS=converting the database .* left$/m);
       await until("the log has come", () => server.log.includes("ready to serve"));

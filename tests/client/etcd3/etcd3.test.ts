@@ -12,7 +12,7 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 import { Etcd3 as MovedEtcd3, EtcdLockFailedError as MovedLockFailedError } from "@quorate/etcd3-api";
 import { Etcd3, EtcdLockFailedError } from "etcd3";
-import { PATIENCE_MS } from "../../harness/processes.ts";
+import { WAIT_TIMEOUT_MS } from "../../harness/processes.ts";
 import { endpointsOf, onBothStores } from "../test-clusters.ts";
 
 interface Program {
@@ -75,7 +75,7 @@ onBothStores({ size: 1 }, (clusters, name) => {
         await client.put("a").value("1");
         console.log(await client.get("a").string());`;
       const args = ["--input-type=module", "--eval", program];
-      const { stdout } = await run(process.execPath, args, { cwd: import.meta.dirname, timeout: PATIENCE_MS });
+      const { stdout } = await run(process.execPath, args, { cwd: import.meta.dirname, timeout: WAIT_TIMEOUT_MS });
       assert.equal(stdout, "1\n");
     }));
 });

@@ -32,7 +32,7 @@ export class Report {
 }
 
 /** One key with one writer. */
-interface Line {
+interface WriterState {
   /** Numbers of writes that may be in the store or not. */
   readonly uncertain: Set<number>;
   /** The last number that was acknowledged. */
@@ -42,7 +42,7 @@ interface Line {
 export class Writers {
   readonly #store: Store;
   readonly #report: Report;
-  readonly #lines: Map<string, Line> = new Map();
+  readonly #writers: Map<string, WriterState> = new Map();
   #isStopped = false;
 
   constructor(store: Store, report: Report) {
@@ -52,8 +52,8 @@ export class Writers {
 
   /** Ends when `stop` was called. */
   async write(name: string): Promise<void> {
-    const line: Line = { uncertain: new Set(), acknowledged: 0 };
-    this.#lines.set(name, line);
+    const line: WriterState = { uncertain: new Set(), acknowledged: 0 };
+    this.#writers.set(name, line);
     for (let number = 1; !this.#isStopped; number++) {
       try {
         if (number % DELETE_EVERY === 0) await this.#store.delete(name);
@@ -91,7 +91,7 @@ export class Writers {
         if (number <= before.number) {
           // A write whose answer was lost may be carried out later, but only once.
           const write = `${event.key} ${number}`;
-          if (number === before.number || late.has(write) || !this.#lines.get(event.key)?.uncertain.has(number)) {
+          if (number === before.number || late.has(write) || !this.#writers.get(event.key)?.uncertain.has(number)) {
             this.#report.violation(`${name}: ${event.key} was written twice with ${number}, after ${before.number}`);
           }
           late.add(write);
@@ -109,13 +109,13 @@ export class Writers {
     this.#isStopped = true;
     await sleep(1000);
     await this.#store.put("end", "1");
-    this.#lines.set("end", { uncertain: new Set(), acknowledged: 1 });
+    this.#writers.set("end", { uncertain: new Set(), acknowledged: 1 });
     await this.#store.put("end", "2");
   }
 
   #isComplete(last: ReadonlyMap<string, { readonly number: number }>): boolean {
     if (!last.has("end")) return false;
-    for (const [name, { acknowledged }] of this.#lines) {
+    for (const [name, { acknowledged }] of this.#writers) {
       const seen = last.get(name)?.number ?? 0;
       if (seen < acknowledged) this.#report.violation(`${name}: write ${acknowledged} was acknowledged and not told`);
     }
