@@ -28,15 +28,15 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { testFiles, UNIT_TESTS } from "./selection.ts";
 
-/** Found in the text of each file that starts processes or threads, or measures its own process. */
+/** Matches test files that start processes or threads, or measure their own process. */
 const NEEDS_OWN_PROCESS = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
-/** Short files that last long: what they try stands elsewhere, or takes its time. */
+/** Test files that are small but slow, and so must start first. */
 const LONG =
   "{tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling},upgrades/*},packages/sim/mutants/commands}.test.ts";
 
 /**
- * So many files run at once beyond one for each core: processes also wait for each other, for timers and for the disk. With more,
- * clusters keep each other from being ready in time.
+ * The number of test files to run in parallel beyond one per core, since tests also wait for processes, timers and the
+ * disk. More would make clusters time out at startup.
  */
 const WAITING_FILES = 1;
 const TEST_MINUTES_MAX = 5;
@@ -87,7 +87,7 @@ function start(files: readonly string[], concurrency: number, first: readonly st
       `--test-timeout=${TEST_MINUTES_MAX * 60_000}`,
     ],
     env: {
-      // What is compiled starts in a third of the processor time.
+      // The compiled build starts in a third of the CPU time.
       QUORATE_TEST_NODE: process.execPath,
       NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
       // The JIT warm-up is half of the CPU time of a member's start. The main selection runs with it.
@@ -125,12 +125,12 @@ function mayShare(path: string): boolean {
   return matchesGlob(path, UNIT_TESTS) && !NEEDS_OWN_PROCESS.test(readFileSync(path, "utf8"));
 }
 
-/** What lasts long has to begin first. Mostly that is what takes many lines. */
+/** Estimates a test file's duration, so that slow files start first. File size is usually a good proxy. */
 function lengthOf(path: string): number {
   return matchesGlob(path, LONG) ? Number.MAX_SAFE_INTEGER : statSync(path).size;
 }
 
-/** Makes the file by which a process runs all these. */
+/** Writes a test file that runs all of `files` in one process, and returns its path. */
 function sharedProcess(name: string, files: readonly string[]): string {
   const path = join(directory, `${name}.test.mjs`);
   const together = pathToFileURL(join(import.meta.dirname, "harness/shared-process-runner.ts"));
@@ -139,12 +139,12 @@ function sharedProcess(name: string, files: readonly string[]): string {
   return path;
 }
 
-/** Where a process that runs several files says which of them it is running. */
+/** Returns the path of the file in which a shared process records the test file that it is running. */
 function progressFileOf(path: string): string {
   return `${path}.running`;
 }
 
-/** Has the file that `child` is running fail, under its name, if it ends the process or does not end in time. */
+/** Fails the test file that `child` is running, by name, if it crashes the process or times out. */
 function watch(child: ChildProcess): void {
   // Empty if the process runs a single file, which the runner names.
   let running = "";
@@ -178,7 +178,7 @@ function watch(child: ChildProcess): void {
   });
 }
 
-/** The processes that this one has started, and theirs. None where there is no /proc. */
+/** Returns all descendants of a process, or none on systems without /proc. */
 function descendantsOf(pid: number): number[] {
   try {
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1").split(" ").filter(Boolean).map(Number);
@@ -192,6 +192,6 @@ function end(pid: number): void {
   try {
     process.kill(pid, "SIGKILL");
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }

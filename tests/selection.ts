@@ -1,13 +1,14 @@
 /**
- * Which test files `npm test` runs. It should take five minutes on two cores: the tests beside the code, and tests with real processes of each main
- * feature. `npm run test:all` adds the others, so a new file in tests/ is among those until it is listed here.
+ * Selects the test files that `npm test` runs: the unit tests, and end-to-end tests of each main feature. They should
+ * take five minutes on two cores. `npm run test:all` adds the rest, which includes any file in tests/ that is not
+ * listed here.
  */
 import { globSync } from "node:fs";
 
 export const UNIT_TESTS = "packages/*/src/**/*.test.ts";
 const OF_TOOLS_AND_EXAMPLES = "{build,checks,examples,packages/sim/mutants}/**/*.test.ts";
 const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
-/** Files beside the code that start many processes, and take long. */
+/** Slow unit test files that start many processes. */
 const LONG_UNIT_TESTS = [
   "examples/load-balancer/balancer.test.ts",
   "packages/cli/src/main.test.ts",

@@ -1,7 +1,7 @@
 /**
- * Uses everything that can hang on a store, one after the other, and does nothing to end it but close the store: `node
- * closing-process.ts ENDPOINT`. Node emits "beforeExit" when a process has nothing left to do, which is when the next one begins. What
- * does not end keeps the process alive, and its name is the last that was printed.
+ * Checks that closing a store releases every resource that depends on it: `node closing-process.ts ENDPOINT`. Each case
+ * starts on "beforeExit", which Node emits when the event loop is empty. A leak keeps the process alive, and the last
+ * name printed identifies the case.
  */
 import { once } from "node:events";
 import { ClosedError, connect, type Store } from "@quorate/client";
@@ -9,7 +9,7 @@ import * as recipes from "@quorate/client/recipes";
 
 const [endpoint = ""] = process.argv.slice(2);
 
-/** What somebody waits for when the store is closed has to end, with the ClosedError. */
+/** Operations that are still pending when the store closes. Each must settle, and may reject only with ClosedError. */
 const pending: Promise<unknown>[] = [];
 function hangs(waiting: Promise<unknown>): void {
   pending.push(
@@ -23,7 +23,7 @@ async function loop(news: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of news);
 }
 
-/** Resolves when `count` keys are there that begin with `prefix`, since what waits has no other way to say that it does. */
+/** Resolves when `count` keys with `prefix` exist. A waiter's key is the only sign that it is waiting. */
 async function standing(store: Store, prefix: string, count: number): Promise<void> {
   while ((await store.count(prefix)) < count);
 }

@@ -1,6 +1,6 @@
 /**
- * A program that holds the lock NAME, to be paused by a test: node lock-holder-process.ts ENDPOINTS NAME. For each line on its standard input it
- * tells whether it believes in the lock, and what the store says when it writes.
+ * A lock holder for a test to pause: node lock-holder-process.ts ENDPOINTS NAME. For each line on stdin, it prints
+ * whether it believes that it still holds the lock, and whether a write guarded by the lock succeeds.
  */
 import { createInterface } from "node:readline";
 import { connect, put } from "@quorate/client";

@@ -1,6 +1,6 @@
 /**
- * A process of its own for the tests to pause and kill: `node recipe-process.ts join|consume ENDPOINTS NAME`. It joins a group as
- * "other", or takes an item from a queue and says so, and after a line of input that it is done with it.
+ * A process for tests to pause and kill: `node recipe-process.ts join|consume ENDPOINTS NAME`. `join` joins a group as
+ * "other". `consume` takes a queue item, and marks it done after a line on stdin.
  */
 import { once } from "node:events";
 import { connect } from "@quorate/client";

@@ -1,4 +1,4 @@
-/** A store of one process, as simple as it can be: what the real ones have to agree with. */
+/** A minimal in-memory store: the reference model that real stores must agree with. */
 export interface ModelEntry {
   readonly value: string;
   readonly revision: number;
@@ -8,7 +8,7 @@ export interface ModelEntry {
 
 export class ModelStore {
   #entries: ReadonlyMap<string, ModelEntry> = new Map();
-  /** What there was at each revision; they begin anywhere. */
+  /** The store's contents at each revision. The first revision is arbitrary. */
   readonly #history: Map<number, ReadonlyMap<string, ModelEntry>> = new Map();
   revision: number;
 
@@ -21,7 +21,10 @@ export class ModelStore {
     return this.#entries.get(key);
   }
 
-  /** One write: the new values by key, undefined to delete one. Changes nothing and takes no revision if nothing was there to do. */
+  /**
+   * Applies one write: new values by key, or undefined to delete a key. A write that changes nothing does not advance
+   * the revision.
+   */
   write(changes: ReadonlyMap<string, string | undefined>): void {
     const next = new Map(this.#entries);
     const revision = this.revision + 1;
@@ -46,7 +49,7 @@ export class ModelStore {
     return entries.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
   }
 
-  /** Whether `condition` is true of all selected keys; without any, of a key that is absent. */
+  /** True if `condition` holds for all selected keys. If none is selected, it is evaluated on an absent key. */
   holds(isSelected: (key: string) => boolean, condition: (entry: ModelEntry) => boolean): boolean {
     const selected = this.select(isSelected).map(([, entry]) => entry);
     return (selected.length > 0 ? selected : [ABSENT]).every(condition);

@@ -3,7 +3,10 @@ import { after, describe } from "node:test";
 import { type Cluster, type ClusterOptions, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
 import { pathOf, without } from "../harness/programs.ts";
 
-/** Defines the same tests for both stores. They share a cluster, one after the other: `clusters.with(async (cluster) => …)`. */
+/**
+ * Defines the same tests for Quorate and etcd. The tests run in sequence on a shared cluster: `clusters.with(async
+ * (cluster) => …)`.
+ */
 export function onBothStores(options: ClusterOptions, define: (clusters: SharedCluster, name: string) => void): void {
   const programs: readonly [string, Program, string | false][] = [
     ["Quorate", THIS_PROGRAM, false],

@@ -32,7 +32,7 @@ const FLAGS = [
 /** Members serve the console from dist/, also those that run the sources. */
 const BUILD: readonly string[] = [join(import.meta.dirname, "../../build/build.js"), "--to-run"];
 const MODIFIERS: Readonly<Record<string, number>> = { Alt: 1, Control: 2, Meta: 4, Shift: 8 };
-/** Keys that do more than write a letter, with their codes in Windows, which Chromium goes by. */
+/** The Windows virtual key codes of non-letter keys, which Chromium requires. */
 const KEYS: Readonly<Record<string, number>> = {
   Backspace: 8,
   Tab: 9,
@@ -57,13 +57,13 @@ export interface PageOptions {
   readonly height?: number;
   /** Default false. */
   readonly isDark?: boolean;
-  /** A host name that leads to this machine, as after DNS rebinding. Default: none. */
+  /** A host name that resolves to this machine, to simulate DNS rebinding. Default: none. */
   readonly hostName?: string;
 }
 
 /**
- * Runs `use` with an empty page that shares nothing with earlier ones but the browser, which takes seconds to start, and fails with what
- * the page has complained about.
+ * Runs `use` with a blank, isolated page, and fails if the page reports errors. Pages share only the browser process,
+ * which takes seconds to start.
  */
 export async function withPage(use: (page: Page) => Promise<void>, options: PageOptions = {}): Promise<void> {
   const page = await Page.start(options);
@@ -83,11 +83,11 @@ interface Answer {
   readonly params?: unknown;
 }
 
-/** A browser that runs until this process ends, so that a page takes milliseconds. */
+/** A browser that is reused until this process exits, so that opening a page takes milliseconds. */
 class Browser {
-  /** By the host name that leads to this machine; all others have none. */
+  /** The running browsers, keyed by the `hostName` option (undefined for the default browser). */
   static readonly #running = new Map<string | undefined, Promise<Browser>>();
-  /** Where it takes commands of the DevTools protocol. */
+  /** The WebSocket URL of the DevTools protocol. */
   readonly url: string;
 
   private constructor(url: string) {
@@ -118,14 +118,14 @@ class Browser {
       rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
     });
     const url = await urlOf(child);
-    // It does not keep this process from ending.
+    // The browser must not keep this process alive.
     child.unref();
     (child.stderr as Socket).unref();
     return new Browser(url);
   }
 }
 
-/** None where there is no /proc. */
+/** Returns the child process IDs, or none on systems without /proc. */
 function childrenOf(pid: number): number[] {
   try {
     return readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1").split(" ").filter(Boolean).map(Number);
@@ -138,13 +138,13 @@ function kill(pid: number): void {
   try {
     process.kill(pid, "SIGKILL");
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }
 
 /**
- * The headless shell is the browser without its windows and takes less processor time. It does not say which languages its user
- * reads, though, and by that a member knows browsers under a strange host name.
+ * Prefers the headless shell, which uses less CPU time. It sends no Accept-Language header, though, which a member
+ * needs to recognize a browser that uses an unknown host name.
  */
 function programFor(hostName: string | undefined): ProgramName {
   return hostName === undefined && !without("chromium-headless-shell") ? "chromium-headless-shell" : "chromium";
@@ -161,7 +161,7 @@ export class Page {
   readonly #socket: WebSocket;
   readonly #waiting = new Map<number, Waiting>();
   readonly #expected: RegExp[] = [];
-  /** By which the browser knows this page, once there is one. */
+  /** The DevTools session ID, once the page is attached. */
   #sessionId: string | undefined;
   #lastId = 0;
   #loads = 0;
@@ -178,7 +178,7 @@ export class Page {
   static async start({ width = 1280, height = 860, isDark = false, hostName }: PageOptions): Promise<Page> {
     const page = new Page(await connect(await Browser.running(hostName)));
     try {
-      // Such a context has its own storage, cookies and connections. It ends with our connection.
+      // A browser context has its own storage, cookies and connections. It is disposed of when this connection closes.
       const { browserContextId } = await page.send<{ browserContextId: string }>("Target.createBrowserContext", {
         disposeOnDetach: true,
       });
@@ -214,11 +214,11 @@ export class Page {
       url,
     });
     if (errorText !== undefined) throw new Error(`cannot open ${url}: ${errorText}`);
-    // Without a loader only the part behind "#" has changed.
+    // There is no loader ID if only the URL fragment changed.
     if (loaderId !== undefined) await this.until(`${url} is loaded`, async () => this.#loads > before);
   }
 
-  /** All text that can be seen. */
+  /** Returns the page's visible text. */
   text(): Promise<string> {
     return this.run("document.body?.innerText ?? ''");
   }
@@ -233,8 +233,8 @@ export class Page {
   }
 
   /**
-   * Clicks what has this name, which is its visible text or its label. An equal name is preferred to one that contains it. Waits
-   * until there is one that can be clicked. What moves away under the mouse, as pages do while they load, is clicked again.
+   * Clicks the element with this visible text or label, waiting until it is clickable. An exact match wins over a
+   * partial one. Retries if the element moves away under the mouse, as happens while a page loads.
    */
   async click(name: string, role: Role = "any"): Promise<void> {
     for (let tries = 1; ; tries++) {
@@ -243,12 +243,12 @@ export class Page {
       await this.send("Input.dispatchMouseEvent", { type: "mouseMoved", x, y });
       await this.send("Input.dispatchMouseEvent", { type: "mousePressed", ...at });
       await this.send("Input.dispatchMouseEvent", { type: "mouseReleased", ...at });
-      // A click may have led to another page, which knows nothing of it.
+      // After a click that navigates, `isMissed` is undefined in the new page.
       if (tries === 3 || !(await this.run("globalThis.isMissed === true"))) return;
     }
   }
 
-  /** Replaces what stands in the field with this label, or writes where the focus is if `label` is null. */
+  /** Replaces the text of the field with this label, or types into the focused element if `label` is null. */
   async type(label: string | null, text: string): Promise<void> {
     if (label !== null) {
       await this.#find(label, "field");
@@ -261,7 +261,7 @@ export class Page {
     if (isLost) await this.type(label, text);
   }
 
-  /** "Escape", "a", "Control+Enter". */
+  /** Presses a key combination such as "Escape", "a" or "Control+Enter". */
   async press(combination: string): Promise<void> {
     const parts = combination === "+" ? ["+"] : combination.split("+");
     const key = parts.pop()!;
@@ -289,7 +289,7 @@ export class Page {
     return result.value;
   }
 
-  /** Asks again and again until `isSo`. */
+  /** Polls until `isSo` returns true. */
   async until(claim: string, isSo: () => Promise<boolean>): Promise<void> {
     const deadline = Date.now() + WAIT_TIMEOUT_MS;
     while (!(await isSo())) {
@@ -301,7 +301,7 @@ export class Page {
     }
   }
 
-  /** Errors like this are part of the test: a member that is killed does not answer, for instance. */
+  /** Ignores page errors that match `pattern`, such as failed requests to a member that the test has killed. */
   expectError(pattern: RegExp): void {
     this.#expected.push(pattern);
   }
@@ -327,7 +327,7 @@ export class Page {
     await closed;
   }
 
-  /** Scrolls there, and gives a field the focus. Returns its middle. */
+  /** Scrolls the element into view, focuses it if it is a field, and returns its center. */
   async #find(name: string, role: Role): Promise<{ x: number; y: number }> {
     let found: { x: number; y: number } | null = null;
     await this.until(`there is "${name}" (${role})`, async () => {
@@ -373,7 +373,7 @@ function isIn(text: string, wanted: string | RegExp): boolean {
   return typeof wanted === "string" ? plain(text).includes(plain(wanted)) : wanted.test(text);
 }
 
-/** Waits until the browser says where it listens. */
+/** Resolves with the DevTools URL that the browser prints at startup. */
 function urlOf(browser: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     let said = "";

@@ -1,11 +1,11 @@
 /** Finds what a user would click, by its name. */
 
-/** What is looked for; "field" is anything one can write into or choose from. */
+/** The kind of element to find. "field" is any input, select or editable element. */
 export type Role = "any" | "button" | "link" | "field" | "row" | "tab" | "treeitem" | "option";
 
 /**
- * A function for the page, as text: it takes a name and a {@link Role}, and returns the middle of what it found after scrolling
- * there, or null. `isMissed` is true in the page until what was found has been clicked.
+ * Source code of a function that runs in the page. It takes a name and a {@link Role}, scrolls the matching element
+ * into view, and returns its center, or null. The page's `isMissed` stays true until that element is clicked.
  */
 export const FIND = `(wanted, role) => {
   const kinds = {

@@ -1,4 +1,4 @@
-/** Calls of a member's JSON API, for what a test needs beside the page. */
+/** A client for a member's JSON API, with which browser tests set up and inspect data. */
 
 export type Json = Readonly<Record<string, unknown>>;
 
@@ -9,7 +9,7 @@ export class JsonApi {
     this.#endpoint = endpoint;
   }
 
-  /** `token`: of a user. Throws with the answer if the member refuses. */
+  /** Calls the API, optionally with a user's auth token. Throws with the response body on an error status. */
   async call<Answer = Json>(path: string, request: Json = {}, token?: string): Promise<Answer> {
     const response = await fetch(`http://${this.#endpoint}${path}`, {
       method: "POST",
@@ -20,7 +20,7 @@ export class JsonApi {
     return (await response.json()) as Answer;
   }
 
-  /** `lease`: its id in decimal digits. */
+  /** Puts a key. `lease` is a lease ID in decimal. */
   async put(key: string, value: string, lease = "0"): Promise<void> {
     await this.call("/v3/kv/put", { key: base64Of(key), value: base64Of(value), lease });
   }

@@ -1,9 +1,9 @@
 /**
- * Sends the same requests of several users to etcd, whose answers are right by definition, and to Quorate. Users, roles,
- * permissions and passwords change all the time, auth is switched off and on, and tokens of deleted users are presented. Both
- * servers must refuse the same requests with the same words.
+ * Differential test of auth: sends the same requests from several users to etcd (the reference) and to Quorate. Users,
+ * roles, permissions and passwords keep changing, auth is toggled, and tokens of deleted users are presented. Both
+ * servers must reject the same requests with the same messages.
  *
- * What is drawn depends on the seed alone. Tokens differ between the servers; a caller presents to each its own.
+ * The requests depend only on the seed. Each server issues its own tokens, and a caller presents the matching one.
  */
 import assert from "node:assert/strict";
 import { ERRORS, PermissionType, StatusCode } from "@quorate/api";
@@ -96,7 +96,7 @@ const LEASES = [11n, 12n, 13n];
 const TTL_SECONDS = 10_000;
 /** Callers without a user: one with a forged token, one with none. */
 const ANONYMOUS_TOKENS = ["forged", null] as const;
-/** The most steps for which auth stays off. */
+/** The maximum number of steps for which auth stays disabled. */
 const OFF_STEPS = 15;
 
 export class AuthDifferentialRunner {
@@ -107,8 +107,8 @@ export class AuthDifferentialRunner {
   readonly #steps: Steps;
   #version = "";
   /**
-   * Etcds before 3.7 check tokens on calls that need none, let every user make some calls that are now an administrator's or show
-   * keys, and accept permissions on ranges without a key. Such steps are left out.
+   * True for etcd before 3.7, which checks tokens on calls that need none, lets any user make some calls that 3.7
+   * restricts, and accepts permissions on ranges without a key. The affected steps are skipped.
    */
   #isOld = false;
   #stepsOff = 0;
@@ -120,7 +120,7 @@ export class AuthDifferentialRunner {
     this.#connections = connections;
   }
 
-  /** Throws an Error that says how to see it again at the first answer that differs. */
+  /** Runs the test. At the first differing response, throws an Error with replay instructions. */
   static async run(options: Pick<DifferentialOptions, "connect" | "seed" | "steps">): Promise<void> {
     const { connect = (endpoint: string) => new Connection(endpoint) } = options;
     const servers = await startBoth(() => [ServerProcess.etcd(), ServerProcess.quorate()]);
@@ -150,7 +150,7 @@ export class AuthDifferentialRunner {
     }
   }
 
-  /** Whatever has become of root meanwhile. */
+  /** Recreates the root user, whatever its state, and enables auth. */
   async #switchOn(): Promise<void> {
     for (const each of [
       auth("UserDelete", AuthUserDeleteRequest, AuthUserDeleteResponse, { name: ROOT }),
@@ -201,7 +201,7 @@ export class AuthDifferentialRunner {
       [
         8,
         () => {
-          // The duel must be able to log root in again.
+          // Keep root's password, so that the runner can log in again.
           const password = name === ROOT ? "one" : seeded.pick(PASSWORDS);
           const request = { name, password };
           return auth("UserChangePassword", AuthUserChangePasswordRequest, AuthUserChangePasswordResponse, request);
@@ -313,7 +313,7 @@ export class AuthDifferentialRunner {
     return seeded.pick(this.#isOld ? always : [...always, ...since37])();
   }
 
-  /** The first answer to a watch: it begins, or is refused. */
+  /** Compares the first response to a watch request: created or rejected. */
   async #watch(caller: string | null): Promise<void> {
     const [key, drawnEnd] = this.#range();
     const rangeEnd = this.#isOld && drawnEnd.equals(OPEN_END) ? NO_END : drawnEnd;
@@ -365,7 +365,7 @@ export class AuthDifferentialRunner {
     assert.equal(answers[1], answers[0], `${path} ${text} by ${caller}`);
   }
 
-  /** Sends it to both and compares. */
+  /** Sends the request to both servers and compares the responses. */
   async #ask<Response extends object>(
     op: Operation,
     caller: string | null,
@@ -400,7 +400,8 @@ export class AuthDifferentialRunner {
         return;
       }
       case AuthUserChangePasswordResponse:
-        // Its token is good for nothing now: mostly presented nevertheless.
+        // A password change invalidates the user's token. Root logs in again, while other users keep presenting their
+        // stale tokens.
         if ((op.request as { name: string }).name === ROOT) this.#tokens.delete(ROOT);
         return;
       case AuthEnableResponse:
@@ -447,7 +448,10 @@ export class AuthDifferentialRunner {
   }
 }
 
-/** etcd may tell a caller without a user what is wrong with the request first, and lets it make a txn that does nothing. */
+/**
+ * True for a known difference with anonymous callers: etcd may report an invalid argument before the auth error, and
+ * accepts an empty txn.
+ */
 function isAnonymousCallerRejected(op: Operation, theirs: Answer, ours: Answer): boolean {
   const isToldMore = theirs.code === StatusCode.InvalidArgument;
   if (ours.message === ERRORS.InvalidAuthToken.message) return isToldMore;

@@ -1,18 +1,18 @@
 /**
- * A client of one server that sends and receives bytes as they are, so that the same bytes go to both servers, also bytes
- * that no encoder writes. Streams keep all they have received until the test takes it.
+ * A gRPC client that sends and receives raw bytes, so that both servers get identical requests, including malformed
+ * ones. Streams buffer the messages they receive.
  */
 import type { ClientCall, Metadata, RpcClient, RpcError } from "@quorate/rpc";
 import { Calls } from "../harness/rpc.ts";
 
-/** How one call ended. */
+/** The result of one call. */
 export interface CallResult {
   /** gRPC's number, 0 for OK. */
   readonly code: number;
   readonly message: string;
-  /** One after a unary call that succeeded, all of a stream's. */
+  /** The response messages: one for a successful unary call, all of them for a stream. */
   readonly messages: readonly Uint8Array[];
-  /** Status and headers of an answer in JSON, which must be the same, too. */
+  /** The HTTP status and headers of a JSON response, which are compared too. */
   readonly http?: string;
 }
 
@@ -36,7 +36,7 @@ export class Connection {
     });
   }
 
-  /** One request, and everything until the stream ends. */
+  /** Sends one request and collects all responses until the stream closes. */
   async serverStream(path: string, message: Uint8Array, metadata: Metadata = []): Promise<CallResult> {
     const stream = this.stream(path, undefined, metadata);
     stream.send(message);
@@ -44,7 +44,7 @@ export class Connection {
     return stream.ended;
   }
 
-  /** Messages are kept in the stream's list, unless `take` gets them. */
+  /** Opens a stream. Messages go to `take` if given, and otherwise to the stream's `messages`. */
   stream(path: string, take?: (message: Uint8Array) => void, metadata: Metadata = []): Stream {
     return new RpcStream(this.#client, path, metadata, take);
   }
@@ -78,7 +78,7 @@ export abstract class Stream {
     return this.#isOpen;
   }
 
-  /** Call with each message; it is kept. */
+  /** Subclasses call this for each received message. */
   protected received(message: Uint8Array): void {
     if (this.#take === undefined) this.messages.push(message);
     else this.#take(message);
@@ -91,7 +91,10 @@ export abstract class Stream {
     this.#wake();
   }
 
-  /** Waits until `reached`, asked again after each message; false if the stream ends or `timeoutMs` pass first. */
+  /**
+   * Waits until `reached` is true, rechecking after each message. Returns false if the stream closes or `timeoutMs`
+   * elapses first.
+   */
   async until(reached: () => boolean, timeoutMs: number): Promise<boolean> {
     const deadline = now() + timeoutMs;
     while (!reached()) {

@@ -1,10 +1,10 @@
 /**
- * Sends the same requests to etcd, whose answers are right by definition, and to Quorate.
+ * Differential test: sends the same requests to etcd (the reference) and to Quorate.
  *
- *   generator ── step ──▶ both, at once ──▶ answers ── compare ──▶ known state ──▶ generator
+ *   generator ── step ──▶ both servers ──▶ responses ── compare ──▶ known state ──▶ generator
  *
- * One step at a time, and each change is waited for on a watch of everything on both servers, so that what is known, and
- * with it the whole run, depends on the seed alone.
+ * Steps run one at a time, and each change is awaited on a watch of all keys on both servers. The known state, and so
+ * the whole run, depends only on the seed.
  */
 import assert from "node:assert/strict";
 import {
@@ -72,7 +72,7 @@ export class DifferentialRunner {
     this.#generator = new Generator(new Seeded(options.seed), this.#known, (stream) => this.#watching[stream]!.ids);
   }
 
-  /** Starts both servers, takes all the steps and compares all the answers. Throws AssertionError at the first that differs. */
+  /** Starts both servers, runs all steps and compares the responses. Throws at the first difference. */
   static async run(options: DifferentialOptions): Promise<void> {
     const servers = await startBoth(() => [ServerProcess.etcd(), ServerProcess.quorate()]);
     const runner = new DifferentialRunner(options, servers);
@@ -99,14 +99,14 @@ export class DifferentialRunner {
       await this.#take(step);
       if (this.#steps.count % SETTLE_EVERY_STEPS === 0) await this.#settle();
       isRestartDue ||= this.#steps.count % restartEvery === 0;
-      // Not while an alarm is raised: a server with one is not healthy, and would not be found ready.
+      // Do not restart during an alarm: the server would be unhealthy and never pass the readiness check.
       if (isRestartDue && this.#generator.isFree) {
         isRestartDue = false;
         await this.#restart();
       }
     }
     await this.#settle();
-    // A watch goes on when the client has nothing more to ask.
+    // Watches must keep delivering events after the client half-closes the stream.
     for (const pair of this.#watching) pair.halfClose();
     await this.#call(this.#generator.change());
     await this.#settle();
@@ -135,11 +135,11 @@ export class DifferentialRunner {
   }
 
   async #call(op: Operation): Promise<void> {
-    // What a watcher or a hash finds depends on how far an earlier compaction has come.
+    // Watch and hash results depend on the progress of an earlier compaction.
     const isCompaction = op.path === COMPACT;
     if (isCompaction) await History.untilWatchersAreSynced(this.#connections, this.#known);
     if (isCompaction) await this.#settle();
-    // A compaction under way could not be waited for while an alarm refuses others.
+    // Finish a running compaction before an alarm, which would reject the request that waits for it.
     if (isCompaction || op.path === HASH_KV || op.path === ALARM) await this.#settleCompaction();
     const [theirs, ours] = await this.#ask(op);
     const right = corrected(op, theirs, this.#known.version);
@@ -227,7 +227,10 @@ export class DifferentialRunner {
     for (const pair of this.#watching) await pair.settle();
   }
 
-  /** A compaction that is refused with `physical` is refused after all earlier ones are done. */
+  /**
+   * Waits for earlier compactions by repeating the last one with `physical`, which is rejected only after they have
+   * finished.
+   */
   async #settleCompaction(): Promise<void> {
     const { compactRevision: revision, isCompactionSettled } = this.#known;
     if (isCompactionSettled) return;
@@ -252,8 +255,8 @@ export class DifferentialRunner {
   }
 
   /**
-   * Everything acknowledged is there again, leases begin anew, watchers are gone. Ours is killed; etcd is asked to stop,
-   * because a killed 3.4 may apply an entry twice.
+   * Restarts both servers: acknowledged writes survive, lease TTLs reset, and watchers are dropped. Quorate is killed,
+   * but etcd is stopped gracefully, because a killed 3.4 may apply an entry twice.
    */
   async #restart(): Promise<void> {
     await this.#settle();
@@ -270,7 +273,7 @@ export class DifferentialRunner {
   }
 }
 
-/** Counts the steps of a duel and remembers the last ones, for the message of a failure. */
+/** Counts the steps of a run and keeps the most recent ones for the failure message. */
 export class Steps {
   count = 0;
   readonly #seed: number;
@@ -285,7 +288,7 @@ export class Steps {
     if (this.#recent.length > REMEMBERED_STEPS) this.#recent.shift();
   }
 
-  /** What to throw at the first answer that differs: it says how to see it again. */
+  /** Returns the error for the first differing response, with replay instructions. */
   failure(version: string, cause: unknown, state = ""): Error {
     const problem = cause instanceof Error ? cause.message : String(cause);
     const lines = [

@@ -1,8 +1,8 @@
 /**
- * The many ways in which clients write a message, and attackers do. In protobuf these are other encodings than the canonical one:
- * Go's decoder takes fields in any order, the last of several, and skips those it does not know. In JSON there are both spellings
- * of names, numbers with and without quotes, enums by name and number, both alphabets of base64, spaces, nulls, and fields that
- * nobody knows. Both servers must agree on what such texts and bytes mean, and on refusing bytes that end too early.
+ * Generates non-canonical encodings of a message. Protobuf: reordered, repeated and unknown fields, all of which Go's
+ * decoder accepts. JSON: both spellings of field names, quoted and unquoted numbers, enums by name and number, both
+ * base64 alphabets, whitespace, nulls and unknown fields. Both servers must interpret these identically, and both must
+ * reject truncated input.
  */
 import type { Field, MessageType } from "@quorate/api/messages";
 import type { Seeded } from "./seeded-random.ts";
@@ -80,7 +80,7 @@ const UNKNOWN_MEMBERS = [
   '"y":-1.5e3',
   '"z":null',
 ] as const;
-/** The codecs have the largest and smallest safe integer for the ends of int64. */
+/** The codecs map the largest and smallest safe integers to the limits of int64. */
 const INT64_ENDS: ReadonlyMap<unknown, bigint> = new Map([
   [Number.MAX_SAFE_INTEGER, 2n ** 63n - 1n],
   [-Number.MAX_SAFE_INTEGER, -(2n ** 63n) + 1n],

@@ -15,7 +15,7 @@ const ROWS: ReadonlyMap<string, MethodRow> = new Map(
   METHODS.filter(({ http }) => http.length > 0).map((row) => [row.path, row]),
 );
 const COMPARED_HEADERS = ["content-type", "grpc-metadata-content-type", "www-authenticate", "location"] as const;
-/** How texts begin that say what is wrong with a message. The rest is in each decoder's own words. */
+/** Matches the start of JSON decoding errors. The rest of the message differs between decoders. */
 const malformedPattern = /^(?:Failed to decode request: )?(?:proto:|unexpected EOF|invalid character|json:)/;
 
 interface Status {
@@ -55,7 +55,7 @@ export class JsonConnection extends Connection {
     if (row === undefined) return super.stream(path, take, metadata);
     const headers = {
       ...headersOf(metadata),
-      // Without it etcd does not answer before the request has ended.
+      // Without this header, etcd does not respond until the request body is complete.
       connection: "close",
     };
     const asked = request({ ...this.#address, agent: false, method: "POST", path: row.http[0], headers });

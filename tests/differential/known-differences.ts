@@ -1,7 +1,7 @@
 /**
- * Where the etcd at hand is not to be followed: etcds before 3.7 answer some things otherwise than 3.7, which Quorate
- * follows, and 3.7 has a fault or two that Quorate does not share (docs/reference/differences-from-etcd.md). Each row says how the comparison
- * is made all the same, if it can be.
+ * Known differences between Quorate and the installed etcd. Quorate follows 3.7, so older versions differ in places,
+ * and 3.7 has a few bugs that Quorate does not copy (docs/reference/differences-from-etcd.md). Each entry says how to
+ * compare the responses anyway, if that is possible.
  */
 import { ERRORS, SortOrder, SortTarget, StatusCode } from "@quorate/api";
 import { type HashKVResponse, RangeRequest, RangeResponse, TxnRequest, type TxnResponse } from "@quorate/api/messages";
@@ -10,14 +10,14 @@ import type { Answer } from "./response-comparison.ts";
 
 export interface KnownDifference {
   readonly reason: string;
-  /** The etcds that differ. By default there is no first one. */
+  /** The range of etcd versions with this difference. Default: no lower bound. */
   readonly since?: string;
   readonly before: string;
   /** Whether the difference explains these answers, which are not the same. */
   covers?(operation: Operation, theirs: Answer, ours: Answer): boolean;
-  /** Their answer as 3.7 would have given it, for comparing. */
+  /** Converts etcd's response to what 3.7 would have returned. */
   corrects?(operation: Operation, theirs: Answer): Answer;
-  /** Our answer without what those etcds leave out. */
+  /** Removes from Quorate's response what these etcd versions omit. */
   hides?(operation: Operation, answer: Answer): Answer;
 }
 
@@ -95,7 +95,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   },
 ];
 
-/** Their answer without what they are known to do otherwise. */
+/** Returns etcd's response with the known differences of its version corrected. */
 export function corrected(operation: Operation, theirs: Answer, version: string): Answer {
   let answer = theirs;
   for (const { before, corrects } of knownDifferences) {
@@ -104,7 +104,7 @@ export function corrected(operation: Operation, theirs: Answer, version: string)
   return answer;
 }
 
-/** Our answer without what an etcd of this version leaves out. */
+/** Returns Quorate's response without the fields that this etcd version omits. */
 export function reduced(operation: Operation, whole: Answer, version: string): Answer {
   let answer = whole;
   for (const { since = "0", before, hides } of knownDifferences) {
@@ -114,7 +114,7 @@ export function reduced(operation: Operation, whole: Answer, version: string): A
   return answer;
 }
 
-/** Every range in the answer of a range or a transaction, to any depth. */
+/** Applies `map` to every range result in a Range or Txn response, including nested ones. */
 function mapRanges(operation: Operation, answer: Answer, map: RangeMap): Answer {
   if (answer.response === null) return answer;
   const { path, bytes } = operation;
@@ -143,7 +143,7 @@ function hashOf({ response }: Answer): HashKVResponse | null {
   return response !== null && "compactRevision" in response ? (response as HashKVResponse) : null;
 }
 
-/** What the operations of a transaction may be refused for when it is applied. */
+/** The errors with which a transaction's operations can fail at apply time. */
 const APPLY_ERRORS: readonly string[] = [
   ERRORS.KeyNotFound.message,
   ERRORS.LeaseNotFound.message,
@@ -159,8 +159,8 @@ const TXN = "/etcdserverpb.KV/Txn";
 const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
 
 /**
- * What to ask the reference instead. A stream that etcd does not know, or whose chunks it would sort (it then loses keys
- * and repeats others), is answered as Range answers.
+ * Returns the request to send to etcd. RangeStream is replaced by Range if etcd lacks it, or would sort its chunks
+ * (which loses some keys and repeats others).
  */
 export function askedOfReference(asked: Operation, version: string): Operation {
   if (asked.path !== RANGE_STREAM) return asked;

@@ -1,6 +1,6 @@
 /**
- * What the answers so far say about the state of the servers, for drawing requests that hit something. Only what both
- * servers were found to agree on goes in, in the order of the operations, so a seed always draws the same sequence.
+ * The servers' state as inferred from their responses, used to generate requests that hit existing data. It holds only
+ * what both servers agreed on, in operation order, so a seed always yields the same sequence.
  */
 import assert from "node:assert/strict";
 import { EventType } from "@quorate/api";
@@ -22,7 +22,7 @@ export class KnownState {
   compactRevision = -1;
   /** Data below the compact revision has been removed, or nothing was compacted: hashes are settled. */
   isCompactionSettled = true;
-  /** Longer than any run, and far apart, so that the order of their ends does not depend on speed. */
+  /** The live leases. Their TTLs outlast any run and are far apart, so their expiry order does not depend on timing. */
   leases: KnownLease[] = [];
   /** Every event since revision 2, in order; both servers gave the same. */
   readonly history: Event[] = [];
@@ -45,7 +45,7 @@ export class KnownState {
 
 const EVERYTHING = Buffer.of(0);
 
-/** Watches all keys on both servers. Both must report the same events, and these are the history the duel knows. */
+/** Watches all keys on both servers. Both must report the same events, which become the known history. */
 export class History {
   readonly #known: KnownState;
   readonly #watches: readonly FullWatch[];
@@ -65,8 +65,8 @@ export class History {
   }
 
   /**
-   * Waits until both servers have brought all watchers up to date: etcd takes in all that are behind in one pass, so once
-   * one that joins them now has its event, the others have theirs, or are known to have none.
+   * Waits until both servers have synced all watchers. etcd syncs all lagging watchers in one pass, so once a new
+   * lagging watcher has its event, the others are synced too.
    */
   static async untilWatchersAreSynced(connections: readonly Connection[], { revision }: KnownState): Promise<void> {
     if (revision === 1) return;
@@ -78,7 +78,7 @@ export class History {
     }
   }
 
-  /** Waits until both servers have told everything up to the revision. */
+  /** Waits until both servers have delivered all events up to `revision`, and compares them. */
   async reach(revision: number): Promise<void> {
     for (const { stream, events } of this.#watches) {
       const isThere = await stream.until(() => (events.at(-1)?.kv?.modRevision ?? 0) >= revision, WAIT_TIMEOUT_MS);

@@ -1,9 +1,9 @@
 /**
- * Draws requests: every option of every call that needs no second member, over few keys so that they meet, with wrong
- * values often enough that every refusal is seen, and at times in an encoding that no encoder writes.
+ * Generates random requests, covering every option of every single-member RPC. It uses few keys so that requests
+ * collide, enough invalid values to trigger every error, and occasionally a non-canonical encoding.
  *
- * What it draws depends on the seed and on what is known of the state, which itself depends on the seed alone: a failure
- * is replayed by its seed.
+ * The requests depend only on the seed and on the known state, which also follows from the seed, so a seed replays a
+ * failure.
  */
 import { AlarmAction, AlarmType, CompareTarget, SortTarget } from "@quorate/api";
 import {
@@ -49,7 +49,7 @@ import type { KnownState } from "./known-state.ts";
 import { type Operation, operation } from "./operation.ts";
 import type { Seeded } from "./seeded-random.ts";
 
-/** The codecs write the largest and smallest safe integer as the ends of int64. */
+/** The codecs encode the largest and smallest safe integers as the limits of int64. */
 const INT64_MAX = Number.MAX_SAFE_INTEGER;
 const INT64_MIN = -Number.MAX_SAFE_INTEGER;
 
@@ -92,13 +92,13 @@ const WATCH_IDS: readonly bigint[] = [1n, 2n, 3n, 7n, 1n << 40n, (1n << 63n) - 1
 
 export type Step =
   | { readonly kind: "call"; readonly operation: Operation }
-  /** The server picks the id, so the lease is looked at and revoked at once. */
+  /** A grant whose lease ID the server picks. The lease is checked and revoked immediately. */
   | { readonly kind: "grantAnyId"; readonly ttlSeconds: number }
   | { readonly kind: "keepAlive"; readonly id: bigint }
   | { readonly kind: "watchCreate"; readonly stream: number; readonly request: Init<WatchCreateRequest> }
   | { readonly kind: "watchCancel"; readonly stream: number; readonly id: bigint }
   | { readonly kind: "watchProgress"; readonly stream: number }
-  /** A watch request that asks for nothing. */
+  /** An empty watch request. */
   | { readonly kind: "watchNothing"; readonly stream: number };
 
 export class Generator {
@@ -117,7 +117,7 @@ export class Generator {
 
   static readonly streams: number = STREAMS;
 
-  /** Nothing is half done. */
+  /** True if no multi-step sequence is in progress. */
   get isFree(): boolean {
     return this.#queue.length === 0;
   }
@@ -153,7 +153,7 @@ export class Generator {
     return draw.kind === "watchCancel" ? { ...draw, id: this.#watchIdToCancel(draw.stream) } : draw;
   }
 
-  /** Anything at all, for the end of a run: a change that every watcher of everything sees. */
+  /** Returns a put for the end of a run, which every watcher of all keys must see. */
   change(): Operation {
     return operation("/etcdserverpb.KV/Put", PutRequest, PutResponse, { key: Buffer.from("a"), value: this.#value() });
   }
@@ -192,7 +192,7 @@ export class Generator {
 
   #deleteRequest(): Init<DeleteRangeRequest> {
     const key = this.#key();
-    // Seldom everything from some key on, or nothing would ever grow old.
+    // Open-ended deletes are rare, or keys would never build up a history.
     const rangeEnd = this.#seeded.chance(60) ? EMPTY : this.#seeded.chance(85) ? prefixEnd(key) : this.#rangeEnd(key);
     return { key, rangeEnd, prevKv: this.#seeded.chance(40) };
   }
@@ -203,7 +203,7 @@ export class Generator {
 
   #rangeStream(): Operation {
     const request = this.#rangeRequest();
-    // Mostly what streams can do.
+    // Mostly use only the options that RangeStream supports.
     const plain = this.#seeded.chance(80)
       ? {
           ...request,
@@ -260,11 +260,11 @@ export class Generator {
     return operation("/etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, request);
   }
 
-  /** Inside `depth` others; the innermost, at DEPTH_MAX, has none inside. */
+  /** Generates a txn that counts as nested `depth` levels deep. At DEPTH_MAX it contains no further txns. */
   #txn(depth = 0): Operation {
     const drawn = this.#txnRequest(depth);
-    // Etcd ends its process at a put that keeps the value of what the same transaction deleted, and sees that coming
-    // except for deletions with an open end.
+    // etcd crashes on a put that keeps the value of a key deleted by the same transaction. Its validation catches this
+    // except for open-ended deletes.
     const request = deletesToTheEnd(drawn) ? withoutIgnores(drawn) : drawn;
     return operation("/etcdserverpb.KV/Txn", TxnRequest, TxnResponse, request);
   }
@@ -284,7 +284,7 @@ export class Generator {
     };
   }
 
-  /** About as many operations as may be, distinct and not. */
+  /** Generates a txn with just below, exactly, or just above the maximum number of operations. */
   #longTxn(): Init<TxnRequest> {
     const seeded = this.#seeded;
     const count = TXN_OPS_MAX - 1 + seeded.below(3);
@@ -314,7 +314,7 @@ export class Generator {
     ])();
   }
 
-  /** Revisions that a transaction cannot read fail all of it, so fewer of them. */
+  /** An unreadable revision fails the whole transaction, so most ranges read the current one. */
   #opRange(): Init<RangeRequest> {
     const request = this.#rangeRequest();
     return this.#seeded.chance(70) ? { ...request, revision: 0 } : request;
@@ -364,7 +364,10 @@ export class Generator {
     });
   }
 
-  /** TTLs that are refused, raised to the least or kept; what is granted is looked at and revoked before it can end. */
+  /**
+   * Grants a lease with an edge-case TTL (rejected, raised to the minimum, or kept), then inspects and revokes it
+   * before it can expire.
+   */
   #edgeGrant(): Step {
     const ID = 0x5000n;
     const TTL = this.#seeded.pick([0, -1, 1, 2, 3, 60, 9_000_000_000, 9_000_000_001, INT64_MAX, INT64_MIN]);
@@ -417,7 +420,7 @@ export class Generator {
     return { kind: "watchCreate", stream, request };
   }
 
-  /** Before 3.7, not every etcd refused to start before the first revision, or kept deletions at the compacted one. */
+  /** Avoids start revisions that etcd before 3.7 handles inconsistently: negative ones, and the compacted revision. */
   #watchable(startRevision: number): number {
     const { version, compactRevision } = this.#known;
     if (!isBefore(version, "3.7")) return startRevision;
@@ -432,8 +435,8 @@ export class Generator {
   // --- the rest
 
   /**
-   * Asks for alarms; or raises one, for a few steps in which writes are refused, and clears it. Never an unknown action:
-   * etcd ends its process at one.
+   * Lists alarms, or raises one, runs a few steps while it blocks writes, and clears it. Never sends an unknown action,
+   * which crashes etcd.
    */
   #alarm(): Step {
     const seeded = this.#seeded;
@@ -447,7 +450,7 @@ export class Generator {
     };
     if (seeded.chance(50))
       return step({ action: seeded.pick([AlarmAction.GET, AlarmAction.DEACTIVATE]), alarm, memberID });
-    // Raising no alarm raised it, in etcds before 3.5.
+    // Before 3.5, etcd treats activating alarm NONE as a real alarm.
     if (alarm === AlarmType.NONE && isBefore(this.#known.version, "3.5")) return step({ alarm, memberID });
     // Only 3.7 sees the puts of nested transactions when there is no space.
     const depth = isBefore(this.#known.version, "3.7") ? DEPTH_MAX : 0;
@@ -558,7 +561,7 @@ export class Generator {
     return seeded.pick([UNKNOWN_LEASE, 0n, ...LEASE_IDS]);
   }
 
-  /** Sort options that do not exist. Some of them end the process of an etcd before 3.5. */
+  /** Rarely returns an invalid sort option. Some of these crash etcd before 3.5. */
   #rareEnum(): number {
     const drawn = this.#seeded.chance(1) ? this.#seeded.pick([3, 5, 99, -1]) : 0;
     return isBefore(this.#known.version, "3.5") ? 0 : drawn;

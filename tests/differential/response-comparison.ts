@@ -1,7 +1,7 @@
 /**
- * Whether two servers gave the same answer. Everything is compared: the status with its text, every field of every
- * message. Left aside is only what names the server (cluster and member ids, raft terms, sizes, addresses, clocks to two
- * seconds) and what etcd leaves to chance: the order among equals of a sort, and of the keys of a lease.
+ * Compares the responses of two servers: the status, its message, and every field. It ignores only server-specific
+ * values (cluster and member IDs, Raft terms, sizes, addresses, TTLs within two seconds) and orders that etcd leaves
+ * unspecified (ties in a sort, the keys of a lease).
  */
 import { SortOrder, SortTarget, StatusCode } from "@quorate/api";
 import {
@@ -26,9 +26,9 @@ const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
 export interface Answer {
   readonly code: number;
   readonly message: string;
-  /** Decoded; null unless the call went well. The chunks of a stream are merged. */
+  /** The decoded response, or null if the call failed. The chunks of a stream are merged. */
   readonly response: object | null;
-  /** Status and headers of an answer in JSON; empty for others. */
+  /** The HTTP status and headers of a JSON response. Empty for gRPC. */
   readonly http: string;
 }
 
@@ -39,7 +39,7 @@ export function decodeAnswer({ path, responseType }: Operation, ending: CallResu
   return { code, message, response, http };
 }
 
-/** An answer as text, with everything that may differ made the same. */
+/** Returns a response as text, with the values that may differ normalized. */
 export function comparable(operation: Operation, answer: Answer, other: Answer): string {
   const { code, message, response } = answer;
   // A call that the JSON API does not offer may be compared with one that it does.
@@ -49,7 +49,7 @@ export function comparable(operation: Operation, answer: Answer, other: Answer):
   return http + show(comparableResponse(operation, request, response, other.response));
 }
 
-/** What is wrong with bytes is said in each decoder's own words. */
+/** Strips the details of unmarshalling errors, which each protobuf decoder words differently. */
 function comparableText(code: number, message: string): string {
   const begun = /^grpc: (error unmarshalling request|failed to unmarshal the received message)/.exec(message);
   return code === StatusCode.Internal && begun !== null ? begun[0] : message;
@@ -74,7 +74,7 @@ function comparableResponse(operation: Operation, request: object, response: obj
   }
 }
 
-/** Which ids there are, not what they are. */
+/** Reduces a response header to its revision and to whether the IDs and the term are set. */
 export function comparableHeader(header: unknown): object | undefined {
   if (header === undefined) return undefined;
   const { clusterId, memberId, revision, raftTerm } = header as ResponseHeader;
@@ -108,7 +108,7 @@ function comparableOp(request: RequestOp | undefined, response: ResponseOp): obj
   return { ...response };
 }
 
-/** Equals of a sort have no order; which of them a limit cuts off is open too. */
+/** Normalizes ties in a sorted range: their order is unspecified, and so is which of them a limit cuts off. */
 function comparableRange(request: RangeRequest, { kvs, more }: RangeResponse): { kvs: object[] } {
   const orderOf = sortKey(request);
   if (orderOf === null) return { kvs: [...kvs] };

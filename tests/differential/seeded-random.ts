@@ -1,4 +1,4 @@
-/** Chance that a seed replays: what the generator draws everything from. */
+/** A seeded pseudo-random number generator, so that runs can be replayed. */
 export class Seeded {
   #state: number;
 

@@ -1,8 +1,7 @@
 /**
- * The same watch stream on two servers. Every answer to a create or cancel must be the same, in the same order; every
- * watcher must get the same events in the same order, and exactly those of the known history that it asked for. How
- * events are grouped into responses is each server's own business, except that one revision is never split (the streams
- * here never send as much as would be fragmented).
+ * Compares one watch stream on two servers. Responses to create and cancel requests must match, in order. Each watcher
+ * must receive exactly the matching events of the known history, in order. Servers may batch events differently, but
+ * must never split a revision (these streams are too small to be fragmented).
  */
 import assert from "node:assert/strict";
 import { EventType, FilterType } from "@quorate/api";
@@ -28,11 +27,11 @@ const NO_ID = -1n;
 interface Watcher {
   readonly id: bigint;
   readonly request: WatchCreateRequest;
-  /** The first revision it is to see. */
+  /** The first revision that the watcher should receive. */
   readonly from: number;
   /** It starts at the compacted revision, of which each key's last change is kept. */
   readonly isAtCompacted: boolean;
-  /** It asked for what was compacted already, and is told so instead of getting events. */
+  /** True if the start revision is already compacted, so the watcher gets a cancellation instead of events. */
   readonly isTooLate: boolean;
   /** Events already found equal. */
   checked: number;
@@ -54,7 +53,7 @@ export class WatchPair {
     return [...this.#watchers.keys()];
   }
 
-  /** Answered alike by both sides; a watcher there is from then on, unless it was refused. */
+  /** Creates a watcher on both servers, compares the responses, and tracks the watcher unless it was rejected. */
   async create(init: Init<WatchCreateRequest>): Promise<void> {
     const request = WatchCreateRequest.decode(WatchCreateRequest.encode(init));
     for (const side of this.#sides) side.send({ createRequest: init });
@@ -68,7 +67,7 @@ export class WatchPair {
     this.#watchers.set(response.watchId, watcher);
   }
 
-  /** A cancel of an id that is not in use is answered by nothing; whether it is shows in what comes next. */
+  /** Cancels a watcher. An unknown ID gets no response, and a stray response would show up in a later comparison. */
   async cancel(id: bigint): Promise<void> {
     await this.settle();
     for (const side of this.#sides)
@@ -83,7 +82,10 @@ export class WatchPair {
     for (const side of this.#sides) side.send({});
   }
 
-  /** Asks for progress. It is told exactly if every watcher can be up to date; asked again, because etcd needs time. */
+  /**
+   * Requests a progress notification, which is expected only if every watcher can be synced. Retries, because etcd
+   * needs time to sync.
+   */
   async progress(): Promise<void> {
     await this.settle();
     const { revision } = this.#known;
@@ -161,7 +163,7 @@ export class WatchPair {
   }
 }
 
-/** One server's end: sorts what arrives. */
+/** One server's watch stream, with its responses sorted by kind. */
 class Side {
   readonly name: string;
   readonly stream: Stream;
@@ -171,7 +173,7 @@ class Side {
   /** The events of each watcher in use. */
   readonly events: Map<bigint, string[]> = new Map();
   readonly progress: WatchResponse[] = [];
-  /** Something arrived that may never arrive. */
+  /** A description of a protocol violation by the server, or null. */
   complaint: string | null = null;
   readonly #lastRevisions = new Map<bigint, number>();
 
@@ -226,7 +228,7 @@ function nameOf({ id, request, from }: Watcher): string {
   return `watcher ${id} (${show(request)}, from revision ${from})`;
 }
 
-/** What a watcher is to get of all that happened. */
+/** Returns the events of the history that the watcher should receive. */
 function eventsFor(watcher: Watcher, history: readonly Event[]): readonly Event[] {
   if (watcher.isTooLate) return [];
   const events = history.filter((event) => isFor(watcher, event));

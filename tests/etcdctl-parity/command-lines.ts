@@ -1,11 +1,11 @@
 /**
- * What is typed to find out whether two servers, or two programs, answer the same. What one line leaves behind is what the next one
- * finds, as in a terminal, so the parts belong in this order.
+ * The command lines that check whether two servers, or two CLIs, produce the same output. Each line depends on the
+ * state left by earlier lines, so the order of the parts matters.
  */
 
 /**
- * What is typed; with `until`, the command is ended after so many lines of output, or ends by itself; with `since`, older
- * etcds answered otherwise, and it is left out beside them.
+ * One command line. `until`: interrupt the command after that many lines of output, or wait for it to exit. `since`:
+ * skip the line for etcd versions before this one, which respond differently.
  */
 export type Line =
   | string
@@ -50,7 +50,7 @@ export const PARTS: readonly Part[] = [
       "del a",
       "del '' --prefix -w json",
       "del",
-      // Before there is a lease, whose id each server chooses.
+      // Hash before any lease exists, because each server picks its own lease IDs.
       "endpoint hashkv",
       "endpoint hashkv --cluster",
       "endpoint hashkv -w table",

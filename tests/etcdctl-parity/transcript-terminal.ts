@@ -1,6 +1,6 @@
 /**
- * A terminal in which etcdctl is used against one server. What was printed comes back as a transcript in which everything
- * that names the server is replaced, so that two of them can be compared.
+ * Runs etcdctl commands against one server. Server-specific values in the output are replaced by placeholders, so that
+ * the transcripts of two servers can be compared.
  */
 import { mkdirSync } from "node:fs";
 import { sleep, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
@@ -8,8 +8,8 @@ import { Etcdctl } from "../harness/third-party-clients.ts";
 import type { Line } from "./command-lines.ts";
 
 /**
- * Types the same lines into several terminals and tells where their answers differ, in a text for people; "" if they differ nowhere.
- * `terminals`: by the names that the text has for their answers.
+ * Runs the same command lines in several terminals. Returns a readable report of the differences, or "" if there are
+ * none. The keys of `terminals` label the outputs in the report.
  */
 export async function differencesIn(
   lines: readonly Line[],
@@ -46,13 +46,16 @@ export class Terminal {
     this.#variables = { ENDPOINT: endpoint, DIR: directory };
   }
 
-  /** A command to its end. */
+  /** Runs a command until it exits, and returns its transcript. */
   async run(line: string, input: string): Promise<string> {
     const { code, stdout, stderr } = await this.#etcdctl.run(this.#argumentsOf(line), input);
     return this.#transcript.of(code, stdout, stderr);
   }
 
-  /** A command that goes on, interrupted after so many lines; "end": one that ends by itself, whatever it prints. */
+  /**
+   * Runs a long-running command and interrupts it after `until` lines of output. With "end", waits for the command to
+   * exit instead.
+   */
   async runUntil(line: string, until: number | "end"): Promise<string> {
     const command = this.#etcdctl.start(this.#argumentsOf(line));
     if (until === "end") {
@@ -73,11 +76,11 @@ export class Terminal {
     while (lines.length < until) lines.push(await command.line());
     if (until === 0) await sleep(QUIET_MS);
     await command.stop();
-    // How it ends when it is interrupted is between it and the signal.
+    // The exit status of an interrupted command is not compared.
     return this.#transcript.of(0, lines.join("\n"), "");
   }
 
-  /** Words as a shell would see them: spaces part them, single quotes hold them together, $NAME stands for a value. */
+  /** Splits a line into arguments like a shell: on spaces, except within single quotes, and with $NAME expanded. */
   #argumentsOf(line: string): string[] {
     const words = line.match(/(?:'[^']*'|[^\s'])+/g) ?? [];
     return words.map((word) =>
@@ -89,9 +92,8 @@ export class Terminal {
 }
 
 /**
- * What a command printed, with everything replaced that differs between two servers in the same state: ids become ID1,
- * ID2, ... in the order in which they first appear, addresses, sizes, hashes of raft's doing, times and durations their
- * names.
+ * Normalizes command output so that two servers in the same state compare equal. IDs become ID1, ID2, ... in order of
+ * first appearance. Addresses, sizes, Raft-dependent values and durations become placeholders.
  */
 class Transcript {
   readonly #endpoint: string;
@@ -108,7 +110,7 @@ class Transcript {
     return `exit ${code}\n--- stdout\n${this.#normal(stdout)}\n--- stderr\n${this.#normal(stderr)}`;
   }
 
-  /** The id that was named so. */
+  /** Returns the ID behind a placeholder such as "ID1". */
   valueOf(name: string): string {
     const id = this.#ids[Number(name.slice(2)) - 1];
     if (!name.startsWith("ID") || id === undefined) throw new Error(`no ${name} has been printed`);
@@ -122,11 +124,11 @@ class Transcript {
       text
         .replaceAll(this.#endpoint, "ENDPOINT")
         .replaceAll(this.#directory, "DIR")
-        // How the program calls itself.
+        // The program's own name in its output.
         .replaceAll("quorate ctl", "etcdctl")
         .split("\n")
-        // The client's own log: which attempts it made, not what came of the command. And stty, which etcdctl runs to ask a password.
-        // etcdctl tells causes there, and quorate ctl behind the error.
+        // Drop the client's retry log, messages from stty (which etcdctl runs to prompt for a password), and the
+        // "cause:" lines that quorate ctl prints where etcdctl logs the cause.
         .filter((line) => !/^stty: |^cause: |^\{"level":|^\d{4}[-/]\d\d[-/]\d\d[ T]/.test(line))
         .join("\n")
         // Columns of a table are as wide as an id.

@@ -1,13 +1,12 @@
 /**
- * Load on a cluster that writes down what it asked and what it was told, for the checks afterwards.
+ * A cluster workload that records every request and response for later consistency checks.
  *
- * A few keys are put, read, deleted and swapped by several clients, each with connections of its own, so that there is much
- * to disagree about; one more client changes two keys at a time. Watchers follow all of it from revision 1 on, and carry on
- * behind what they have seen whenever they are cut off.
+ * Several clients, each with its own connections, put, get, delete and compare-and-swap a few contended keys. One more
+ * client writes two keys per transaction. Watchers follow all keys from revision 1, and resume where they left off
+ * after a disconnect.
  *
- * What a failed write means: it certainly had no effect if nothing was sent or the answer is a refusal that comes before
- * anything is proposed. Everything else, from a timeout to a connection lost, leaves the outcome unknown. A failed read is
- * as if it had never been.
+ * A failed write definitely had no effect if it was never sent or was rejected before being proposed. Any other
+ * failure, such as a timeout or a lost connection, leaves the outcome unknown. Failed reads are ignored.
  */
 import { CompareTarget } from "@quorate/api";
 import {
@@ -29,14 +28,14 @@ import type { Cluster, ClusterMember } from "../harness/cluster.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { Calls, send } from "../harness/rpc.ts";
 
-/** Where a load has its keys: a cluster may see several loads, one after the other, and each begins with nothing. */
+/** The key range of one workload. Each workload on a shared cluster starts with its own empty range. */
 export interface KeySpace {
   /** All keys of the load are between these. */
   readonly start: string;
   readonly end: string;
-  /** Those with a recorded history begin like this. */
+  /** The prefix of the keys whose operations are recorded in the history. */
   readonly keys: string;
-  /** Those that are changed two at a time begin like this. */
+  /** The prefix of the keys that are written in pairs. */
   readonly pairs: string;
 }
 
@@ -51,7 +50,7 @@ const DEADLINE_MS = 1000;
 /** How long a client waits between two operations; longer after one that failed. */
 const PAUSE_MS = 4;
 const PAUSE_AFTER_FAILURE_MS = 100;
-/** How often a watcher asks how far it is. */
+/** The interval between a watcher's progress requests. */
 const PROGRESS_MS = 50;
 
 export interface LoadOptions {
@@ -67,7 +66,7 @@ export class Load {
   readonly space: KeySpace = newSpace();
   /** Every operation but those that certainly had no effect. */
   readonly history: Operation[] = [];
-  /** Changes of two keys at once that were acknowledged, by revision: the value both got. */
+  /** The value of each acknowledged two-key transaction, by revision. */
   readonly pairs: Map<number, string> = new Map();
   readonly watchers: readonly Watcher[];
   readonly #running: Promise<void>[] = [];
@@ -89,7 +88,7 @@ export class Load {
     return this.#acknowledged;
   }
 
-  /** Waits until `count` more operations are answered: the cluster is at work, however slowly. */
+  /** Waits until `count` more operations succeed, which shows that the cluster is making progress. */
   async untilAnswered(count: number): Promise<void> {
     const goal = this.#acknowledged + count;
     while (this.#acknowledged < goal) {
@@ -98,13 +97,13 @@ export class Load {
     }
   }
 
-  /** Ends the clients, not the watchers. Rejects if an answer made no sense. */
+  /** Stops the clients, but not the watchers. Rejects if a response was invalid. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#running);
   }
 
-  /** Ends everything, whatever it has come to. */
+  /** Stops the clients and watchers without waiting or checking. */
   abandon(): void {
     this.#isStopped = true;
     for (const watcher of this.watchers) watcher.stop();
@@ -158,9 +157,9 @@ class LoadClient {
   readonly #keyCount: number;
   readonly #padding: string;
   readonly #calls: Map<ClusterMember, Calls> = new Map();
-  /** The modification revision this client last heard of, by key. */
+  /** The latest mod revision that this client has seen, by key. */
   readonly #knownRevisions: Map<string, number> = new Map();
-  /** Which member it talks to: an index that runs on. */
+  /** The index of the member in use, modulo the number of members. */
   #at: number;
   #count = 0;
 
@@ -284,8 +283,8 @@ function foundIn(kvs: readonly KeyValue[]): Found | null {
 }
 
 /**
- * Follows all keys of the load, from one member to the next as connections end. It keeps asking how far it is, and believes
- * the answer: it carries on behind the last event or the last answer, whichever is later.
+ * Watches all keys of the workload, and fails over to the next member on a disconnect. It requests progress
+ * notifications continuously, and resumes after the last event or notification, whichever is later.
  */
 export class Watcher {
   readonly name: string;
@@ -296,7 +295,7 @@ export class Watcher {
   #seen = 0;
   #isStopped = false;
   #cut: () => void = () => {};
-  /** Set when a watch gave an answer that no watch may give. */
+  /** Set when a watch response violates the watch guarantees. */
   #error: Error | null = null;
 
   constructor(name: string, cluster: Cluster, space: KeySpace, at: number) {
@@ -354,7 +353,7 @@ interface WatchHandler {
   events(events: WatchEvent[]): void;
   /** There will be no more events up to this revision. */
   progress(revision: number): void;
-  /** Nothing follows. RpcError: the stream has ended; any other: an answer made no sense. */
+  /** The last callback. An RpcError means that the stream closed, and any other error means an invalid response. */
   ended(error: Error): void;
 }
 
@@ -390,7 +389,7 @@ function watch(calls: Calls, { start, end: rangeEnd }: KeySpace, startRevision: 
   send(call, WatchRequest, { createRequest });
 }
 
-/** All events of a load up to a revision that is one, as one member tells them. */
+/** Returns the workload's events from one member, up to revision `through`, which must have an event. */
 export async function eventsOf(member: ClusterMember, space: KeySpace, through: number): Promise<WatchEvent[]> {
   const calls = new Calls(member.host.ports.client, member.host.address);
   const all: WatchEvent[] = [];

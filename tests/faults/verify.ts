@@ -1,4 +1,4 @@
-/** What must hold after every fault, once the cluster is whole again, and that some faults need no election. */
+/** The invariants to check once a cluster has recovered from a fault, and a check that a fault causes no election. */
 import assert from "node:assert/strict";
 import { HashKVRequest, HashKVResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { checkAgainstEvents, checkKv, checkRevisions, checkWatchers, type WatchEvent } from "@quorate/sim";
@@ -7,13 +7,13 @@ import { eventsOf, type KeySpace, type Load } from "./load.ts";
 
 /** A load with fewer answers than this proves nothing. */
 const ANSWERS_MIN = 200;
-/** How often a scene is played that should go by without an election. */
+/** The number of attempts for a scenario that should cause no election. */
 const TRIES = 3;
 
 /**
- * Ends the load and holds the cluster to it: every acknowledged write is on all members, all have the same history and the
- * same hash, what clients were told can be explained, and every watcher saw every event once and in order. All members must
- * be running or able to answer soon.
+ * Stops the workload and checks the cluster: every acknowledged write is on all members, all members have the same
+ * history and hash, the clients' history is linearizable, and every watcher saw every event once and in order. All
+ * members must be running or about to respond.
  */
 export async function verify(cluster: Cluster, load: Load): Promise<void> {
   await cluster.untilHealthy();
@@ -52,12 +52,12 @@ export async function sameHash(cluster: Cluster, through?: number): Promise<void
   for (const other of others) assert.deepEqual(await hashOf(other, revision), hash, `hash of ${other.name}`);
 }
 
-/** A cluster that is whole answers within this. */
+/** Returns a deadline that a healthy cluster meets. */
 function soon(): { readonly deadlineMs: number } {
   return { deadlineMs: performance.now() + 10_000 };
 }
 
-/** A write after everything else: what marks the end for watchers. Returns its revision. */
+/** Writes a final key that marks the end for watchers, and returns its revision. */
 async function putLast(cluster: Cluster, space: KeySpace): Promise<number> {
   const { calls } = await cluster.leader();
   return calls.put(`${space.start}last`, "last", soon());
@@ -126,8 +126,8 @@ function checkPairs(load: Load, events: readonly WatchEvent[]): void {
 }
 
 /**
- * Asserts that a scene goes by without an election. It is played up to three times, because on a busy machine a leader may be silent
- * for too long, and is rightly replaced.
+ * Asserts that a scenario causes no election. It gets up to three attempts, because a leader on a busy machine may
+ * stall and be legitimately replaced.
  */
 export async function withoutElection(
   cluster: Cluster,

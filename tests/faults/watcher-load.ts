@@ -1,9 +1,9 @@
 /**
- * Many watchers in clients of `@quorate/client`, and steady writes through the same clients. Each watcher keeps what it was told, to be
- * judged against the store's history in the end.
+ * A workload of many `@quorate/client` watchers, with steady writes through the same clients. Each watcher records its
+ * events, which are finally checked against the store's history.
  *
- * The keys are `GROUP/KEY`. Most watchers follow one key, a tenth of them a group, and a few everything. Most clients know all members
- * and observers. Some know one observer alone, so their watchers stay with it through all that befalls it.
+ * Keys are `GROUP/KEY`. Most watchers watch one key, a tenth watch a group, and a few watch everything. Most clients
+ * know all members and observers. Some know only one observer, so their watchers stay on it through every fault.
  */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
@@ -55,12 +55,12 @@ export class WatcherLoad {
   readonly #random: SeededRandom;
   readonly #stores: Store[] = [];
   readonly #watchers: Watcher[] = [];
-  /** How many watchers know this observer alone. */
+  /** The number of watchers whose client knows only this observer. */
   readonly #staying = new Map<ClusterMember, number>();
   readonly #writes = new Set<Promise<void>>();
-  /** The puts that clients were told of, as {@link textOf} has them. */
+  /** The acknowledged puts, formatted by {@link textOf}. */
   readonly #acknowledged: string[] = [];
-  /** Errors that no fault excuses. */
+  /** Errors that the injected faults cannot explain. */
   readonly #errors: unknown[] = [];
   #writer: NodeJS.Timeout | undefined;
   #writeCount = 0;
@@ -102,7 +102,10 @@ export class WatcherLoad {
     }, WRITE_PAUSE_MS);
   }
 
-  /** Ends the writes, and asserts all that must hold. The cluster must be whole. Resolves with the counts, for people. */
+  /**
+   * Stops the writes and asserts all invariants. All members must be up. Resolves with a readable summary of the
+   * counts.
+   */
   async verify(): Promise<string> {
     clearInterval(this.#writer);
     await Promise.all(this.#writes);
@@ -140,7 +143,7 @@ export class WatcherLoad {
         const claim = `a watcher of "${path}" is told "${due.at(-1)}"`;
         await until(claim, () => this.#errors.length > 0 || told.includes(due.at(-1)!));
         assert.deepEqual(this.#errors, []);
-        // A write that got no answer may still be made.
+        // A write that got no response may still be applied later.
         const judged = told.filter((text) => Number.parseInt(text, 10) <= history.at(-1)!.revision);
         assert.deepEqual(judged, due);
         eventCount += due.length;
@@ -185,7 +188,7 @@ export class WatcherLoad {
   }
 }
 
-/** All changes up to `lastRevision`, as this member has them. They are read without the client that is being judged. */
+/** Returns the member's changes up to `lastRevision`, read without the client library under test. */
 async function historyOf(member: ClusterMember, lastRevision: number): Promise<Change[]> {
   const changes: Change[] = [];
   const received = ({ events }: WatchResponse): void => {

@@ -1,6 +1,6 @@
 /**
- * `npm run fuzz`: tries the properties of the parsers with new seeds. Each test file runs in a process of its own, one after the
- * other, so that a parser that never returns or ends its process is reported like any other failure.
+ * `npm run fuzz`: runs the parsers' property tests with new seeds. Each test file runs in its own process, in sequence,
+ * so that a parser that hangs or crashes is reported like any other failure.
  */
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
@@ -26,7 +26,7 @@ A failure prints the command that repeats it. Exit code: 0 all held, 1 a propert
 const PACKAGES = join(import.meta.dirname, "../../packages");
 /** Later rounds count on from the seed, and must stay within 32 bits. */
 const SEED_END = 2 ** 30;
-/** A round takes seconds at most. A process that overstays its time by this much is taken to loop for ever. */
+/** A round takes seconds at most, so a process that exceeds its time share by this much is assumed to hang. */
 const HANG_TIMEOUT_MS = 120_000;
 
 interface FuzzOptions {
@@ -85,7 +85,7 @@ function tryFile(path: string, seed: number, shareMs: number): Outcome {
   return { passed, failure: { seed: unfinished?.seed ?? seed, output } };
 }
 
-/** Null if there is nothing to try: help, the list or a complaint was printed. */
+/** Parses the arguments. Returns null after printing help, the list or a usage error. */
 function parseOptions(args: string[]): FuzzOptions | null {
   const [text, truth] = [{ type: "string" }, { type: "boolean" }] as const;
   try {

@@ -1,4 +1,4 @@
-/** `quorate cluster up` as a process of a test, looked at through what it prints. */
+/** Runs `quorate cluster up` as a child process, and inspects it through its output. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,13 +13,13 @@ export class ClusterUpProcess extends RunningCommand {
     started.push(this);
   }
 
-  /** Ends it and its members in whatever way. */
+  /** Kills the command and its members. */
   async dispose(): Promise<void> {
     await this.stop();
     for (const pid of this.pids()) killIfRunning(pid);
   }
 
-  /** Kills it, and waits until its members have noticed and given up their ports. */
+  /** Kills the command, and waits until its members have noticed and released their ports. */
   async kill(): Promise<void> {
     await this.stop("SIGKILL");
     for (const [, port] of this.output.matchAll(/is ready on \S+:(\d+),/g)) {
@@ -43,7 +43,7 @@ export class ClusterUpProcess extends RunningCommand {
     return Number(/:(\d+)/.exec(this.endpoints)![1]);
   }
 
-  /** Throws with all that was printed if it ends first or takes too long. */
+  /** Waits until the output matches `text`. Throws with the output if the command exits first or times out. */
   prints(text: RegExp): Promise<boolean> {
     return this.until(`it prints ${text}`, () => text.test(this.output));
   }

@@ -38,8 +38,8 @@ export type Program = readonly [string, ...string[]];
 export const THIS_PROGRAM: Program = process.env.FAULTS_PROGRAM === "etcd" ? [pathOf("etcd")] : [NODE, MAIN, "serve"];
 
 /**
- * Short election timeouts, and so few entries kept in the log that a member which was down needs a snapshot. Nothing is synced: only
- * processes end here, never the machine, and what they have written stays. It saves a third of the processor time.
+ * Short election timeouts, and a Raft log so short that a member that was down needs a snapshot. fsync is off, which
+ * saves a third of the CPU time and is safe because only processes are killed, never the machine.
  */
 const FLAGS: readonly string[] = [
   "--unsafe-no-fsync",
@@ -58,15 +58,15 @@ export interface ClusterOptions {
   readonly size: number;
   /** Default: ports of 127.0.0.1. Disposed of with the cluster. */
   readonly network?: Network;
-  /** Flags for every member, behind the usual ones. */
+  /** Extra flags for every member, appended to the defaults. */
   readonly flags?: readonly string[];
   /** What the members run first. Default: {@link THIS_PROGRAM}. */
   readonly program?: Program;
 }
 
 /**
- * Runs `test` with a started, healthy cluster, which is gone afterwards. If it fails, the error says where the members'
- * logs end.
+ * Runs `test` with a started, healthy cluster, then disposes of it. On failure, the error includes the tail of each
+ * member's log output.
  */
 export async function withCluster(options: ClusterOptions, test: (cluster: Cluster) => Promise<void>): Promise<void> {
   const cluster = new SharedCluster(() => options);
@@ -78,8 +78,8 @@ export async function withCluster(options: ClusterOptions, test: (cluster: Clust
 }
 
 /**
- * A cluster for several tests, one after the other, because every start of a member takes a second or two of a processor. Each
- * test finds it whole and healthy; after one that fails, the next gets a new one. To be disposed of by an `after` hook.
+ * A cluster shared by consecutive tests, because starting a member costs a second or two of CPU time. Each test gets it
+ * complete and healthy, and a failed test causes a new one to be created. Dispose of it in an `after` hook.
  */
 export class SharedCluster {
   readonly #options: () => ClusterOptions;
@@ -124,9 +124,9 @@ export class SharedCluster {
 export class Cluster {
   /** How many members it began with. */
   readonly size: number;
-  /** Those the cluster is meant to have, running or not, learners included. Changes with add and remove. */
+  /** The current members, running or not, including learners. */
   readonly members: ClusterMember[] = [];
-  /** Those that {@link observe} has started, running or not. */
+  /** The observers started by {@link observe}, running or not. */
   readonly observers: ClusterMember[] = [];
   readonly network: Network;
   readonly #root: string;
@@ -170,12 +170,12 @@ export class Cluster {
     return member;
   }
 
-  /** Registers a client of the members. It is told to give up when the cluster is disposed of, so that a failed test ends too. */
+  /** Registers a client to be abandoned when the cluster is disposed of, so that a failed test does not hang. */
   attach(guest: { abandon(): void }): void {
     this.#clients.push(guest);
   }
 
-  /** Tells all registered clients to give up, before the next test uses the cluster. */
+  /** Abandons all registered clients before the next test uses the cluster. */
   abandonClients(): void {
     for (const guest of this.#clients.splice(0)) guest.abandon();
   }
@@ -184,7 +184,7 @@ export class Cluster {
     return this.members.filter((member) => !member.hasExited);
   }
 
-  /** Waits until every running member answers for the cluster, and all name the same leader. */
+  /** Waits until every running member is healthy and all agree on the leader. */
   async untilHealthy(): Promise<void> {
     await until("all running members are healthy", async () => {
       const healthy = await Promise.all(this.running.map((member) => member.isHealthy()));
@@ -196,7 +196,7 @@ export class Cluster {
     });
   }
 
-  /** The running member that leads, once one does; `except` may believe it still does. */
+  /** Waits for a leader and returns it. Ignores `except`, which may be a stale leader. */
   async leader(except?: ClusterMember): Promise<ClusterMember> {
     let leader: ClusterMember | undefined;
     await until("there is a leader", async () => {
@@ -213,7 +213,7 @@ export class Cluster {
     return leader!;
   }
 
-  /** Hands the lead over to `member`. */
+  /** Transfers leadership to `member`. */
   async lead(member: ClusterMember): Promise<void> {
     const leader = await this.leader();
     if (leader === member) return;
@@ -236,7 +236,7 @@ export class Cluster {
     return this.#join(await this.#newMember(), options.isLearner ?? false);
   }
 
-  /** Starts an observer of the present members; does not wait for it to be of use. `flags`: for all its lives. */
+  /** Starts an observer of the current members, without waiting for readiness. `flags` also apply to its restarts. */
   async observe(flags: readonly string[] = []): Promise<ClusterMember> {
     const observer = await this.#newMember("o", ["--observer", ...flags]);
     observer.program = [NODE, MAIN, "serve"];
@@ -262,7 +262,7 @@ export class Cluster {
           .members,
       isDone: (members) => members.some(isAdded),
     });
-    // In the list it has no name yet.
+    // The new member has no name in the member list yet.
     const initialCluster = members
       .map((other) => `${isAdded(other) ? member.name : other.name}=${other.peerURLs[0]}`)
       .join(",");
@@ -284,7 +284,7 @@ export class Cluster {
     });
   }
 
-  /** Removes a member from the cluster; its process is left to find out. */
+  /** Removes a member from the cluster without stopping its process. */
   async remove(member: ClusterMember): Promise<void> {
     const request = { ID: await member.id() };
     const method = "etcdserverpb.Cluster/MemberRemove";
@@ -293,15 +293,15 @@ export class Cluster {
       ask: async (calls, options) =>
         (await calls.unary(method, MemberRemoveRequest, MemberRemoveResponse, request, options)).members,
       isDone: (members) => members.every(({ ID }) => ID !== request.ID),
-      // It may be gone before it can answer.
+      // The removed member may exit before it can respond.
       except: member,
     });
     this.members.splice(this.members.indexOf(member), 1);
   }
 
   /**
-   * Changes of membership are refused while peers are not long enough connected or a learner lags, and may be carried out
-   * although the answer is lost: asks until the change is made. Returns the members then.
+   * Retries a membership change until it has taken effect, and returns the resulting members. A change is rejected
+   * while peers have connected too recently or a learner lags, and may be applied even though its response is lost.
    */
   async #change({ name, ask, isDone, except }: Change): Promise<readonly Member[]> {
     let members: readonly Member[] | null = null;
@@ -331,7 +331,7 @@ export class Cluster {
     return (await calls.unary(method, MemberListRequest, MemberListResponse, { linearizable: true }, options)).members;
   }
 
-  /** How each member's log ends. */
+  /** Returns the tail of each member's log output. */
   logs(): string {
     return this.#all.map(({ name, log }) => `--- ${name} wrote:\n${log.slice(-LOG_CHARACTERS_SHOWN)}`).join("\n");
   }
@@ -348,7 +348,7 @@ export class Cluster {
 export class ClusterMember extends MemberProcess {
   readonly host: Host;
   readonly directory: string;
-  /** Calls for the test's own questions; each load has its own connections. */
+  /** The RPC client for the test's own requests. Workloads have their own connections. */
   readonly calls: Calls;
   /** What it runs from its next start on. */
   program: Program = THIS_PROGRAM;
@@ -374,14 +374,14 @@ export class ClusterMember extends MemberProcess {
     return `http://${this.host.address}:${this.host.ports.client}`;
   }
 
-  /** What it is told of the cluster at its first start. */
+  /** Sets the initial cluster and cluster state for the member's first start. */
   joins(initialCluster: string, state: "new" | "existing"): void {
     this.#id = null;
     this.#initialCluster = initialCluster;
     this.#clusterState = state;
   }
 
-  /** Starts it, again if it has run before; does not wait for it to be of use. `flags`: for this life alone. */
+  /** Starts or restarts the member, without waiting for readiness. `flags` apply to this start only. */
   async start(flags: readonly string[] = []): Promise<void> {
     const { name, directory, clientUrl, peerUrl, host } = this;
     const peerListenUrl = `http://${host.address}:${host.ports.peerListen}`;
@@ -393,14 +393,14 @@ export class ClusterMember extends MemberProcess {
     if (this.pid === undefined) throw new Error((await this.ended()).reason);
   }
 
-  /** Everything it had stored is lost. It must not run. */
+  /** Deletes the member's data directory. The member must be stopped. */
   wipe(): void {
     rmSync(join(this.directory, "data"), { recursive: true, force: true });
   }
 
   /**
-   * Moves everything it has stored to a disk of this size that can be filled. It must not run. Throws where file systems
-   * may not be mounted.
+   * Moves the member's data to a tmpfs of this size, so that a test can fill it. The member must be stopped. Throws if
+   * mounting is not permitted.
    */
   limitDisk(megabytes: number): void {
     const data = join(this.directory, "data");
@@ -448,7 +448,7 @@ export class ClusterMember extends MemberProcess {
     );
   }
 
-  /** Asks it the first time, and waits for the answer if it is just starting. */
+  /** Returns the member ID. The first call fetches it, and waits if the member is still starting. */
   async id(): Promise<bigint> {
     if (this.#id === null) {
       await until(`${this.name} tells its id`, async () => {
@@ -481,10 +481,10 @@ export function withoutMounts(): string | false {
 }
 
 interface Change {
-  /** A claim that becomes true. */
+  /** Describes the completed change, for the timeout message. */
   readonly name: string;
   ask(calls: Calls, options: CallOptions): Promise<readonly Member[]>;
   isDone(members: readonly Member[]): boolean;
-  /** Not to be asked. */
+  /** A member to which the request must not be sent. */
   readonly except?: ClusterMember;
 }

@@ -10,7 +10,7 @@ export const MINIO_KEYS = { AWS_ACCESS_KEY_ID: "tester", AWS_SECRET_ACCESS_KEY: 
 export interface Minio {
   readonly process: RunningCommand;
   readonly port: number;
-  /** The variables with which Quorate reaches it. */
+  /** The environment variables with which Quorate connects to MinIO. */
   readonly environment: Readonly<Record<string, string>>;
   readonly client: S3Client;
 }

@@ -1,15 +1,14 @@
 /**
- * Where the members of a test cluster live: on ports of 127.0.0.1, perhaps with relays before them, or each in a Linux network
- * namespace of its own, where what one sends another can be dropped, delayed and lost. The test itself reaches every member in any
- * case.
+ * Networks for test clusters. Members listen on ports of 127.0.0.1, optionally behind TCP relays, or each runs in its
+ * own Linux network namespace, where packets can be dropped and delayed. The test can always reach every member.
  *
  *      the test                     10.x.y.254
  *         └───────────── bridge ───────┬────────────┬────────────┐
  *                                    eth0         eth0         eth0
  *                                  10.x.y.1     10.x.y.2     10.x.y.3       a namespace each
  *
- * To cut a to b, a is told a hardware address for b that nobody has: its packets leave and never arrive, and no error
- * tells anyone. That needs no packet filter in the kernel, and it cuts one direction only.
+ * To block traffic from a to b, a gets a neighbor entry for b with an unused MAC address, so its packets are silently
+ * lost. This needs no packet filter in the kernel, and affects one direction only.
  */
 import { execFileSync } from "node:child_process";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -21,12 +20,12 @@ export interface Network {
   dispose(): void;
 }
 
-/** A place for one member. */
+/** The network location of one member. */
 export interface Host {
   readonly address: string;
-  /** `peer` is where the others reach it; it listens on `peerListen`. */
+  /** Other members connect to `peer`, while the member listens on `peerListen`. */
   readonly ports: { readonly client: number; readonly peer: number; readonly peerListen: number };
-  /** What runs a program there. */
+  /** Wraps a command line so that it runs on this host. */
   command(program: string, args: readonly string[]): [program: string, args: readonly string[]];
 }
 
@@ -55,9 +54,9 @@ export interface LinkConditions {
 const NO_DELAY: LinkConditions = { delayMs: 0, jitterMs: 0, stallShare: 0, stallMs: 0 };
 
 /**
- * Ports of 127.0.0.1 on which peers reach each other only through relays of ours, one before each member, that hold back
- * bytes and break connections. It needs neither rights nor a kernel that can do so, but it works on whole connections: what
- * TCP makes of a lost packet is a stall of its connection, so stalls stand for losses.
+ * A loopback network in which peers connect through TCP relays, one per member, that can delay bytes and break
+ * connections. It needs no privileges or kernel support. Relays cannot drop single packets, so they simulate loss by
+ * stalling the connection, as a TCP retransmission would.
  */
 export class RelayedNetwork implements Network {
   conditions: LinkConditions = NO_DELAY;
@@ -82,10 +81,10 @@ export class RelayedNetwork implements Network {
     return relay;
   }
 
-  /** Breaks every connection between peers there is. They may connect anew. */
+  /** Breaks all current peer connections. Peers may reconnect. */
   breakConnections(): void {
     for (const socket of this.#connections) {
-      // A reset while its end is on the way is never carried out, and the process never ends either (Node 24).
+      // In Node 24, resetting a socket that is already ending never completes, and keeps the process alive.
       if (socket.writableEnded) socket.destroy();
       else socket.resetAndDestroy();
     }
@@ -128,8 +127,8 @@ export class RelayedNetwork implements Network {
 }
 
 /**
- * One direction of a connection: everything comes out in the order it went in, each after a delay of its own or when what
- * went in before has come out. Timers alone keep no order: they count whole milliseconds.
+ * Delays one direction of a connection while preserving order: each item is delivered after its own delay and after all
+ * earlier items. Timers alone would reorder items, because they have millisecond resolution.
  */
 class DelayQueue {
   readonly #delay: () => number;
@@ -166,7 +165,7 @@ export class NamespacedNetwork implements Network {
 
   /** Throws if this may not be done here. */
   constructor() {
-    // No two networks share a name or a subnet, not even of two test files that run at once: what is deleted may linger.
+    // Names and subnets must be unique, even across concurrent test files, because deleted interfaces may linger.
     const number = NamespacedNetwork.#count++;
     // Interface names have room for 15 characters.
     this.#name = `qf${process.pid.toString(36)}x${number}`;
@@ -174,7 +173,8 @@ export class NamespacedNetwork implements Network {
     const subnets = Array.from({ length: 250 }, (_, i) => `10.${200 + (process.pid % 50)}.${(number + i) % 250}`);
     this.#subnet = subnets.find((subnet) => !taken.includes(` ${subnet}.`))!;
     process.once("exit", this.#atExit);
-    // Otherwise a bridge takes the lowest hardware address of its cables, and a new host can cut the others off from the test.
+    // Fix the bridge's MAC address. Otherwise it adopts the lowest address of its ports, and adding a host could
+    // disconnect the others from the test.
     ip("link", "add", this.#name, "address", "02:00:00:00:00:fe", "type", "bridge");
     ip("addr", "add", `${this.ownAddress}/24`, "dev", this.#name);
     ip("link", "set", this.#name, "up");
@@ -199,7 +199,7 @@ export class NamespacedNetwork implements Network {
     return host;
   }
 
-  /** Whatever `from` sends to `to` is lost from now on. */
+  /** Drops all packets from `from` to `to`. */
   cut(from: Host, to: Host): void {
     ip(
       "-n",
@@ -221,7 +221,7 @@ export class NamespacedNetwork implements Network {
     this.cut(b, a);
   }
 
-  /** Everything each host sends takes `delayMs` more or less, and of a hundred packets `lossPercent` are lost. */
+  /** Adds latency, jitter and packet loss to every host's outgoing traffic. */
   disturb(options: { readonly delayMs: number; readonly jitterMs: number; readonly lossPercent: number }): void {
     for (const { namespace } of this.#hosts) {
       const delay = ["delay", `${options.delayMs}ms`, `${options.jitterMs}ms`, "loss", `${options.lossPercent}%`];
@@ -229,7 +229,7 @@ export class NamespacedNetwork implements Network {
     }
   }
 
-  /** Undoes all cuts and disturbances. */
+  /** Removes all partitions, delays and packet loss. */
   heal(): void {
     for (const { namespace } of this.#hosts) {
       ip("-n", namespace, "neigh", "flush", "dev", "eth0", "nud", "permanent");
@@ -250,7 +250,7 @@ export class NamespacedNetwork implements Network {
     attempt("ip", ["link", "del", this.#name]);
   }
 
-  /** The end of a host's cable that is in the bridge. */
+  /** Returns the name of the bridge-side end of a host's veth pair. */
   #vethName(number: number): string {
     return `${this.#name}v${number}`;
   }
@@ -271,7 +271,7 @@ class NamespacedHost implements Host {
   }
 }
 
-/** For the option `skip`: false if networks of one's own can be made here, else why not. */
+/** For the `skip` option: false if network namespaces can be created here, else the reason. */
 export function withoutNamespaces(): string | false {
   return unless(() => new NamespacedNetwork().dispose(), "no network can be made here");
 }
@@ -306,6 +306,6 @@ function attempt(program: string, args: readonly string[]): void {
   try {
     run(program, args);
   } catch {
-    // It was not there.
+    // The interface or namespace did not exist.
   }
 }

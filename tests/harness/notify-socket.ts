@@ -35,7 +35,7 @@ export class NotifySocket {
     });
   }
 
-  /** Takes what has come so far. */
+  /** Reads all pending datagrams into `messages`. */
   read(): void {
     const buffer = Buffer.alloc(MESSAGE_MAX_BYTES);
     for (;;) {

@@ -1,7 +1,6 @@
 /**
- * Real processes for end-to-end tests: members of Quorate, and of etcd where it is installed, each with its own ports and a fresh
- * directory, which are gone when the test ends; and commands, of which tests see what a user's script sees: what they print and how
- * they end.
+ * Child processes for end-to-end tests: Quorate and etcd servers, each with its own ports and temporary directory, and
+ * CLI commands, whose output and exit status tests can inspect.
  */
 import { type ChildProcess, execFileSync, type SpawnOptions, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -27,12 +26,12 @@ export function libraryModule(name: "index" | "testing"): string {
   return join(import.meta.dirname, "../..", path);
 }
 /**
- * How long to wait for what comes by itself. It passes in full only if a test fails, so it is long enough for a machine that
- * does much else: test files run side by side.
+ * The default timeout for waiting on a condition. Only failing tests wait this long, so it is generous enough for a
+ * machine that runs many test files in parallel.
  */
 export const WAIT_TIMEOUT_MS = 60_000;
 
-/** At the usual cost each log-in takes a tenth of a second of a processor, by a thread that stands back behind all others. */
+/** At the default bcrypt cost, each login takes 0.1 s of CPU time on a low-priority thread. */
 export const CHEAP_PASSWORDS = "--bcrypt-cost=4";
 
 export interface Ports {
@@ -40,18 +39,18 @@ export interface Ports {
   readonly peer: number;
 }
 
-/** Free ones of 127.0.0.1. */
+/** Returns a free client port and a free peer port on 127.0.0.1. */
 export async function freePorts(): Promise<Ports> {
   return { client: await freePort(), peer: await freePort() };
 }
 
-/** One of the members that know each other from the start. */
+/** A member of the initial cluster. */
 export interface InitialMember {
   readonly name: string;
   readonly ports: Ports;
 }
 
-/** Seats for m1, m2 and so on. */
+/** Allocates names (m1, m2, …) and free ports for `count` members. */
 export function allocateMembers(count: number): Promise<InitialMember[]> {
   return Promise.all(Array.from({ length: count }, async (_, i) => ({ name: `m${i + 1}`, ports: await freePorts() })));
 }
@@ -59,11 +58,11 @@ export function allocateMembers(count: number): Promise<InitialMember[]> {
 export interface StartOptions {
   /** The caller removes it. Default: a fresh one, which `dispose` removes. */
   readonly directory?: string;
-  /** Those of an earlier start, for a member that comes back under the same addresses. Default: free ones. */
+  /** The ports of an earlier start, to restart a member at the same addresses. Default: free ports. */
   readonly ports?: Ports;
   /** Default: "default". */
   readonly name?: string;
-  /** The seats of the whole cluster, the member's own among them. Default: it is alone. */
+  /** All members of the initial cluster, including this one. Default: a single-member cluster. */
   readonly cluster?: readonly InitialMember[];
   /** Members reach each other by https://. Default: false. */
   readonly hasPeerTls?: boolean;
@@ -147,7 +146,7 @@ export class ServerProcess extends MemberProcess {
     return `127.0.0.1:${this.ports.client}`;
   }
 
-  /** The fields of its log lines with this message, so far. */
+  /** Returns the parsed log lines so far that have this message. */
   logged(message: string): Readonly<Record<string, unknown>>[] {
     return this.log
       .split("\n")
@@ -157,33 +156,33 @@ export class ServerProcess extends MemberProcess {
   }
 
   async untilReady(): Promise<void> {
-    // A full database is for the test to find out.
+    // Ignore the NOSPACE alarm, which tests check themselves.
     const isReady = (): Promise<boolean> => isServing(`http://${this.endpoint}`, "?exclude=NOSPACE");
     await until("the server is ready", async () => this.hasExited || isReady()).catch(() => {});
     if (this.hasExited || !(await isReady()))
       throw new Error(`the server did not become ready; it wrote:\n${this.log}`);
   }
 
-  /** Sends the signal and waits for the end; the directory stays. */
+  /** Sends the signal and waits for the server to exit. Keeps the directory. */
   override async end(signal: NodeJS.Signals): Promise<MemberExit> {
     if (!this.#isParent || this.hasExited) return super.end(signal);
     process.kill(Number(readFileSync(`/proc/${this.pid}/task/${this.pid}/children`, "latin1")), signal);
     return this.ended();
   }
 
-  /** The same, and resolves with the exit code or the signal's name. */
+  /** Like `end`, but resolves with the exit code or the signal's name. */
   async kill(signal: NodeJS.Signals): Promise<number | string> {
     return (await this.end(signal)).code;
   }
 
-  /** Ends it in whatever way and removes the directory if it was made here. For `after` hooks. */
+  /** Kills the server, and removes its directory unless the caller supplied it. For `after` hooks. */
   async dispose(): Promise<void> {
     await this.end("SIGKILL");
     if (this.#ownsDirectory) rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
-/** For the option `skip`: false if a process can be process 1 of a space of its own here, else why not. */
+/** For the `skip` option: false if a PID namespace can be created here, else the reason. */
 export function withoutPidNamespaces(): string | false {
   const [program, ...flags] = IN_PID_NAMESPACE;
   return unless(() => execFileSync(program, [...flags, "true"], { stdio: "pipe" }), "no process can be number 1 here");
@@ -196,7 +195,7 @@ export interface CommandResult {
   readonly stderr: string;
 }
 
-/** A command that goes on until it is stopped, whose lines are awaited as they come. */
+/** A running child process whose output can be awaited line by line. */
 export class RunningCommand implements Disposable {
   readonly child: ChildProcess;
   #stdout = "";
@@ -225,7 +224,7 @@ export class RunningCommand implements Disposable {
     });
   }
 
-  /** All that it has printed, to both outputs. */
+  /** The output so far: stdout followed by stderr. */
   get output(): string {
     return this.#stdout + this.#stderr;
   }
@@ -252,7 +251,10 @@ export class RunningCommand implements Disposable {
     return this.until(`it says ${word}`, () => this.printed.find((line) => line.startsWith(word)));
   }
 
-  /** Throws with all that was printed if the command ends first or takes too long. */
+  /**
+   * Polls `find` until it returns a result. Throws with the command's output if the command exits first or the wait
+   * times out.
+   */
   async until<Found>(claim: string, find: () => Found | Missing): Promise<Found> {
     await until(claim, () => this.#hasEnded || find()).catch(() => {});
     const found = find();
@@ -279,7 +281,7 @@ export class RunningCommand implements Disposable {
   }
 }
 
-/** Runs `quorate` with exactly these arguments until it ends by itself; for refusals, help and versions. */
+/** Runs `quorate` with exactly these arguments until it exits. For startup errors, help and versions. */
 export async function runQuorate(
   args: readonly string[],
   options: { readonly environment?: Readonly<Record<string, string>>; readonly cwd?: string } = {},
@@ -289,14 +291,14 @@ export async function runQuorate(
     cwd: options.cwd,
   });
   command.child.stdin!.end();
-  // What should be refused but runs would hold the suite.
+  // A command that wrongly starts a server would otherwise hang the suite.
   const timer = setTimeout(() => command.child.kill("SIGKILL"), WAIT_TIMEOUT_MS);
   return command.end().finally(() => clearTimeout(timer));
 }
 
 /**
- * Waits for a claim to become true, or for what is to be found; throws with the claim if that takes too long. What takes seconds is
- * looked at less often, because every look at a member costs it and the test processor time.
+ * Polls `find` until it returns a result, and throws with `claim` on timeout. The polling interval grows, because each
+ * poll costs the member and the test CPU time.
  */
 export async function until<Found>(
   claim: string,

@@ -1,6 +1,6 @@
 /**
- * The programs that tests start beside our own: etcd, openssl, a browser. No test demands one. Where a program is missing or too
- * old, the tests that start it are skipped, and the report says why:
+ * Locates the external programs that tests use, such as etcd, openssl and a browser. All are optional: if one is
+ * missing or too old, the tests that need it are skipped with a reason.
  *
  *   test("etcd reads our files", { skip: without("etcd 3.6", "openssl") }, () => execFileSync(pathOf("etcd"), …));
  *
@@ -11,11 +11,11 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
 interface Search {
-  /** The variable that names another one than that on PATH. */
+  /** The environment variable that overrides the program's path. */
   readonly variable?: string;
   /** Where to look, in this order. Default: the program's name, on PATH. */
   readonly places?: readonly string[];
-  /** The arguments with which it tells its version. Default: --version. */
+  /** The arguments that print the version. Default: --version. */
   readonly ask?: readonly string[];
 }
 
@@ -56,7 +56,7 @@ export type ProgramName =
   | "tar"
   | "zsh";
 
-/** Those that are not on PATH under their name, or tell their version otherwise than by --version. */
+/** Search rules for programs that are not on PATH under their name, or do not support --version. */
 const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   chromium: { variable: "CHROMIUM" },
   dig: { ask: ["-v"] },
@@ -98,7 +98,7 @@ export function without(...wanted: readonly (ProgramName | `${ProgramName} ${num
   return false;
 }
 
-/** What to start as this program: a path, or its name where PATH leads to it. */
+/** Returns the program's path, or just its name if it is on PATH. */
 export function pathOf(name: ProgramName): string {
   return find(name)?.path ?? name;
 }

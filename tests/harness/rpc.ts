@@ -81,7 +81,7 @@ export class Calls {
     return kvs[0] === undefined ? undefined : Buffer.from(kvs[0].value).toString();
   }
 
-  /** A stream whose messages go to `received`; `ended` hears of its end. */
+  /** Opens a stream. `received` is called for each message, and `ended` when the stream closes. */
   stream<Response extends object>(
     method: string,
     responseType: MessageType<Response>,
@@ -110,7 +110,7 @@ export function send<Request extends object>(
   call.send(bytes, 0, bytes.length);
 }
 
-/** Through the JSON API: adds the user root, who may do everything, and asks for users from now on. Returns the name and the password. */
+/** Adds the root user and enables auth through the JSON API. Returns root's name and password. */
 export async function enableUsers(clientUrl: string): Promise<[name: string, password: string]> {
   const [name, password] = ["root", "secret"];
   for (const [path, request] of [

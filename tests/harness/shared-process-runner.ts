@@ -8,8 +8,8 @@ import { after, before, suite } from "node:test";
 import { pathToFileURL } from "node:url";
 
 /**
- * `notePath`: a file that says which of these is running, and is empty when all have ended. Whoever has started this process learns from
- * it which one has ended the process, or never ends.
+ * Runs the test files. `notePath` is a file that holds the name of the running test file, and is emptied at the end.
+ * The parent reads it to identify a test file that crashed or hung.
  */
 export function runTogether(files: readonly string[], notePath: string): void {
   for (const file of files) {

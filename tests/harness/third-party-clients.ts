@@ -1,4 +1,4 @@
-/** Other people's clients, which use a cluster as their users do: etcdctl, and programs in Python and Go. */
+/** Runs third-party clients against a cluster: etcdctl, and programs in Python and Go. */
 
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { type CommandResult, RunningCommand } from "./processes.ts";
 import { pathOf, without } from "./programs.ts";
 
-/** A command gives up after 5 s by itself, and a log-in after 2. Of two such flags the last counts. */
+/** Raises etcdctl's default timeouts (5 s per command, 2 s for login). A later flag overrides these. */
 const TIMEOUT_FLAGS = ["--command-timeout=30s", "--dial-timeout=30s"];
 
 export class Etcdctl {
@@ -17,8 +17,8 @@ export class Etcdctl {
   readonly #started: RunningCommand[] = [];
 
   /**
-   * `flags` come before every command's own: TLS files, output format. `program`: what is run, and the words that come before its
-   * flags.
+   * `flags` are global flags for every command, such as TLS files or the output format. `program` is the executable and
+   * its leading arguments.
    */
   constructor(endpoint: string, flags: readonly string[] = [], program: readonly string[] = [pathOf("etcdctl")]) {
     this.#globalFlags = [`--endpoints=${endpoint}`, ...TIMEOUT_FLAGS, ...flags];
@@ -32,14 +32,14 @@ export class Etcdctl {
     return command.end();
   }
 
-  /** Runs a command that must succeed; returns what it printed. Throws with its own complaint otherwise. */
+  /** Runs a command that must succeed, and returns its stdout. Otherwise throws with its stderr. */
   async ok(args: readonly string[], stdin = ""): Promise<string> {
     const end = await this.run(args, stdin);
     if (end.code !== 0) throw new Error(`etcdctl ${args.join(" ")} ended with ${end.code}: ${end.stderr}`);
     return end.stdout;
   }
 
-  /** The answer of a command in JSON. Ids above 2^53 come out rounded. */
+  /** Runs a command and parses its JSON output. IDs above 2^53 lose precision. */
   async json<T>(args: readonly string[], stdin = ""): Promise<T> {
     return JSON.parse(await this.ok([...args, "--write-out=json"], stdin)) as T;
   }
@@ -54,7 +54,7 @@ export class Etcdctl {
     return command;
   }
 
-  /** Ends whatever still runs. For `after` hooks. */
+  /** Kills all commands that are still running. For `after` hooks. */
   async stopAll(): Promise<void> {
     await Promise.all(this.#started.map((command) => command.stop()));
   }

@@ -33,7 +33,7 @@ export class Collector {
   readonly spans: CollectedSpan[] = [];
   /** How many requests with spans have come. */
   exportCount = 0;
-  /** What it answers to a request: an error, in which case it takes no span, or a response. */
+  /** Produces the response to an export request. If it is an error, the spans are discarded. */
   answer: () => Partial<StatusObject> | Buffer = () => Buffer.alloc(0);
   readonly port: number;
   readonly #server: Server;
@@ -78,7 +78,7 @@ export class Collector {
     return collector;
   }
 
-  /** The first span that `isMeant`, once it has come. */
+  /** Waits for the first span that matches `isMeant`. */
   span(isMeant: (span: CollectedSpan) => boolean): Promise<CollectedSpan> {
     return until("such a span comes", () => this.spans.find(isMeant));
   }

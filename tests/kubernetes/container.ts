@@ -1,6 +1,7 @@
 /**
- * Stands in for a container of packaging/Dockerfile's image: process 1 of spaces of its own, with the pod's user, network, name and
- * volumes, below a root to which it cannot write. That root has this machine's programs, this checkout, and the image's container.sh.
+ * Simulates a container of packaging/Dockerfile's image: PID 1 in its own namespaces, with the pod's user, network,
+ * host name and volumes, on a root that it cannot write. That root has the host's programs, this checkout, and the
+ * image's container.sh.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -32,9 +33,9 @@ export interface ContainerOptions {
   /** Default: the image's. */
   readonly command: readonly string[] | undefined;
   readonly environment: Readonly<Record<string, string>>;
-  /** Folders of this machine, by their paths in the container. */
+  /** Host directories to mount, keyed by their paths in the container. */
   readonly mounts: Readonly<Record<string, string>>;
-  /** Texts, by their paths in the container. */
+  /** File contents, keyed by their paths in the container. */
   readonly files: Readonly<Record<string, string>>;
 }
 
@@ -98,7 +99,7 @@ export class Container {
     this.process.launch({ program: this.execScript, args: this.#command });
   }
 
-  /** Whether the program has ended by itself, as a member does that cannot go on. */
+  /** True if the program exited with an error of its own, rather than being killed. */
   async hasFailed(): Promise<boolean> {
     const { code } = await this.process.ended();
     // Some versions of unshare end with 1 when their child is killed.
@@ -110,7 +111,10 @@ export class Container {
     this.#signal("SIGKILL");
   }
 
-  /** Sends SIGTERM. False: it is too early for that, because process 1 does not get signals that it does not catch. */
+  /**
+   * Sends SIGTERM. Returns false if the process has no handler yet, because PID 1 ignores signals that it does not
+   * catch.
+   */
   terminate(): boolean {
     return this.#signal("SIGTERM", (pid) => {
       const [, caught] = /^SigCgt:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, "latin1"))!;
@@ -132,7 +136,7 @@ export class Container {
     ]);
   }
 
-  /** The process that was started is unshare, which passes no signal on. */
+  /** Returns the host PID of the container's PID 1. The direct child is unshare, which does not forward signals. */
   #firstPid(): number {
     const { pid } = this.process;
     return Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1"), 10);
@@ -143,7 +147,7 @@ export class Container {
       const child = this.#firstPid();
       return child > 0 && isTime(child) && process.kill(child, signal);
     } catch {
-      // It has ended.
+      // The process has already exited.
       return false;
     }
   }

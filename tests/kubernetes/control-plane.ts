@@ -25,9 +25,9 @@ const CONTROLLERS = [
 export class ControlPlane {
   readonly address: string;
   port = 0;
-  /** The file by which kubectl and helm are this cluster's administrator. */
+  /** The administrator's kubeconfig file, for kubectl and helm. */
   readonly kubeconfig: string;
-  /** The file by which clients know the API server. */
+  /** The certificate file with which clients verify the API server. */
   readonly caFile: string;
   readonly #directory: string;
   readonly #token: string = randomUUID();
@@ -37,7 +37,7 @@ export class ControlPlane {
   readonly #controllers: MemberProcess = new MemberProcess("kube-controller-manager");
   #store: ServerProcess | undefined;
 
-  /** `address`: one of this machine. */
+  /** `address` must be a local address. */
   constructor(address: string, directory: string) {
     this.address = address;
     this.#directory = directory;
@@ -65,7 +65,7 @@ export class ControlPlane {
     await this.#until(this.#controllers, "/api/v1/namespaces/default/serviceaccounts/default");
   }
 
-  /** In place of {@link start}: the API server alone, on a store that somebody else runs. */
+  /** Alternative to {@link start}: starts only the API server, on a store that the caller runs. */
   async startApiServer(storeUrl: string, flags: readonly string[] = []): Promise<void> {
     this.port = await freePort();
     const [key, tokens] = [join(this.#directory, "accounts.key"), join(this.#directory, "tokens.csv")];
@@ -96,7 +96,9 @@ export class ControlPlane {
     await this.#until(this.#apiServer, "/api/v1/namespaces/default/services/kubernetes");
   }
 
-  /** The object that the API server answers with; null if there is no such thing. Rejects with its message if it refuses. */
+  /**
+   * Resolves with the API server's response object, or null on 404. Rejects with the server's message on other errors.
+   */
   async call<Answer>(method: "GET" | "POST" | "PATCH" | "DELETE", path: string, body?: object): Promise<Answer | null> {
     const answer = await this.open(method, path, body);
     const object = await json(answer);
@@ -105,7 +107,7 @@ export class ControlPlane {
     return object as Answer;
   }
 
-  /** The answer as it begins, whatever its status: for watches, and for what is no JSON. */
+  /** Resolves with the raw response stream, whatever its status. For watches and non-JSON responses. */
   open(method: string, path: string, body?: object): Promise<IncomingMessage> {
     const text = body === undefined ? "" : JSON.stringify(body);
     const headers = {

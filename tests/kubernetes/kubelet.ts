@@ -1,7 +1,7 @@
 /**
- * Stands in for the scheduler and for the kubelet of one node. It runs each pod as its spec says, at an address that no pod had before,
- * starts a container again that has ended, reports what the probes find, and ends a deleted pod by SIGTERM and then by force. A volume
- * is a folder that lasts as long as its claim. A pod that is never restarted, as that of a hook, runs once and reports its exit code.
+ * A mock scheduler and kubelet for one node. It runs each pod according to its spec at a new address, restarts exited
+ * containers, reports probe results, and stops a deleted pod with SIGTERM and then SIGKILL. A volume is a directory
+ * that lives as long as its claim. A pod with restartPolicy Never, such as a hook, runs once and reports its exit code.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
@@ -24,19 +24,19 @@ export interface RunningPod {
   readonly pod: Pod;
   readonly host: Host;
   readonly container: Container;
-  /** When it is ended by force; null while it is not deleted. */
+  /** The time at which the pod is killed, or null if it has not been deleted. */
   deadlineMs: number | null;
 }
 
 export class Kubelet {
   readonly services: Services;
-  /** Has for each pod's name a script that runs a command in it. */
+  /** A directory with one script per pod name that runs a command in that pod. */
   readonly execScripts: string;
-  /** All that it has started, also those that have ended, oldest first. */
+  /** All pods started so far, including exited ones, oldest first. */
   readonly pods: RunningPod[] = [];
   /** The same for pods that run once. The API server deletes these by itself when they have completed. */
   readonly hooks: RunningPod[] = [];
-  /** What should not have happened. */
+  /** Unexpected failures. Tests assert that there are none. */
   readonly problems: string[] = [];
   /** The main files of images other than this checkout's. Null: the image cannot be pulled, and its pods stay pending. */
   readonly images: Map<string, string | null> = new Map();
@@ -97,7 +97,10 @@ export class Kubelet {
     }
   }
 
-  /** `helm uninstall` may delete a pod, or its Secret or account first, while it is admitted. Only a failure that lasts is a trouble. */
+  /**
+   * Admission can fail because `helm uninstall` is deleting the pod, its Secret or its service account. Only a
+   * persistent failure is reported.
+   */
   async #tryToAdmit(pod: Pod): Promise<void> {
     try {
       await this.#admit(pod);
@@ -213,7 +216,7 @@ export class Kubelet {
     } finally {
       for (; container.isRunning; await sleep(20)) container.kill();
     }
-    // Nothing answers at the address of a pod that is gone, not even with a refusal.
+    // Packets to a deleted pod's address are silently dropped.
     execFileSync(...host.command("ip", ["link", "set", "eth0", "down"]));
     if (!this.#isStopped) await this.#forget(pod);
   }

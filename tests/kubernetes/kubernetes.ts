@@ -1,4 +1,4 @@
-/** A Kubernetes of the test's own, and the terminal of its administrator. */
+/** A Kubernetes cluster for one test, with an administrator's shell. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,10 +18,10 @@ const LOG_CHARACTERS_SHOWN = 3000;
 const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/guides/kubernetes.md"), "utf8");
 
 export const CHART = "packaging/helm/quorate";
-/** Only processes end here. */
+/** Disables fsync, which is safe because only processes are killed. */
 export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
 
-/** A command that the manual shows. */
+/** Asserts that the Kubernetes guide contains this command, and returns it. */
 export function shown(command: string): string {
   assert.ok(MANUAL.includes(command), `docs/guides/kubernetes.md does not show: ${command}`);
   return command;
@@ -37,7 +37,7 @@ export function withoutKubernetes(): string | false {
 }
 
 export class Kubernetes {
-  /** Where commands are typed. It has the checkout's `packaging`. */
+  /** The working directory for commands. It links to the checkout's `packaging`. */
   readonly directory: string = mkdtempSync(join(tmpdir(), "quorate-kubernetes-"));
   plane!: ControlPlane;
   kubelet!: Kubelet;
@@ -50,7 +50,7 @@ export class Kubernetes {
     this.kubelet = new Kubelet(this.plane, this.#network, this.directory);
   }
 
-  /** Resolves with what the shell's command has printed; throws unless it ends with `code`. */
+  /** Runs a shell command and resolves with its output. Throws unless it exits with `code`. */
   async type(command: string, code = 0): Promise<string> {
     // The kubelet's stand-in has no port at which the API server could ask it to run a command.
     const programs = `
@@ -59,7 +59,7 @@ export class Kubernetes {
         if [ "$1" = exec ]; then pod=$2; shift 3; ${line(this.kubelet.execScripts)}/$pod "$@"
         else command ${line(pathOf("kubectl"))} "$@"; fi
       }`;
-    // Nothing of the user's own, which could lead to another cluster.
+    // Use a clean environment, so that the user's own settings cannot select another cluster.
     const env = { PATH: process.env.PATH, HOME: this.directory, KUBECONFIG: this.plane.kubeconfig };
     const shell = new RunningCommand("sh", ["-ec", `${programs}\n${command}`], { cwd: this.directory, env });
     assert.equal((await shell.end()).code, code, `${command}\n${shell.output}`);
@@ -81,7 +81,7 @@ export class Kubernetes {
     );
   }
 
-  /** Runs `scene`; if it fails, the error says where the logs of the latest pods end. */
+  /** Runs a scenario. On failure, appends the tail of the latest pods' log output to the error. */
   async during(scene: () => Promise<void>): Promise<void> {
     try {
       await scene();

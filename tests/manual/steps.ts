@@ -1,15 +1,15 @@
-/** Takes one step of a page in a reader's terminal. */
+/** Executes one step of a documentation page in a terminal. */
 import { without } from "../harness/programs.ts";
 import type { Step } from "./page.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** Goes on until Ctrl-C. */
+/** Matches commands that run until Ctrl-C. */
 const STAYS =
   /^(npm (start|run example)|(npx )?node examples\/|etcd |curl -N )|\b(serve|gateway start|cluster (up|replace|resize))\b/;
-/** Ends by itself nevertheless. */
+/** Matches flags that make such a command exit immediately. */
 const ENDS = /--(print-config|dry-run|help|version)\b/;
 
-/** What pages start beside our own commands. etcd takes a member back from 3.6 on. */
+/** Third-party programs that the pages run. Moving a member back to etcd needs 3.6 or newer. */
 const FOREIGN = ["curl", "dig", "etcd 3.6", "etcdctl", "openssl", "pgrep", "pkill"] as const;
 
 /** For the option `skip` of a page's test: false if all that its commands start is here, else what is not. */

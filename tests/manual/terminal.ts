@@ -1,8 +1,8 @@
 /**
- * A reader's machine: a checkout that was installed, and a shell in it that runs what the manual says as it stands there, on the
- * standard ports. So that these are free, and nothing of the real machine is touched, the shell has a network of its own, which
- * leads nowhere, with the addresses 10.0.0.1 to 10.0.0.4, and an empty /var/lib. A page may also have machines 1 to 4, each with one of
- * these addresses and a network of its own, which see the same folders.
+ * A sandbox in which documented commands run verbatim, on the standard ports: an installed checkout and a shell. The
+ * shell has an isolated network with the addresses 10.0.0.1 to 10.0.0.4 and an empty /var/lib, so that the ports are
+ * free and the host is untouched. A page may also use machines 1 to 4, which each have one of these addresses in their
+ * own network namespace, and share the directories.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import {
@@ -62,7 +62,7 @@ export function withoutOwnMachines(): string | false {
 }
 
 const FOLDERS = ["build", "packages", "examples", "dist"] as const;
-/** By the first two `npm start` sees that everything is installed. */
+/** `npm start` uses the first two files to detect that dependencies are installed. */
 const FILES = ["package.json", "package-lock.json", "LICENSE"] as const;
 
 /** The repository as its reader has it after the first `npm start`, in a folder `quorate`. */
@@ -73,7 +73,7 @@ export class Checkout {
   constructor() {
     execFileSync("npm", ["run", "--silent", "build"], { cwd: ROOT });
     mkdirSync(this.directory);
-    // With the files' times, by which the copy knows that it is compiled.
+    // Preserve modification times, so that the copy's build counts as up to date.
     execFileSync("cp", ["-a", ...FOLDERS, ...FILES, this.directory], { cwd: ROOT });
     symlinkSync(join(ROOT, "node_modules"), join(this.directory, "node_modules"));
   }
@@ -95,12 +95,12 @@ export class Checkout {
 }
 
 /**
- * What a cluster answers until its members have been connected for some seconds without a break, and until a new one has caught up. On
- * a busy machine that may take longer than a page says, and a reader tries again.
+ * Matches transient errors from membership changes: members have connected too recently, or a learner has not caught
+ * up. On a busy machine these last longer than a page says, so the command is retried.
  */
 const NOT_YET = /etcdserver: (unhealthy cluster|can only promote a learner member which is in sync with leader)/;
 
-/** With the address of the machine that it is for, if it is for a certain one. */
+/** Matches a printed join token, and the address that it is issued for, if any. */
 const JOIN_TOKEN = /(?:--address (\S+) )?--join (q1-[\w-]{20,})/g;
 
 export class Terminal {
@@ -109,7 +109,7 @@ export class Terminal {
   readonly #outputs: string = mkdtempSync(join(tmpdir(), "quorate-manual-output-"));
   readonly #started: Map<string, string> = new Map();
   #count = 0;
-  /** The latest for each address, and under "" that for any. */
+  /** The latest join token for each address. The key "" holds the token for any address. */
   readonly #joinTokens: Map<string, string> = new Map();
 
   constructor(checkout: Checkout) {
@@ -142,7 +142,10 @@ export class Terminal {
     for (const [, address = "", code] of printed.matchAll(JOIN_TOKEN)) this.#joinTokens.set(address, code!);
   }
 
-  /** As it is typed on a machine. What the page shows of an invitation stands for the last one that was printed. */
+  /**
+   * Returns the command line to run on `machine`, with the page's abbreviated join token replaced by the last one
+   * printed.
+   */
   #on(machine: string | undefined, typed: string): string {
     const command = typed.replace(/\bq1-\w+…/, () => this.#joinTokens.get(/--address (\S+)/.exec(typed)?.[1] ?? "")!);
     return machine === undefined ? command : `on ${machine} '${command.replaceAll("'", "'\\''")}'`;
@@ -181,7 +184,7 @@ export class Terminal {
     writeFileSync(join(await this.#ask("pwd"), name), text);
   }
 
-  /** Ctrl-C for all that were started. */
+  /** Sends Ctrl-C to all background commands. */
   async interrupt(): Promise<void> {
     await this.#ask("for job in $staying; do kill -INT -- -$job; done; wait $staying 2>/dev/null; staying=; echo");
   }

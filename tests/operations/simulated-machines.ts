@@ -1,6 +1,6 @@
 /**
- * Machines of their own, as an operator has them: each with a network, a working directory and a terminal. A writer puts numbered keys
- * all the while, and remembers which were acknowledged.
+ * Simulated machines for operational tests, each with its own network namespace and working directory. A background
+ * writer puts numbered keys and records which writes were acknowledged.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -12,7 +12,10 @@ import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand, sleep, until } from "../harness/processes.ts";
 
-/** Only processes end here. A leader on a busy machine may be silent for a second, and tests count elections. */
+/**
+ * fsync is unnecessary because only processes are killed. The election timeout is long because tests count elections,
+ * and a leader on a busy machine may stall for a second.
+ */
 const SETTINGS = { ETCD_UNSAFE_NO_FSYNC: "true", ETCD_ELECTION_TIMEOUT: "2000" };
 export const QUORATE: readonly string[] = [NODE, MAIN, "serve"];
 const LOG_CHARACTERS_SHOWN = 1500;
@@ -23,7 +26,7 @@ export class Machine {
   member: MemberProcess = new MemberProcess("nobody");
   /** The program that is started as a member. */
   server: readonly string[] = QUORATE;
-  /** Those of the last start. */
+  /** The flags of the most recent start. */
   flags: readonly string[] = [];
   readonly #commands: RunningCommand[] = [];
 
@@ -37,7 +40,7 @@ export class Machine {
     return this.host.address;
   }
 
-  /** Options by which a client shows this member's certificate. */
+  /** Client TLS options that present this member's certificate. */
   get certificates(): ConnectOptions {
     const file = (name: string): string => readFileSync(join(this.dataDirectory, "authority", name), "latin1");
     return { tls: { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") } };
@@ -47,7 +50,7 @@ export class Machine {
     return join(this.directory, readdirSync(this.directory).find((name) => name.endsWith(".etcd"))!);
   }
 
-  /** Default: the flags of the start before, as a unit file has them. */
+  /** Starts the member. By default it reuses the previous flags, as a systemd unit would. */
   serve(flags: readonly string[] = this.flags): this {
     this.flags = flags;
     this.member = new MemberProcess(this.address, { keptLogCharacters: 300_000 });
@@ -56,7 +59,9 @@ export class Machine {
     return this;
   }
 
-  /** Starts the member by the line that `command` prints for this machine, or for any new one. */
+  /**
+   * Starts the member with the `serve` command line that `command` prints for this machine or for "the new machine".
+   */
   async serveWithPrintedCommand(command: RunningCommand): Promise<this> {
     const line = await command.until(`it says what to run on ${this.address}`, () =>
       command.printed.find((each) => new RegExp(`^On (${this.address}|the new machine)[,:]`).test(each)),
@@ -64,7 +69,7 @@ export class Machine {
     return this.serve(line.replace(/^.* serve /, "").split(" "));
   }
 
-  /** Waits until the member's log has this; throws if the member ends first. */
+  /** Waits until the member's log output matches `text`. Throws if the member exits first. */
   async untilLogged(text: RegExp): Promise<void> {
     await until(`${this.address} logs ${text}`, () => {
       const { hasExited: hasEnded, log } = this.member;
@@ -78,14 +83,14 @@ export class Machine {
     return this.member.log;
   }
 
-  /** Types `quorate` and these words. */
+  /** Starts `quorate` with these arguments on this machine. */
   type(...words: string[]): RunningCommand {
     const command = new RunningCommand(...this.host.command(NODE, [MAIN, ...words]), { cwd: this.directory });
     this.#commands.push(command);
     return command;
   }
 
-  /** Resolves with what the command has printed; throws unless it ends with `code`. */
+  /** Resolves with the command's output. Throws unless it exits with `code`. */
   async run(words: string, code = 0): Promise<string> {
     return expectExit(this.type(...words.split(" ")), code);
   }
@@ -101,7 +106,7 @@ export class Machine {
   }
 }
 
-/** Resolves with what the command has printed; throws unless it ends with `code`. */
+/** Resolves with the command's output. Throws unless it exits with `code`. */
 export async function expectExit(command: RunningCommand, code = 0): Promise<string> {
   assert.equal((await command.end()).code, code, command.output);
   return command.output;
@@ -118,13 +123,13 @@ export class Machines {
     return machine;
   }
 
-  /** Nothing answers at its address any more, not even with a refusal. */
+  /** Simulates the loss of a machine: its processes are killed and packets to it are silently dropped. */
   async destroy(machine: Machine): Promise<void> {
     for (const other of this.#all) if (other !== machine) this.network.cutBothWays(machine.host, other.host);
     await machine.kill();
   }
 
-  /** Runs `scenario`; if it fails, the error says where the members' logs end. */
+  /** Runs a scenario. On failure, appends the tail of each member's log output to the error. */
   async during(scenario: () => Promise<void>): Promise<void> {
     try {
       await scenario();
@@ -143,7 +148,7 @@ export class Machines {
   }
 }
 
-/** One client, which stays connected through all days. */
+/** A client that writes continuously and stays connected through all scenarios. */
 export class Writer {
   readonly store: Store;
   readonly #prefix: string;
@@ -154,7 +159,7 @@ export class Writer {
   #isPaused = false;
   #writing: Promise<unknown> = Promise.resolve();
 
-  /** `prefix`: of its keys. */
+  /** `prefix` is the prefix of the keys to write. */
   constructor(urls: readonly string[], options: ConnectOptions = {}, prefix = "load/") {
     this.#prefix = prefix;
     this.store = connect(urls.join(), { timeout: "2s", ...options });
@@ -190,7 +195,7 @@ export class Writer {
     await until("writes are acknowledged", () => this.#acknowledged.length >= goal);
   }
 
-  /** Runs `work` while nothing is written. Afterwards only the keys that the store has then are expected. */
+  /** Runs `work` with writes paused. Afterwards, only the keys then in the store are expected. */
   async whilePaused(work: () => Promise<void>): Promise<void> {
     this.#isPaused = true;
     await this.#writing;
@@ -200,8 +205,8 @@ export class Writer {
   }
 
   /**
-   * A restore has printed `said`. The writes between its backup and the new cluster's first revision are not expected any more. Call it
-   * when no old member serves.
+   * Stops expecting the writes that a restore discarded: those between the backup's revision and the new cluster's
+   * first revision. `said` is the restore's output. Call this once no old member is serving.
    */
   restored(said: string): void {
     const [backup, first] = [/The backup is .*?revision (\d+)/, /raise the revision to (\d+)/].map((each) =>
@@ -211,7 +216,10 @@ export class Writer {
     this.#acknowledged = this.#acknowledged.filter((key) => !isGivenUp(this.#revisions.get(key) ?? 0));
   }
 
-  /** Writes go on, and the store has all that were acknowledged. Tells the test's reader the longest pause since the last call. */
+  /**
+   * Asserts that writes still succeed and that no acknowledged write is lost. Reports the longest write pause since the
+   * last call.
+   */
   async verify(t: TestContext): Promise<void> {
     await this.untilWritten();
     const count = await this.verifyAt(this.store);
@@ -221,7 +229,7 @@ export class Writer {
     this.#longestPauseMs = 0;
   }
 
-  /** `store` has all writes that were acknowledged so far. Resolves with their number. */
+  /** Asserts that `store` has every write acknowledged so far, and resolves with their count. */
   async verifyAt(store: Store): Promise<number> {
     const expected = [...this.#acknowledged];
     const stored = new Set(await until("the store answers", () => this.#stored(store).catch(() => null)));
@@ -258,7 +266,7 @@ interface MemberReport {
   readonly raftTerm: number;
 }
 
-/** Waits until `cluster status` on this machine finds all well. */
+/** Waits until `cluster status` on this machine reports a healthy cluster. */
 export async function untilHealthy(machine: Machine, ...flags: string[]): Promise<ClusterState> {
   const { members }: { members: MemberReport[] } = await until("all is well", async () => {
     const { code, stdout } = await machine.type("cluster", "status", "-w", "json", ...flags).end();

@@ -1,6 +1,6 @@
 /**
- * A StatefulSet without Kubernetes. Each start of a pod has a network of its own with a new address, a file /etc/hosts that stands for the
- * cluster's DNS, and a service account for a server of this test that answers for the API.
+ * Simulates a StatefulSet without Kubernetes. Each pod start gets its own network namespace with a new address, an
+ * /etc/hosts in place of cluster DNS, and a service account for a mock API server.
  */
 import { createPublicKey } from "node:crypto";
 import { once } from "node:events";
@@ -20,11 +20,13 @@ export const SERVICE = "db-members.shop.svc";
 export const SECRET = "a secret of the tests alone";
 const TOKEN = "token-of-the-test";
 const SCALE_PATH = "/apis/apps/v1/namespaces/shop/statefulsets/db/scale";
-/** Takes the folder with the pods' files, then the command. */
+/**
+ * A shell script that sets up a pod's mounts. Its arguments are the directory with the pods' files, then the command.
+ */
 const IN_POD = `mount --bind "$0/hosts" /etc/hosts && mount -t tmpfs tmpfs /var/run && mkdir -p /var/run/secrets/kubernetes.io &&
   ln -s "$0/account" /var/run/secrets/kubernetes.io/serviceaccount && exec "$@"`;
 
-/** The pod with this ordinal is a program that starts its member itself. */
+/** The pod with this ordinal runs an embedded member instead of `quorate serve`. */
 const PROGRAM_ORDINAL = 3;
 const PROGRAM = `
   const { startMember } = await import(${JSON.stringify(libraryModule("index"))});
@@ -40,7 +42,7 @@ export interface Pod {
 }
 
 export class Pods {
-  /** What the API says; null: it fails. */
+  /** The replica count that the mock API server returns. Null makes it fail with 503. */
   replicas: number | null = 3;
   readonly root: string = mkdtempSync(join(tmpdir(), "quorate-pods-"));
   readonly #network = new NamespacedNetwork();
@@ -84,13 +86,13 @@ export class Pods {
     }
   }
 
-  /** All at once. Their names resolve until they have ended. */
+  /** Signals these pods concurrently. Their DNS names resolve until they have exited. */
   async end(signal: NodeJS.Signals, ...ordinals: number[]): Promise<void> {
     await Promise.all(ordinals.map((ordinal) => this.at(ordinal).process.end(signal)));
     this.#publish([]);
   }
 
-  /** Resolves with what `quorate` and these words print in a pod; null if that fails. */
+  /** Runs `quorate` with these arguments in a pod. Resolves with its stdout, or null if it fails. */
   async run(ordinal: number, ...words: string[]): Promise<string | null> {
     const env = { ...process.env, ETCD_DATA_DIR: this.volumeOf(ordinal) };
     const { code, stdout } = await new RunningCommand(...this.#inPod(this.at(ordinal).host, [MAIN, ...words]), {
@@ -108,7 +110,7 @@ export class Pods {
     });
   }
 
-  /** Runs `scenario`; if it fails, the error says where the pods' logs end. */
+  /** Runs a scenario. On failure, appends the tail of each pod's log output to the error. */
   async during(scenario: () => Promise<void>): Promise<void> {
     try {
       await scenario();

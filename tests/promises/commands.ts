@@ -1,6 +1,6 @@
 /**
- * The commands with their flags, defaults and exit codes, one line each, read from the pages of help and from the ends of a few
- * runs, as users meet them.
+ * Lists the commands with their flags, defaults and exit codes, one per line, taken from the help pages and from a few
+ * sample runs.
  */
 import { Readable } from "node:stream";
 import { runAdminCommand } from "../../packages/cli/src/admin-commands.ts";
@@ -12,7 +12,7 @@ import { ADMIN_COMMANDS } from "../../packages/cli/src/subcommands.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";
 
-/** Runs that end by themselves and touch nothing. */
+/** Invocations that exit immediately and have no side effects. */
 const RUNS: readonly (readonly string[])[] = [
   ["help"],
   ["nonsense"],
@@ -42,7 +42,7 @@ const PAGES: readonly (readonly string[])[] =
     .map((command) => ["cluster", command, "--help"])
     .concat([["gateway", "start", "--help"]]);
 
-/** Runs of `quorate utl` that end by themselves and touch nothing. */
+/** Invocations of `quorate utl` that exit immediately and have no side effects. */
 const UTL_RUNS: readonly (readonly string[])[] = [
   ["snapshot"],
   ["nonsense"],

@@ -1,6 +1,6 @@
 /**
- * What other programs rely on, as lists of lines that the repository keeps in `*.txt` beside this file. A release may add lines. One
- * that is gone, or reads differently, breaks programs written for an earlier release.
+ * The public interfaces that other programs rely on, recorded as lines in the `*.txt` files of this directory. A
+ * release may add lines. Removing or changing a line breaks programs written for an earlier release.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

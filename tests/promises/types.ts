@@ -9,7 +9,7 @@ const ENTRIES: Readonly<Record<string, string>> = {
   "client/recipes/index.d.cts": "quorate/client/recipes",
   "client/etcd3/index.d.cts": "quorate/client/etcd3",
 };
-/** What lies in these folders may have the names of other things. The longest that fits counts. */
+/** Directories whose declarations may reuse names from elsewhere. The longest matching prefix applies. */
 const FOLDERS = ["client/etcd3", "client/recipes", "client", ""] as const;
 /** These repeat what is in others, or in TypeScript's own libraries. */
 const REPEATED = /^(testing\.d\.cts|(client\/)?disposable\.d\.ts|client\/\w+\.d\.ts|client\/(recipes|etcd3)\.d\.cts)$/;

@@ -13,12 +13,12 @@ export class Certificates {
     return join(this.directory, name);
   }
 
-  /** NAME.crt and NAME.key of a new authority. */
+  /** Creates NAME.crt and NAME.key for a new CA. */
   authority(name: string): void {
     this.#openssl("req", "-x509", ...KEY, "-keyout", `${name}.key`, "-out", `${name}.crt`, "-subj", `/CN=${name}`);
   }
 
-  /** NAME.crt and NAME.key for 127.0.0.1, with the name as its common name. */
+  /** Issues NAME.crt and NAME.key for 127.0.0.1, with `name` as the common name. */
   issue(name: string, serial: number, authority: string): void {
     this.#openssl("req", ...KEY, "-keyout", `${name}.key`, "-out", `${name}.csr`, "-subj", `/CN=${name}`);
     writeFileSync(this.path("ext"), "subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth,clientAuth\n");
@@ -26,7 +26,7 @@ export class Certificates {
     this.#openssl("x509", "-req", "-in", `${name}.csr`, ...by, "-days", "2", "-extfile", "ext", "-out", `${name}.crt`);
   }
 
-  /** crl.pem of the authority, with these serial numbers, in hex. */
+  /** Writes the CA's revocation list, crl.pem, with these hexadecimal serial numbers. */
   revoke(authority: string, serials: readonly string[]): void {
     const lines = serials.map((serial) => `R\t400101000000Z\t250101000000Z\t${serial}\tunknown\t/CN=x\n`);
     writeFileSync(this.path("index"), lines.join(""));

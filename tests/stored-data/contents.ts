@@ -1,6 +1,6 @@
 /**
- * Everything a client can see of what a member has stored, as plain JSON: for telling whether another release opens the same
- * data folder whole.
+ * A member's client-visible state as plain JSON, used to check that another release reads the same data directory
+ * without loss.
  */
 import { createHash } from "node:crypto";
 import {
@@ -91,7 +91,7 @@ export async function contentsOf(calls: Calls): Promise<Contents> {
       inOrder(leases).map(async ({ ID }) => {
         const request = { ID, keys: true };
         const lease = await ask("Lease/LeaseTimeToLive", LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, request);
-        // What is left of it depends on the day.
+        // Record the granted TTL, because the remaining TTL depends on the time.
         return `${ID} for ${lease.grantedTTL} s: ${lease.keys.map((key) => Buffer.from(key)).join(" ")}`;
       }),
     ),
@@ -107,7 +107,7 @@ export async function contentsOf(calls: Calls): Promise<Contents> {
         return `${role}: ${perm.map((each) => `${each.permType} ${Buffer.from(each.key)}`).join(", ")}`;
       }),
     ),
-    // Where it listens is this start's affair.
+    // Omit the URLs, which differ between starts.
     members: members.map(({ ID, name, isLearner }) => `${ID} ${name} ${isLearner}`),
     alarms: alarms.map(({ memberID, alarm }) => `${memberID} ${alarm}`),
   };

@@ -1,13 +1,13 @@
 /**
- * A data folder as the repository keeps it: the same tree with every file compressed, because the log's first segment is
- * many MiB of which nearly everything is zeros.
+ * Packs and unpacks data directories for the repository. Every file is compressed, because the first WAL segment is
+ * many MiB of mostly zeros.
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
 
 const SUFFIX = ".br";
-/** Locks, and the table of readers of format 1: every start makes them anew. */
+/** Matches lock files and format 1's reader table, which every start recreates. */
 const NOT_DATA = /(^|\/)lock[^/]*$|db-lock$/;
 
 export function packFolder(folder: string, into: string): void {

@@ -42,7 +42,7 @@ import { asRoot, contentsOf, PASSWORD } from "./contents.ts";
 import { packFolder } from "./packed-folder.ts";
 import { tearLog } from "./torn-log.ts";
 
-/** Enough for a log that has forgotten its beginning, so that a new member needs a snapshot. */
+/** Enough entries for the Raft log to be compacted, so that a new member needs a snapshot. */
 const ENTRIES = 400;
 /** Longer than anybody will keep the folder. */
 const TTL_SECONDS = 9_000_000_000;
@@ -60,7 +60,7 @@ try {
   const second = await ServerProcess.quorate({ main, directory, ports: first.ports });
   await using(second, (calls) => write(calls, 2));
   await keep(second, "SIGTERM", `${name}-stopped`);
-  // The database must not have what the log will have lost.
+  // Delay commits, so that the database lacks the write that is torn out of the WAL.
   const flags = ["--backend-batch-interval=1h"];
   const third = await ServerProcess.quorate({ main, directory, ports: second.ports, flags });
   await keep(third, "SIGKILL", `${name}-torn`, async (calls) => {
@@ -81,7 +81,10 @@ async function using(server: ServerProcess, use: (calls: Calls) => Promise<void>
   }
 }
 
-/** Ends the member and keeps its folder. What `lose` writes is torn out of the log, as if the power had failed meanwhile. */
+/**
+ * Stops the member and records its data directory. Whatever `lose` writes is torn out of the WAL, as in a power
+ * failure.
+ */
 async function keep(
   server: ServerProcess,
   signal: "SIGKILL" | "SIGTERM",
@@ -118,7 +121,7 @@ async function recordJoined(main: string): Promise<void> {
     await cluster.remove(founder);
     await until("the founder has left", () => founder.hasExited);
     await cluster.untilHealthy();
-    // Once users are needed, the member tells its id to nobody else.
+    // Fetch the ID first, because it requires a login once auth is enabled.
     const memberID = await joined.id();
     await secure(joined.calls);
     await write(joined.calls, 1);

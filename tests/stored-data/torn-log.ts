@@ -1,4 +1,6 @@
-/** Makes a log of format 1 (packages/wal/src/format.ts) look as a power failure in the middle of its last large write leaves it. */
+/**
+ * Simulates a torn write in a format 1 WAL (packages/wal/src/format.ts): a power failure during its last large write.
+ */
 import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
 
 const SECTOR_BYTES = 512;

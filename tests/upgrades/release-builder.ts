@@ -20,7 +20,7 @@ import { unless, without } from "../harness/programs.ts";
 const ROOT = join(import.meta.dirname, "../..");
 const MODULES = join(ROOT, "node_modules");
 const CACHE = join(MODULES, ".cache/quorate-releases");
-/** Its tag or its commit. Whoever makes a release changes the file. */
+/** The tag or commit of the last release. Update the file `last-release` with each release. */
 export const LAST_RELEASE: string = readFileSync(join(import.meta.dirname, "last-release"), "utf8").trim();
 /** 0.1.0, the last release that writes format 1. */
 export const FIRST_RELEASE = "c14cd76a";
@@ -61,7 +61,7 @@ function build(commit: string, into: string): void {
     // Older releases have the script among the sources of the command.
     const script = ["build/build.js", "packages/cli/build.js"].find((path) => existsSync(join(directory, path)))!;
     execFileSync(process.execPath, [script, "--to-run"], { cwd: directory, stdio: ["ignore", "ignore", "inherit"] });
-    // Another run may be building the same: whichever comes last finds the place taken, by the same files.
+    // A concurrent run may be building the same release. The slower run's rename fails, which is harmless.
     mkdirSync(CACHE, { recursive: true });
     const ready = mkdtempSync(join(CACHE, "new-"));
     execFileSync("cp", ["-r", join(directory, "dist"), join(ready, "dist")]);

@@ -24,10 +24,10 @@ const CONTENDERS = 4;
 const LEASES = 4;
 const FAULTS = ["kill", "stop", "pause", "cut off", "kill the leader", "pause the leader"] as const;
 const QUIET_MS = 3_000;
-/** What may come and go: a buffer, a connection that is being replaced. */
+/** The growth that is tolerated as noise, such as a buffer or a connection being replaced. */
 const HEAP_GROWTH_MB = 8;
 const HANDLES_GROWTH = 10;
-/** Until then everything has been compiled and grown to its size. */
+/** The warm-up time, after which JIT compilation is done and buffers have reached their size. */
 const WARM_MINUTES = 3;
 
 const { values } = parseArgs({
@@ -65,7 +65,7 @@ interface Sample {
   readonly handles: number;
 }
 const samples: Sample[] = [];
-/** What the next compaction drops. */
+/** The revision to compact to next. */
 let compactTo = 0;
 for (let minute = 1; minute <= minutes; minute++) {
   await sleep(60_000);
@@ -86,7 +86,7 @@ checkGrowth(samples.slice(WARM_MINUTES));
 console.log(`${report.violations.length} violations in ${minutes} minutes on ${values.store}, seed ${values.seed}`);
 process.exitCode = report.violations.length > 0 ? 1 : 0;
 
-/** Keeps the store small, and would end a watch that has stood still for two minutes. */
+/** Compacts old history. This keeps the store small, and fails any watch that has been stuck for two minutes. */
 async function compactOld(): Promise<void> {
   const { readRevision: now } = await store.get("start");
   const revision = compactTo;
@@ -113,8 +113,8 @@ function checkGrowth(warm: readonly Sample[]): void {
 }
 
 /**
- * Members are killed, told to stop, paused and cut off, one after the other, and come back, until `signal` aborts. The cluster is
- * whole between two faults.
+ * Injects one fault at a time (kill, stop, pause or partition) until `signal` aborts. The cluster recovers fully
+ * between faults.
  */
 async function disturb(cluster: Cluster, random: Random, report: Report, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {

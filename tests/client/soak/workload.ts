@@ -1,7 +1,7 @@
 /**
- * What the soak test does and holds the client to: writers that number what they write, watchers that check the numbers, and holders
- * of locks and leases. Each event must come once, in order, and a write that was acknowledged must come at all. Nobody else may hold
- * what somebody holds, and a lease that is safe has its keys.
+ * The soak test's workload and invariants. Writers write sequence numbers, watchers check them, and other tasks hold
+ * locks and leases. Every event must arrive once and in order, every acknowledged write must be seen, a lock has at
+ * most one holder, and a lease in state "safe" keeps its keys.
  */
 import { type Store, UnknownOutcomeError } from "@quorate/client";
 import { lock } from "@quorate/client/recipes";
@@ -12,7 +12,7 @@ const SLOW_READER_PAUSE_MS = 100;
 const DELETE_EVERY = 500;
 const TTL = "10s";
 
-/** Counts what happens, and remembers what must not. */
+/** Collects counters and invariant violations. */
 export class Report {
   readonly counts: Map<string, number> = new Map();
   readonly violations: string[] = [];
@@ -33,7 +33,7 @@ export class Report {
 
 /** One key with one writer. */
 interface WriterState {
-  /** Numbers of writes that may be in the store or not. */
+  /** The sequence numbers of writes whose outcome is unknown. */
   readonly uncertain: Set<number>;
   /** The last number that was acknowledged. */
   acknowledged: number;
@@ -50,7 +50,7 @@ export class Writers {
     this.#report = report;
   }
 
-  /** Ends when `stop` was called. */
+  /** Writes increasing sequence numbers to the key `name` until `stop` is called. */
   async write(name: string): Promise<void> {
     const line: WriterState = { uncertain: new Set(), acknowledged: 0 };
     this.#writers.set(name, line);
@@ -58,7 +58,7 @@ export class Writers {
       try {
         if (number % DELETE_EVERY === 0) await this.#store.delete(name);
         else {
-          // Before the call, because the event may arrive before the answer.
+          // Record the write before the call, because its watch event may arrive before the response.
           line.uncertain.add(number);
           await this.#store.put(name, String(number));
           line.uncertain.delete(number);
@@ -89,7 +89,7 @@ export class Writers {
           this.#report.violation(`${name}: ${event.key} has version ${event.version} after ${before.version}`);
         }
         if (number <= before.number) {
-          // A write whose answer was lost may be carried out later, but only once.
+          // A write whose response was lost may be applied late, but only once.
           const write = `${event.key} ${number}`;
           if (number === before.number || late.has(write) || !this.#writers.get(event.key)?.uncertain.has(number)) {
             this.#report.violation(`${name}: ${event.key} was written twice with ${number}, after ${before.number}`);
@@ -104,7 +104,7 @@ export class Writers {
     }
   }
 
-  /** A last write of each writer ends the watchers, if they have seen it. */
+  /** Stops the writers, then writes a final marker key that makes the watchers return. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await sleep(1000);
@@ -123,7 +123,7 @@ export class Writers {
   }
 }
 
-/** What the lock guards: it refuses a token that is older than one it has seen. */
+/** The resource protected by the lock. It reports overlapping holders and fencing tokens that do not increase. */
 export class Guarded {
   #token = 0;
   #holder: AbortSignal | null = null;
@@ -140,7 +140,7 @@ export class Guarded {
   }
 }
 
-/** Takes and gives back a lock until `signal` aborts. */
+/** Acquires and releases a lock repeatedly until `signal` aborts. */
 export async function contend(store: Store, guarded: Guarded, report: Report, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {

@@ -1,4 +1,4 @@
-/** Users, roles, members and the store's upkeep. */
+/** Users, roles, members and maintenance calls. */
 import {
   AlarmAction,
   AlarmType,

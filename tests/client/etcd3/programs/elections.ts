@@ -1,4 +1,4 @@
-/** An election with two candidates and somebody who looks on. */
+/** An election with two candidates and one observer. */
 import { once } from "node:events";
 import { type Campaign, type Election, type ElectionObserver, Etcd3, NotCampaigningError } from "etcd3";
 

@@ -1,4 +1,4 @@
-/** A program's own tests, which answer in place of the store. */
+/** Uses etcd3's mock API, as an application's unit tests would. */
 import { Etcd3 } from "etcd3";
 
 export async function run(hosts: string[], print: (...words: unknown[]) => void): Promise<void> {

@@ -53,7 +53,7 @@ export async function run(hosts: string[], print: (...words: unknown[]) => void)
   while (news.length < 2) await once(later, "put");
   print(news);
   await later.cancel();
-  // Is still open when the client is closed.
+  // Leaves a stream open when the client is closed.
   await client.leaseClient.leaseKeepAlive();
   await services.delete().all();
   client.close();
