@@ -5,7 +5,7 @@ import { oldUrlsOf, witnessCountFor } from "./address-change.ts";
 
 const OLD = "https://10.0.9.1:2380";
 
-test("a move needs so many witnesses that the old copy has no quorum, and two moves share a witness", () => {
+test("an address change needs enough witnesses that the old copy has no quorum, and any two changes share a witness", () => {
   const counts = [1, 2, 3, 4, 5, 6, 7].map((voterCount) => witnessCountFor(voterCount, true, false));
   assert.deepEqual(counts, [0, 1, 2, 2, 3, 3, 4]);
   for (const [otherCount, count] of counts.entries()) assert.ok(otherCount === 0 || 2 * count > otherCount);
@@ -18,7 +18,7 @@ test("a confirmed move needs a quorum that includes the moving member", () => {
   );
 });
 
-test("a member moves if its recorded URL is another, or without a record its listed one, until the move is recorded", () => {
+test("a member's address has changed if its recorded URL, or else its listed URL, differs, until the change is recorded", () => {
   const identity = identityOn(newDisk());
   const listedAt = (url: string): readonly string[] =>
     oldUrlsOf(identity, [{ id: 1n, peerUrls: [url], name: "", clientUrls: [], isLearner: false }]);

@@ -6,7 +6,7 @@ function sibling(address: Sibling["address"], more: Partial<Sibling> = {}): Sibl
   return { path: "old.etcd", memberId: 7n, isRunning: false, address, ...more };
 }
 
-test("the only stopped member, whose address the machine has lost, is the one that starts", () => {
+test("the only stopped member is chosen if the machine no longer has its address", () => {
   const old = sibling("gone");
   assert.deepEqual(chooseDirectory([old, sibling("none")], "flags", null), { kind: "sibling", sibling: old });
   assert.equal(chooseDirectory([old], "secret", null).kind, "sibling");
@@ -18,7 +18,7 @@ test("a member that has moved is found again among others", () => {
     assert.deepEqual(chooseDirectory([sibling("gone"), moved], admission, 9n), { kind: "sibling", sibling: moved });
 });
 
-test("no cluster is founded beside a stopped member that may be meant", () => {
+test("no cluster is bootstrapped next to a stopped member that the operator may mean", () => {
   const running = sibling("other", { isRunning: true });
   for (const siblings of [[sibling("other")], [sibling("gone"), sibling("gone")], [sibling("gone"), running]])
     assert.equal(chooseDirectory(siblings, "flags", null).kind, "ambiguous");
@@ -32,7 +32,7 @@ test("a join token starts the member that has used it, and otherwise a new membe
   assert.equal(chooseDirectory([sibling("gone", { memberId: null })], "token", null).kind, "default");
 });
 
-test("members that run, and members with etcd's flags, are only named", () => {
+test("running members, and members with etcd's flags, are reported but never chosen", () => {
   const beside = [sibling("gone", { isRunning: true }), sibling("none")];
   assert.deepEqual(chooseDirectory(beside, "flags", null), { kind: "default", beside });
   assert.equal(chooseDirectory([...beside, sibling("gone")], "secret", null).kind, "default");

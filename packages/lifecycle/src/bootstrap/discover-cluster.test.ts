@@ -17,7 +17,7 @@ const B = "http://10.0.0.2:2380";
 const C = "http://10.0.0.3:2380";
 const THREE = `a=${A},b=${B},c=${C}`;
 
-/** A member called "a" at A, with these flags besides. */
+/** Returns the configuration of a member "a" at URL A, with additional flags. */
 function config(settings: Record<string, string> = {}): Config {
   const given = { name: "a", "initial-advertise-peer-urls": A, ...settings };
   return configOf(new Map(Object.entries(given)), true);
@@ -35,7 +35,7 @@ function member(id: bigint, peerUrls: readonly string[], fields: Partial<Member>
   return { id, peerUrls, isLearner: false, name: "", clientUrls: [], ...fields };
 }
 
-test("the members of a new cluster have ids from their URLs and the token, in the order of ids", async () => {
+test("a new cluster's member IDs derive from the URLs and the token, and the members are sorted by ID", async () => {
   const found = await discover({ "initial-cluster": THREE, "initial-cluster-token": "t" });
   const ids = [A, B, C].map((url) => memberIdOf([url], "t"));
   assert.equal(found.kind, "new");
@@ -52,7 +52,7 @@ test("the members of a new cluster have ids from their URLs and the token, in th
   );
 });
 
-test("the log of a new cluster begins with one addition per member, the same wherever it is made", async () => {
+test("a new cluster's Raft log begins with one entry per member, identical on every member", async () => {
   const found = await discover({ "initial-cluster": THREE });
   const entries = bootstrapEntries(found);
   assert.deepEqual(
@@ -82,7 +82,7 @@ test("a member finds itself in a list that was written over several lines", asyn
   assert.equal((await discover(list)).memberId, memberIdOf([A], "t"));
 });
 
-test("a cluster that does not contain us as we are is refused in etcd's words", async () => {
+test("an initial cluster that does not match this member is rejected with etcd's message", async () => {
   const other = "http://10.0.0.9:2380";
   await refuses({ "initial-cluster": `b=${B}` }, `couldn't find local name "a" in the initial cluster configuration`);
   await refuses({ "initial-cluster": "" }, `couldn't find local name "a" in the initial cluster configuration`);
@@ -107,7 +107,7 @@ test("a cluster that does not contain us as we are is refused in etcd's words", 
   await refuses({ "initial-cluster": `b=${A},a=${A}` }, `initial cluster a=${A},b=${A} has duplicate url`);
 });
 
-test("advertised URLs are the configured ones if their hosts have the same addresses", async () => {
+test("advertised URLs match the configured ones if their hosts resolve to the same addresses", async () => {
   const deps = new FakeDiscoveryDeps();
   deps.hosts.set("a.example", ["fd00::1", "10.0.0.1"]);
   const found = await discover({ "initial-cluster": "a=http://a.example:2380" }, deps);
@@ -123,7 +123,7 @@ test("advertised URLs are the configured ones if their hosts have the same addre
 });
 
 // covers: LI-09 (etcd#14573)
-test("a name that does not resolve is asked for again for half a minute", async () => {
+test("a hostname that does not resolve is retried for 30 seconds", async () => {
   const deps = new FakeDiscoveryDeps();
   const began = deps.clock.nowMs;
   await refuses(
@@ -155,7 +155,7 @@ test("localhost equals only itself, and an IPv6 address equals all its spellings
 });
 
 // covers: MB-07
-test("a member that has been running does not begin again on an empty disk", async () => {
+test("a member that has started before cannot bootstrap again on an empty disk", async () => {
   const ids = [A, B, C].map((url) => memberIdOf([url], "etcd-cluster"));
   const listed = (clientUrls: string[]): Member[] => [
     member(ids[1]!, [B]),
@@ -171,7 +171,7 @@ test("a member that has been running does not begin again on an empty disk", asy
   assert.equal((await discover({ "initial-cluster": THREE }, deps)).kind, "new");
 });
 
-/** Members 11 and 12 run at A' and B; 13 was added for C and is us, called "c". */
+/** Returns a running cluster: members 11 and 12 run at A' and B, and 13, added for C, is the local member "c". */
 function running(cluster = "3.7.0", downgrade = false): FakeDiscoveryDeps {
   const members = [
     member(13n, [C]),
@@ -233,7 +233,7 @@ test("a member that joins asks about a downgrade only if the others have a quoru
   assert.deepEqual(await asked(pair(true), second), [`downgrade ${A} 7000`], "but not for a learner");
 });
 
-test("members are matched by their URLs in any order, by name only if that has to be", async () => {
+test("members are matched by their URLs in any order, and hostnames are resolved only if necessary", async () => {
   const deps = running();
   const [old] = deps.fakePeers.values();
   const members = [member(13n, ["http://c2:1", C]), member(11n, ["http://a.example:2380"]), member(12n, [B])];
@@ -245,7 +245,7 @@ test("members are matched by their URLs in any order, by name only if that has t
   assert.deepEqual(deps.lookedUp, ["a.example"]);
 });
 
-test("a cluster that is not the one configured is refused in etcd's words", async () => {
+test("a running cluster that differs from the configuration is rejected with etcd's message", async () => {
   await refuses(
     joining,
     "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs",
@@ -292,7 +292,7 @@ test("a cluster that is not the one configured is refused in etcd's words", asyn
   );
 });
 
-test("a cluster at another version is joined only if we can follow it", async () => {
+test("a cluster at another version is joined only if that version is supported", async () => {
   const table: [version: string, downgrade: boolean, may: boolean][] = [
     ["3.7.0", false, true],
     ["3.0.0", false, true],
@@ -310,7 +310,7 @@ test("a cluster at another version is joined only if we can follow it", async ()
   await refuses(joining, "incompatible with current running cluster", mixed);
 });
 
-test("more learners than we allow are refused", async () => {
+test("a cluster with more learners than the limit is rejected", async () => {
   const deps = running();
   const [old] = deps.fakePeers.values();
   const members = old!.members!.map((each) => ({ ...each, isLearner: each.id !== 11n }));
@@ -324,7 +324,7 @@ test("more learners than we allow are refused", async () => {
 });
 
 // covers: MB-07
-test("a member that has been running does not join again on an empty disk", async () => {
+test("a member that has started before cannot join again on an empty disk", async () => {
   const deps = running();
   const [old] = deps.fakePeers.values();
   const members = old!.members!.map((each) => ({ ...each, clientUrls: ["http://x:1"] }));
@@ -332,13 +332,13 @@ test("a member that has been running does not join again on an empty disk", asyn
   await refuses(joining, "member d has already been bootstrapped", deps);
 });
 
-test("a member joins although another newcomer, which lists nobody yet, answers first", async () => {
+test("a member joins even if another joining member with an empty member list responds first", async () => {
   const deps = running();
   deps.fakePeers.set(A, { clusterId: 0xcafen, members: [] });
   assert.equal((await discover(joining, deps)).memberId, 13n);
 });
 
-test("a member joins although the first that answers has not heard that it was added", async () => {
+test("a member joins even if the first peer to respond does not list it yet", async () => {
   const deps = running();
   const knowing = deps.fakePeers.get(A)!;
   deps.fakePeers.set(B, knowing);
@@ -347,7 +347,7 @@ test("a member joins although the first that answers has not heard that it was a
 });
 
 // covers: MB-07
-test("a member that has been running is refused although the first that answers has not heard of that", async () => {
+test("a member that has started before is rejected even if the first peer to respond does not know that", async () => {
   const deps = running();
   const lagging = deps.fakePeers.get(A)!;
   const members = lagging.members!.map((each) => ({ ...each, clientUrls: ["http://x:1"] }));
@@ -355,7 +355,7 @@ test("a member that has been running is refused although the first that answers 
   await refuses(joining, "member d has already been bootstrapped", deps);
 });
 
-test("a member whose log says who it is joins on, with any flags and without an answer", async () => {
+test("a member whose WAL has its identity resumes the join, with any flags and without a response", async () => {
   const stored = { kind: "join", memberId: 13n, clusterId: 0xcafen } as const;
   const deps = running();
   const [old] = deps.fakePeers.values();
@@ -374,7 +374,7 @@ test("a member whose log says who it is joins on, with any flags and without an 
 });
 
 // covers: MB-07
-test("a member that has been running does not go on from an empty log, also if the others answer late", async () => {
+test("a member that has started before cannot resume from an empty WAL, even if the peers respond late", async () => {
   const stored = { kind: "join", memberId: 13n, clusterId: 0xcafen } as const;
   const members = [11n, 12n, 13n].map((id) => member(id, [`http://${id}:2380`], { clientUrls: ["http://x:1"] }));
   const deps = new FakeDiscoveryDeps();
@@ -385,7 +385,7 @@ test("a member that has been running does not go on from an empty log, also if t
   });
 });
 
-test("a member that was beginning a cluster begins the same one, although a flag says by now that it exists", async () => {
+test("an interrupted bootstrap resumes with the same cluster, even if the flags have changed to an existing cluster", async () => {
   const { kind, memberId, clusterId, members } = await discover({ "initial-cluster": THREE });
   const flags = config({ "initial-cluster": THREE, "initial-cluster-state": "existing" });
   const deps = new FakeDiscoveryDeps();
@@ -407,7 +407,7 @@ function domain(ssl: [string, number][] | null, plain: [string, number][] | null
 
 const bySrv = { "discovery-srv": "example.com", "initial-advertise-peer-urls": "http://m1.example.com:2380" };
 
-test("members are found by the records of a domain, we among them by our address", async () => {
+test("members are discovered from a domain's SRV records, and the local member by its address", async () => {
   const deps = domain(null, [
     ["m2.example.com.", 2380],
     ["m1.example.com.", 2380],
@@ -423,7 +423,7 @@ test("members are found by the records of a domain, we among them by our address
   assert.deepEqual(deps.warnings, ["failed to resolve during SRV discovery"]);
 });
 
-test("both services count from 0", async () => {
+test("both SRV services number their members from 0", async () => {
   const deps = domain(
     [
       ["m1.example.com", 2380],
@@ -445,7 +445,7 @@ test("the service's name can have a suffix", async () => {
   assert.equal((await discover({ ...bySrv, "discovery-srv-name": "x" }, deps)).members.length, 1);
 });
 
-test("a domain that does not name us is refused in etcd's words", async () => {
+test("a domain that does not list this member is rejected with etcd's message", async () => {
   await refuses(
     bySrv,
     `error setting up initial cluster: error querying DNS SRV records for _etcd-server-ssl lookup ${SSL}: no such host\n` +
@@ -481,7 +481,7 @@ test("members found by v3 discovery have ids from the token", async () => {
   assert.ok(deps.registry.isClosed);
 });
 
-test("registered members that make no cluster are refused", async () => {
+test("registered members that do not form a valid cluster are rejected", async () => {
   const table: [nodes: string, message: string][] = [
     [`b=${A}`, `discovery cluster a=${A},b=${A} has duplicate url`],
     [`a=${B}`, `discovery cluster a=${A},a=${B} has another member of the name "a"`],

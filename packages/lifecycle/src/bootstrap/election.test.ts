@@ -16,7 +16,7 @@ function roundOf(seen: readonly BootstrapElection[], more: Partial<Round> = {}):
   return { statuses: seen.map(({ status }) => status), doubts: [], count: 3, names: [], ...more };
 }
 
-/** The last decisions, when all have asked each other a few times. */
+/** Runs a few rounds of handshakes among all machines, and returns their last decisions. */
 function settle(all: readonly BootstrapElection[], more: Partial<Round> = {}): Decision[] {
   const round = (): Decision[] => all.map((each) => each.decide(roundOf(all, more)));
   return [round(), round(), round()].at(-1)!;
@@ -33,7 +33,7 @@ test("of three empty machines the first bootstraps the cluster", () => {
   assert.equal(kinds(settle(machines(3))), "bootstrap,wait,wait");
 });
 
-test("no machine bootstraps with too few, with a doubt, or without the first pods", () => {
+test("no machine bootstraps with too few machines, with an unreachable address, or without the lowest pods", () => {
   assert.equal(kinds(settle(machines(2))), "wait,wait");
   assert.equal(kinds(settle(machines(3), { doubts: ["10.0.0.4 is silent"] })), "wait,wait,wait");
   const settings = { count: 3, pod: { set: "db", ordinal: 3 } };
@@ -47,17 +47,17 @@ test("a machine with several addresses counts once, and one that does not find i
   assert.match(JSON.stringify(a.decide(roundOf([b], { count: 1 }))), /do not lead to this machine/);
 });
 
-test("a machine that has heard of a cluster bootstraps none when that is silent, and neither do those that ask it", () => {
+test("a machine that knows of a cluster does not bootstrap when the cluster is unreachable, and neither do its peers", () => {
   const all = machines(3);
   assert.equal(all[2]!.decide(roundOf([], { statuses: [member(1)], doubts: ["others are silent"] })).kind, "join");
   assert.equal(kinds(settle(all)), "wait,wait,wait");
 });
 
-test("nobody chooses between two clusters", () => {
+test("a machine that finds two clusters joins neither", () => {
   assert.equal(machines(1)[0]!.decide(roundOf([], { statuses: [member(1), member(2)] })).kind, "wait");
 });
 
-test("five machines with changing views and late answers never have two winners, and one once all see all", () => {
+test("five machines with changing views and late responses never elect two winners, and elect one once all see each other", () => {
   for (let seed = 1; seed <= 2000; seed++) {
     let state = seed;
     const below = (limit: number): number => {

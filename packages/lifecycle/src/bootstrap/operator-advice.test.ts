@@ -18,7 +18,7 @@ test("a lost learner is added as a learner", () => {
   );
 });
 
-test("the one command comes before the way by hand", () => {
+test("the single command is suggested before the manual procedure", () => {
   const others = [member(1n), member(2n)];
   assert.match(
     replaceAdvice(own, 3n, [...others, member(3n)]),
@@ -27,14 +27,14 @@ test("the one command comes before the way by hand", () => {
   assert.match(returnAdvice(own, others, "its log"), /"quorate cluster resize" .* member add/);
 });
 
-test("where the others are no majority, no command is named that could not work", () => {
+test("if the other voters have no quorum, no command is suggested that would need one", () => {
   const advice = replaceAdvice(own, 3n, [member(1n), member(3n)]);
   assert.match(advice, /"quorate cluster rescue" .* --force-new-cluster/);
   assert.doesNotMatch(advice, /member remove/);
 });
 
 // covers: MB-19
-test("no data is given up on the word of others, who may have been forced into a cluster of their own", () => {
+test("deleting data is not advised when only peers report the removal, since they may have run --force-new-cluster", () => {
   const others = [member(1n), member(2n)];
   assert.match(returnAdvice(own, others, "its log"), /, remove its data directory, run: /);
   const advice = returnAdvice(own, others, "others");

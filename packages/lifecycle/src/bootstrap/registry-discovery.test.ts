@@ -44,7 +44,7 @@ test("a member waits until all expected have registered", async () => {
   ]);
 });
 
-test("the log names members without the token, by which others could join", async () => {
+test("log output redacts the discovery token, with which others could join", async () => {
   const deps = await withSize("2");
   await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
   await join(deps);
@@ -55,7 +55,7 @@ test("the log names members without the token, by which others could join", asyn
   ]);
 });
 
-test("a token that cannot be used is refused in etcd's words", async () => {
+test("an unusable discovery token is rejected with etcd's message", async () => {
   const table: [size: string | null, others: string[], message: string][] = [
     [null, [], "discovery: size key not found"],
     ["many", [], "discovery: size key is bad"],
@@ -72,18 +72,18 @@ test("a token that cannot be used is refused in etcd's words", async () => {
   }
 });
 
-test("a member that registered before takes its place again", async () => {
+test("a member that has registered before keeps its slot", async () => {
   const deps = await withSize("2");
   await deps.registry.put(`${MEMBERS}/ab`, "a=http://old:1");
   await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
   assert.deepEqual(names(await join(deps)), ["a", "b"]);
 });
 
-test("if too many members register at once, the first ones are in", async () => {
+test("if too many members register concurrently, the earliest form the cluster", async () => {
   const deps = await withSize("2");
   await deps.registry.put(`${MEMBERS}/1`, "b=http://b:1");
   const late = deps.registry.put.bind(deps.registry);
-  // Another one is there before our own registration.
+  // Another member registers just before this member does.
   deps.registry.put = async (key, value) => {
     deps.registry.put = late;
     await late(`${MEMBERS}/2`, "c=http://c:1");
@@ -92,7 +92,7 @@ test("if too many members register at once, the first ones are in", async () => 
   await assert.rejects(join(deps), { message: "failed to join discovery cluster (discovery: cluster is full)" });
 });
 
-test("a registry that does not answer is asked again, ever more slowly", async () => {
+test("an unreachable registry is retried with growing backoff", async () => {
   const deps = await withSize("1");
   deps.registry.failures = 10;
   const began = deps.clock.nowMs;

@@ -69,7 +69,7 @@ class Machines implements DiscoveryNetwork {
 
 const ONE_CLUSTER = { "db-0": null, "db-1": TOKEN, "db-2": TOKEN };
 
-test("no machine bootstraps while an address is silent; then one does, and the others join it", async () => {
+test("no machine bootstraps while an address is unreachable; afterwards one does, and the others join it", async () => {
   const machines = new Machines();
   machines.start([0, 1], { count: 2 });
   assert.deepEqual(await machines.run(60_000), {});
@@ -94,7 +94,7 @@ test("one machine whose files show a cluster keeps all from bootstrapping", asyn
   assert.deepEqual(await machines.run(60_000), {});
 });
 
-test("a rejected join token is followed by another attempt, and a pod beyond the replicas makes none", async () => {
+test("a rejected join token is retried, and a pod beyond the replica count does not try to join", async () => {
   const machines = new Machines();
   machines.ports.set("db-0", () => ({ kind: "cluster", invitation: TOKEN }));
   const rejections = [new BootstrapError("not yet")];
@@ -111,7 +111,7 @@ test("a machine that was interrupted while it rejoined asks the peers of its joi
   assert.deepEqual(await machines.run(60_000), { "db-1": TOKEN });
 });
 
-test("a member believes its removal only from a voter of its own cluster that has a leader", async () => {
+test("a member accepts its removal only from a voter of its own cluster that has a leader", async () => {
   const machines = new Machines();
   machines.ports.set("db-0", (requesterId) => ({ kind: "cluster", invitation: TOKEN, hasRemoved: requesterId === 7n }));
   machines.ports.set("db-1", () => ({ kind: "cluster", invitation: null, hasRemoved: true }));

@@ -32,7 +32,7 @@ const LAYOUTS = [
 
 const errorOf = (code: string): Error => Object.assign(new Error(code), { code });
 
-/** As the kernel, it neither renames across a mount point nor removes one. */
+/** A simulated disk that, like the kernel, neither renames across a mount point nor removes one. */
 class MountedDisk extends SimDisk {
   mountPoint: string | null = null;
 
@@ -96,7 +96,10 @@ class Machine {
     finishConversion(this.paths, this.files);
   }
 
-  /** Ends the process before call number `callCount` of `work`. False if `work` makes fewer calls. */
+  /**
+   * Crashes or kills the process before disk call number `callCount` of `work`. Returns false if `work` makes fewer
+   * calls.
+   */
   interrupts(callCount: number, how: "crash" | "kill", work: () => void): boolean {
     const ended = new Error("the process has ended");
     let count = 0;

@@ -19,7 +19,10 @@ const LAYOUTS: readonly (readonly [mounted: readonly string[], walDirectory: str
   [[MEMBER], `${MEMBER}/log`],
 ];
 
-/** A member, and a staged directory if `isStaged`. Each file says whose it is. No rename leaves a volume or moves a mount point. */
+/**
+ * Creates a machine with a member, and a staged directory if `isStaged`. Each file's text names its owner. No rename
+ * may leave a volume or move a mount point.
+ */
 function machine(mounted: readonly string[], walDirectory: string, isStaged: boolean, seed = 1) {
   const disk = new SimDisk({ random: new SeededRandom(seed) });
   const volumeOf = (path: string) => mounted.findLast((each) => path.startsWith(`${each}/`));
@@ -77,7 +80,7 @@ function machine(mounted: readonly string[], walDirectory: string, isStaged: boo
   return { disk, files, paths, listing };
 }
 
-/** What a start does with a superseded member. */
+/** Performs the startup steps for a superseded member. */
 function start({ disk, files, paths }: ReturnType<typeof machine>): void {
   for (let kind = stagedIn("/data", disk); kind !== null; kind = stagedIn("/data", disk)) adopt(paths, kind, files);
   if (disk.exists(`${MEMBER}/superseded`)) quarantine(paths, "superseded", files);

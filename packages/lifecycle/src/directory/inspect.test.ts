@@ -5,7 +5,7 @@ import { exportObstacle, inspect } from "./inspect.ts";
 
 const PATHS = { dataDirectory: "/data", walDirectory: "/data/member/wal" };
 
-test("each file that matters to a start is seen, and takes precedence over those before it", async () => {
+test("each file that affects startup is detected, and takes precedence over the files before it", async () => {
   const { disk } = await SimulatedMember.serving();
   const kindOf = (paths = PATHS): string => inspect(disk, paths).kind;
   const write = (path: string, text = ""): void =>
@@ -28,7 +28,7 @@ test("each file that matters to a start is seen, and takes precedence over those
   assert.deepEqual(inspect(disk, PATHS), { kind: "staged", staged: "rescued", isObserver: true });
 });
 
-test("a disk that cannot be read is no empty one, and a marker counts without its text", async () => {
+test("an unreadable disk does not count as empty, and a marker file counts even if its text is unreadable", async () => {
   const { disk } = await SimulatedMember.serving();
   const failing = (): Error => new Error("EACCES");
   disk.onCall = failing;

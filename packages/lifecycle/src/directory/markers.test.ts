@@ -11,7 +11,7 @@ function dataDirectory(): SimDisk {
   return disk;
 }
 
-test("a marker outlasts a power failure, and can be removed twice", () => {
+test("a marker file survives a power failure, and can be removed twice", () => {
   const disk = dataDirectory();
   const platform = { disk, log: silentLog };
   writeMarker("/data", "superseded", "restored by Zoë", platform);

@@ -13,7 +13,7 @@ test("a diverged member is reported, also after a restart, until its writes are 
     isRemoved: (id: bigint) => id === 0xbn && !members.has(id),
   };
   const restarted = (): DivergedPeers => new DivergedPeers("/data", () => membership, { disk, log: silentLog });
-  // A member that lags does not know the sender, and must not tell it that it was removed.
+  // A lagging member does not know the sender, and must not report it as removed.
   for (const id of [0xan, 0xbn, 0xcn]) assert.equal(restarted().heard(id, false), true);
   assert.deepEqual(restarted().ids, ["a", "b"]);
   assert.equal(restarted().heard(0xan, true), true);

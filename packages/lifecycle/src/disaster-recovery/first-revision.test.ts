@@ -10,7 +10,7 @@ const YEAR = 365 * 24 * HOUR;
 const restored = (nowMs: number, ...copies: { revision: number; writtenMs: number }[]) =>
   firstRevision({ copies, reported: [] }, nowMs);
 
-test("members that were started empty do not hold the revision below a lost cluster's, however much they have written", () => {
+test("members that were started empty do not keep the first revision below a lost cluster's, however much they have written", () => {
   const backup = { revision: 20_000, writtenMs: NOW - 2 * HOUR };
   const reached = restored(NOW - HOUR, backup) + 1e8;
   for (const revision of [1, 19_999, 20_000, 20_001, 2e9]) {
@@ -62,7 +62,7 @@ test("two restores of one backup differ, also if its revision was raised far by 
   }
 });
 
-test("a drill that restores an old backup over the last drill's data every day does not add the raises up", () => {
+test("a daily drill that restores an old backup over the previous drill's data does not accumulate revision bumps", () => {
   const backup = { revision: 5, writtenMs: NOW - YEAR / 2 };
   let own = { revision: 5, writtenMs: NOW };
   for (let day = 1; day <= 1000; day++) {

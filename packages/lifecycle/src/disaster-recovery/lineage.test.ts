@@ -6,7 +6,7 @@ import { LineageInquiry, type Supersession } from "./lineage.ts";
 
 const NEWS: Supersession = { clusterId: "c2", by: "rescue", atMs: 1, memberId: "a" };
 
-/** A member of three, whose questions are answered with `answer`; null: they get no answer. */
+/** Creates one member of three, whose lineage requests get `answer`, or no response if that is null. */
 function inquiryWith(answer: Supersession | null) {
   const members = [1n, 2n, 3n].map((id) => ({ id, peerUrls: [`http://m${id}`] }));
   const other = members[1]!;
@@ -37,20 +37,20 @@ function inquiryWith(answer: Supersession | null) {
   return { inquiry, member, other, asked, positions, told };
 }
 
-test("news that comes with a rejection fences the member at once, although no question gets through", () => {
+test("a rejection that carries the supersession fences the member immediately, even if no lineage request succeeds", () => {
   const { inquiry, other, told } = inquiryWith(null);
   inquiry.rejectedBy(other.id, NEWS);
   assert.deepEqual(told, [{ ...NEWS, kind: "superseded", peerUrl: other.peerUrls[0] }]);
 });
 
-test("a member that rejects without news is asked, once at a time, and its answer fences", async () => {
+test("a peer that rejects without a supersession is queried, one request at a time, and its response fences the member", async () => {
   const { inquiry, other, asked, told } = inquiryWith(NEWS);
   for (const id of [other.id, other.id, 99n]) inquiry.rejectedBy(id, null);
   await inquiry.askOthers();
   assert.deepEqual([asked, told.map(({ memberId }) => memberId)], [[other.peerUrls[0]], ["a"]]);
 });
 
-test("a member whose log has gone on since the rescue does not take the id that is offered", () => {
+test("a member whose Raft log has grown since the rescue does not accept the offered ID", () => {
   const { inquiry, member, other, told } = inquiryWith(null);
   const { term, index } = member.consensus.lastEntry;
   for (const last of [index, index - 1]) inquiry.rejectedBy(other.id, { ...NEWS, upTo: { term, index: last } });
@@ -60,7 +60,7 @@ test("a member whose log has gone on since the rescue does not take the id that 
   );
 });
 
-test("a member that a rescue fences reports the writes that it has taken while its question was under way", async () => {
+test("a member fenced by a rescue reports the writes that it accepted while its request was in flight", async () => {
   const news = { ...NEWS, upTo: { term: 2, index: 5 } };
   for (const isRejected of [false, true]) {
     const { inquiry, member, other, positions } = inquiryWith(news);

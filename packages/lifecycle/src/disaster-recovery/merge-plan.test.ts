@@ -125,7 +125,7 @@ test("a key that the cluster has created and deleted is not brought back, also i
   assert.equal(stepOf("6=lost", "1001=later 1002-", { shared: 5, rescued: 5, first: 1000 }), "put conflict");
 });
 
-test("a fork that is said to be later than it is hides no write and overwrites none", () => {
+test("a fork revision that is specified too late hides no write and overwrites none", () => {
   assert.equal(stepOf("5=lost 7=again", "5=later", forkAt(6)), "put conflict");
   assert.equal(stepOf("5=lost", "5=later", forkAt(6)), "put conflict");
   assert.equal(stepOf("5=lost", "", forkAt(6)), "put conflict");

@@ -28,7 +28,7 @@ const FORCED = {
     authVersion: 1,
   },
 };
-/** It is beyond the fork, and short of the rescued WAL. */
+/** A sender whose WAL is beyond the fork, but shorter than the rescued WAL. */
 const CALLER = {
   clusterId: "c1",
   peerUrl: "https://m2:2380",
@@ -61,7 +61,7 @@ test("after a forced start and a rescue, the members that the forced start has r
     assert.deepEqual(sharedWith("4"), []);
   }
   assert.deepEqual(formerUrls, FORCED.formerUrls);
-  // `cluster merge` would take it to say that a shorter WAL has nothing to merge.
+  // `cluster merge` would conclude from a rescue point that a shorter WAL has nothing to merge.
   assert.equal(rescuePointOf(lineage), undefined);
   assert.equal(hasRescuedMore({ ...lineage, upTo: CALLER.lastEntry }, { ...lineage, isForked: true }), true);
 });

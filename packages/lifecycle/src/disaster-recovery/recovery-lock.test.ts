@@ -4,7 +4,7 @@ import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { RECOVERY_LOCK_MS, RecoveryLock, takeRecoveryLocks } from "./recovery-lock.ts";
 
-test("a lock is taken again by its holder at once, and by another command when it has expired", () => {
+test("the holder can reacquire a lock immediately, and another command can after it has expired", () => {
   const lock = new RecoveryLock(0);
   assert.equal(lock.take("a", 0, false).kind, "granted");
   assert.equal(lock.take("a", 1000, false).kind, "granted");
@@ -13,13 +13,13 @@ test("a lock is taken again by its holder at once, and by another command when i
   assert.equal(lock.take("a", RECOVERY_LOCK_MS + 1000, false).kind, "held");
 });
 
-test("a new cluster that still expects members is locked, but not for ever", () => {
+test("a new cluster that still waits for members is locked, but only until the lock expires", () => {
   const lock = new RecoveryLock(5000);
   assert.deepEqual(lock.take("a", 6000, true), { kind: "held", holder: null, remainingMs: RECOVERY_LOCK_MS - 1000 });
   assert.equal(lock.take("a", 5000 + RECOVERY_LOCK_MS, true).kind, "granted");
 });
 
-test("a command stops at a member that is in a new cluster or no longer answers", async () => {
+test("a command aborts at a member that is in a new cluster or is unreachable", async () => {
   const members = [{ id: 1n, name: "m1" }];
   assert.match((await takeRecoveryLocks(members, async () => ({ kind: "replaced" })))!, /taken m1 into a new cluster/);
   const unreachable = { kind: "unreachable", message: "refused" } as const;

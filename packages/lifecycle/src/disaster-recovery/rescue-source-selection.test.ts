@@ -63,7 +63,7 @@ test("writes may be missing exactly if the unseen voters are a quorum", () => {
   assert.deepEqual(unseenQuorum(members, [1n, 5n]), members.slice(1, 4));
 });
 
-test("a lossy salvage gives way to another member's copy that is newer, or as new with less lost", () => {
+test("a lossy salvage ranks below another member's copy that is newer, or equally new with less data loss", () => {
   const lossOf = (keyCount: number) =>
     ({ entries: [], unnamed: [], keys: { size: keyCount }, uncertainKeys: [], expiredKeys: [] }) as unknown as Loss;
   const [less, more] = [
@@ -82,7 +82,7 @@ test("a lossy salvage gives way to another member's copy that is newer, or as ne
   assert.equal(preferredTo(lossless, [copy(3n, 3, 61)], [lossless]), undefined);
 });
 
-test("a cluster goes on without a member if it has superseded it, or has a leader and does not list it", () => {
+test("a cluster continues without a member if it has superseded that member, or has a leader and does not list it", () => {
   const answer = { isSuperseded: false, hasLeader: true, members: [{ id: 2n }] };
   assert.equal(goesOnWithout(1n, answer), true);
   assert.equal(goesOnWithout(0n, { isSuperseded: true, hasLeader: false, members: null }), true);

@@ -19,7 +19,7 @@ test("a member that hangs is found, and a machine that waits to join at its addr
   assert.deepEqual(await look({ ...HANGING, isWaitingToJoin: async () => true }), []);
 });
 
-test("only a voter is believed that it has a leader", async () => {
+test("only a voter's report of a leader is trusted", async () => {
   const probes = { ...HANGING, report: async () => ({ leader: "1" }) as SelfReport };
   const found = await probeAll([MEMBER, { ...MEMBER, isLearner: true }], 7n, { probes, ownUrls: [] });
   assert.deepEqual(

@@ -25,7 +25,7 @@ test("a member that was down during a dismissal learns of it, and does not undo 
   assert.deepEqual(withOpen(up, RECORD), up);
 });
 
-test("a dismissal ends no record of other writes", () => {
+test("a dismissal closes no record of other writes", () => {
   const others: Partial<UnmergedWrites>[] = [
     { clusterId: "c2" },
     { peerUrl: "https://m3:2380" },
@@ -44,14 +44,14 @@ test("a dismissal ends no record of other writes", () => {
   assert.deepEqual(withDismissal(withOpen(EMPTY, RECORD), "c1", 899, ""), { open: [RECORD], dismissed: [] });
 });
 
-test("copying comes to rest, also if members have more dismissals than each keeps", () => {
+test("copying records between members converges, even if there are more dismissals than each member keeps", () => {
   const all = Array.from({ length: 2 * UNMERGED_MAX }, (_, at) => dismissing({ ...RECORD, clusterId: `${at}` }));
   const ledger = withCopies(EMPTY, all);
   assert.equal(ledger.dismissed.length, UNMERGED_MAX);
   assert.equal(withCopies(ledger, all).dismissed, ledger.dismissed);
 });
 
-test("a malformed record does not take the others with it", () => {
+test("a malformed record does not discard the other records", () => {
   assert.deepEqual(recordsAmong([null, 1, { ...RECORD, upTo: null }, RECORD]), [RECORD]);
   assert.deepEqual(recordsAmong({}), []);
 });

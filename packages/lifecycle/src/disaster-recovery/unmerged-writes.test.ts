@@ -24,7 +24,7 @@ const CALLER = {
   authVersion: 6,
 };
 
-test("a member that has gone on beyond the rescued WAL is recorded, also if its revision is below the rescued one", () => {
+test("a member whose WAL extends beyond the rescued WAL is recorded, even if its revision is below the rescued one", () => {
   const record = {
     clusterId: "c1",
     peerUrl: CALLER.peerUrl,
@@ -58,7 +58,7 @@ test("only a copy whose WAL is as up to date as the holder's has all of its writ
   assert.equal(coverageOf(CALLER.lastEntry, record!), "all");
 });
 
-test("nothing is recorded of a member that has no more, of an earlier cluster, or after a restore", () => {
+test("nothing is recorded for a member without additional writes, for an earlier cluster, or after a restore", () => {
   assert.deepEqual(withCaller([], LINEAGE, { ...CALLER, revision: 103, lastEntry: LINEAGE.upTo }), []);
   assert.deepEqual(withCaller([], LINEAGE, { ...CALLER, revision: 100 }), []);
   assert.deepEqual(withCaller([], LINEAGE, { ...CALLER, clusterId: "c0" }), []);
@@ -76,7 +76,7 @@ test("each holder has one record with its highest revision, until a merge has re
   assert.deepEqual(revisionsOf(withoutMerged(both, "c0", 2000)), [950, 900]);
 });
 
-test("callers cannot make the list grow without limit, nor pass off other text as a position", () => {
+test("senders cannot grow the list without limit, and malformed positions are rejected", () => {
   let known: readonly UnmergedWrites[] = [];
   for (let i = 0; i < 2 * UNMERGED_MAX; i++) known = withCaller(known, LINEAGE, { ...CALLER, peerUrl: `m${i}` });
   assert.equal(known.length, UNMERGED_MAX);
@@ -115,7 +115,7 @@ test("a rescue that nobody has written to holds writes unless its rival was resc
   assert.equal(hasRescuedMore(restored, LINEAGE), false);
 });
 
-test("after a forced start, a merge ends only the records of holders that have the copy's history", () => {
+test("after --force-new-cluster, a merge closes only the records of holders that share the copy's history", () => {
   const urlOf = (id: number): string => `https://m${id}:2380`;
   const recordOf = (id: number, upTo: UnmergedWrites["upTo"]): UnmergedWrites => ({
     ...CALLER,
@@ -124,7 +124,7 @@ test("after a forced start, a merge ends only the records of holders that have t
     rescue: revisions,
     cause: "force",
   });
-  // 1 goes on, 2 and 3 were left out, and 4 and 5 were forced too.
+  // Member 1 continues, 2 and 3 were excluded, and 4 and 5 were also started with --force-new-cluster.
   const unrelated = { term: 0, index: 0 };
   const known = [recordOf(2, LINEAGE.upTo), recordOf(3, LINEAGE.upTo), recordOf(4, unrelated), recordOf(5, unrelated)];
   const endedBy = (id: bigint, at: number, currentIds = ["1"]): string[] => {

@@ -43,7 +43,7 @@ for (const [server, min, cluster, expected] of [
   });
 }
 
-test("only the first etcd had no streams", () => {
+test("only the oldest etcd versions do not support streams", () => {
   assert.equal(servesStreams({}), false);
   assert.equal(servesStreams({ "x-server-version": "2.1.0" }), true);
   assert.equal(servesStreams({ "x-server-version": "nonsense" }), false);

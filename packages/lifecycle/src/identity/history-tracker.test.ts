@@ -10,7 +10,10 @@ import { identityOn, newDisk } from "./testing/identities.ts";
 
 const RESTORED: History = { id: "a1", by: "restore", atMs: 1, formerUrls: [], unusedAtRevision: 10 };
 
-/** Member 1 of three. `others` are the histories of those that are connected, and `requests` have made the revisions from 11 on. */
+/**
+ * Creates member 1 of three. `others` are the histories of the connected peers, and `requests` created the revisions
+ * from 11 on.
+ */
 function scene(history: History | null, others: readonly (History | null)[] = []) {
   const identity = identityOn(newDisk());
   identity.update({ history });
@@ -40,7 +43,7 @@ function scene(history: History | null, others: readonly (History | null)[] = []
   return { keeper, requests, consensus, auth, learned };
 }
 
-test("a history is used by a client's write, and not by the expiry of a lease", () => {
+test("a client's write marks a history as used, and a lease expiry does not", () => {
   const { keeper, requests } = scene(RESTORED);
   requests.push("lease-expiry");
   assert.equal(keeper.use, "unused");
@@ -48,7 +51,7 @@ test("a history is used by a client's write, and not by the expiry of a lease", 
   assert.equal(keeper.use, "used");
 });
 
-test("a change of users or roles uses a history, and entries that are not applied leave that undecided", () => {
+test("an auth change marks a history as used, and unapplied entries leave that undecided", () => {
   const { keeper, consensus, auth } = scene(RESTORED);
   consensus.lastEntry.index++;
   assert.equal(keeper.use, "undecided");
@@ -56,7 +59,7 @@ test("a change of users or roles uses a history, and entries that are not applie
   assert.equal(keeper.use, "used");
 });
 
-test("a leader takes the history of a bootstrap only if all others answer, and none has another", async () => {
+test("a leader adopts the bootstrap history only if all other members respond, and none has another history", async () => {
   assert.equal(await scene(null, [null, bootstrapHistory(0xcn)]).learned(), "c");
   assert.equal(await scene(null, [null]).learned(), undefined);
   assert.equal(await scene(null, [null, RESTORED]).learned(), undefined);

@@ -26,7 +26,7 @@ function view(history: History | null, use: Use = "used", more: Partial<HistoryV
   return { clusterId: "c", memberId: "2", replaces: [], history, use, hasLeader: true, ...more };
 }
 
-test("a forced start or a restore that nobody has written to never ends a cluster, and yields to one that has a leader", () => {
+test("a forced start or restore without client writes never stops a cluster, and yields to one that has a leader", () => {
   for (const mistake of [RESTORED, FORCED]) {
     assert.equal(yieldsTo(view(FIRST), view(mistake, "unused")), false);
     assert.equal(yieldsTo(view(mistake, "unused"), view(FIRST)), true);

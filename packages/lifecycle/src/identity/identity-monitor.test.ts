@@ -32,7 +32,7 @@ interface Cast {
   readonly clusterId: bigint;
   readonly memberIds: readonly bigint[];
   readonly history: History | null;
-  /** A rescue of cluster c has made its cluster. */
+  /** True if the member's cluster was created by a rescue of cluster c. */
   readonly isRescued?: boolean;
   readonly canMove?: boolean;
   /** Default: the URL of its ID. */
@@ -91,7 +91,7 @@ async function exchange(): Promise<void> {
   for (let count = 0; count < 10; count++) await settle();
 }
 
-test("a rescued member that has moved fences an old one, unless it is a copy or no CA vouches for it", async () => {
+test("a rescued member that has moved fences an old member, unless it is a copy or no CA authenticates it", async () => {
   for (const kind of ["successor", "hasOriginal", "beganElsewhere", "etcdFlags"]) {
     const network = new Map<string, IdentityMonitor>();
     const history = kind === "beganElsewhere" ? { ...RESCUE, formerUrls: [] } : RESCUE;
@@ -128,7 +128,7 @@ test("after a forced start and a move, each member fences an old one and records
   }
 });
 
-test("a member that takes writes until it yields is recorded with the last of them", async () => {
+test("a member that accepts writes until it yields is recorded with its last write", async () => {
   const recoveries = [
     { clusterId: 0xdn, history: RESCUE, isRescued: true },
     { clusterId: 0xcn, history: FORCE },

@@ -30,7 +30,7 @@ function forcing(otherUrls: readonly string[]): ForceNewClusterPlan {
   };
 }
 
-test("the record outlasts the process, and counts only for the member that has written it", () => {
+test("the identity record survives a restart, and applies only to the member that wrote it", () => {
   const disk = newDisk();
   assert.equal(identityOn(disk).update({ incarnation: MOVED }), true);
   assert.deepEqual([identityOn(disk).claim.number, identityOn(disk).claim.historyId], [3, "c"]);

@@ -45,7 +45,7 @@ function scene(disk = newDisk()) {
   return { gate, seen, dial, judge };
 }
 
-test("a second process is a duplicate only after the first has answered again", async () => {
+test("a second process counts as a duplicate only after the first has responded again", async () => {
   const { gate, seen, dial, judge } = scene();
   dial(claim("a"));
   assert.deepEqual([judge(claim("b")), judge(claim("b")), seen.askedCount], ["undecided", "undecided", 1]);
@@ -74,7 +74,7 @@ test("the process at the member's peer URL displaces any other", () => {
   assert.deepEqual([dial(claim("c")), seen.openCount], [true, 1]);
 });
 
-test("a later incarnation displaces the earlier one, for good", () => {
+test("a later incarnation permanently replaces the earlier one", () => {
   const disk = newDisk();
   const { gate, seen, dial, judge } = scene(disk);
   dial(claim("a"));

@@ -35,7 +35,7 @@ const CALLER: CallerSummary = {
   claimedUrl: "https://m1:2380",
 };
 
-/** A member with a detector. `there` answers at the addresses of its disconnected peers. */
+/** A member with a split-brain detector. `there` responds at the addresses of its disconnected peers. */
 class Side {
   readonly detector: SplitDetector;
   readonly warnings: string[] = [];
@@ -62,7 +62,7 @@ function meeting(own: OwnCluster, other: OwnCluster): [Side, Side] {
   return [caller, called];
 }
 
-test("one exchange tells both sides of the split, and both forget it when it has ended", async () => {
+test("one exchange reveals the split brain to both sides, and both clear it once it is resolved", async () => {
   const [many, lone] = meeting(THREE, LONE);
   await many.detector.check();
   const place = { peerUrl: "https://m1:2380", claimedUrl: "https://m1:2380" };
@@ -78,7 +78,7 @@ test("one exchange tells both sides of the split, and both forget it when it has
   assert.deepEqual([many.detector.foreignClusters, lone.detector.foreignClusters], [[], []]);
 });
 
-test("a disconnected member of the same cluster is no split", async () => {
+test("a disconnected member of the same cluster is not a split brain", async () => {
   const sides = meeting(THREE, { ...THREE, memberId: 1n });
   await sides[0].detector.check();
   assert.deepEqual(
@@ -87,7 +87,7 @@ test("a disconnected member of the same cluster is no split", async () => {
   );
 });
 
-test("both sides learn that a restore has made one of them, which does not ask where it awaits old members", async () => {
+test("both sides learn that a restore created one of them, which does not probe the addresses of members that it still expects", async () => {
   const lineage = { replaces: ["a"], successors: { "2": "5" } };
   const [old, restored] = meeting(THREE, { ...LONE, lineage });
   await old.detector.check();
@@ -100,7 +100,7 @@ test("both sides learn that a restore has made one of them, which does not ask w
   await restored.detector.check();
 });
 
-test("a flood of callers fills neither the memory nor the log", () => {
+test("a flood of senders exhausts neither memory nor the log output", () => {
   const { detector, warnings } = new Side(LONE);
   for (let i = 100; i < 1000; i++) detector.answer({ ...CALLER, clusterId: i.toString(16) });
   assert.deepEqual([detector.foreignClusters.length, warnings.length], [CALLERS_MAX, 1]);

@@ -30,7 +30,7 @@ test("only the sole member of a cluster may leave it, for a cluster that admits 
   assert.match(switchProblem(two, token, true)!, /other members \(http:\/\/m9:2380\)/);
 });
 
-test("a member takes only an ID of another cluster that no list knows to have run", () => {
+test("a member accepts an ID in another cluster only if no member list shows that ID as started", () => {
   const awaiting = { clusterId: 2n, members: [memberAt("http://m2:2380", 4n, false), memberAt(HERE, 7n, false)] };
   assert.deepEqual(awaitedIdentity([awaiting], LONE, [HERE]), { clusterId: 2n, memberId: 7n });
   assert.equal(awaitedIdentity([awaiting, { clusterId: 2n, members: [memberAt(HERE, 7n)] }], LONE, [HERE]), null);

@@ -32,13 +32,13 @@ function clientOf(outcomes: readonly (JoinAnswer | Error)[], peers = ["a:1"], is
   return { client: new JoinClient(peers, post, deps), asked, elapsedMs: clock.monotonicMs };
 }
 
-test("a redirect is followed at once, and the members of the token stay as a fallback", async () => {
+test("a redirect is followed immediately, and the join token's members remain as a fallback", async () => {
   const { client, asked, elapsedMs } = clientOf([{ kind: "elsewhere", peers: ["b:1"] }, DOWN, PLACED]);
   assert.equal(await client.ask(PLACE), PLACED);
   assert.deepEqual([asked, elapsedMs()], [["a:1", "b:1", "a:1"], 0]);
 });
 
-test("silence fails a start after ten seconds, or two minutes if nobody watches, and an answer resets that time", async () => {
+test("a start fails after ten seconds without a response, or two minutes if unattended, and a response resets the timeout", async () => {
   for (const [isPatient, limitMs] of [
     [false, 10_000],
     [true, 120_000],
@@ -75,7 +75,7 @@ test("an observer gives up at once only if every member is of a release without 
   assert.equal(await clientOf([tooOld, DOWN, admitted], ["a:1", "b:1"]).client.ask(question), admitted);
 });
 
-test("a machine that waits for its place outlasts probes that time out, and gives up after three in a row", async () => {
+test("a request to be added as a learner is retried after probe timeouts, and abandoned after three in a row", async () => {
   const unreached: JoinAnswer = { kind: "refused", why: `${UNREACHABLE_JOINER} ${OWN.peerUrl}: request timed out` };
   assert.equal(await clientOf([unreached, unreached, LATER, unreached, unreached, PLACED]).client.ask(PLACE), PLACED);
   const { client, asked } = clientOf([unreached]);
@@ -83,7 +83,7 @@ test("a machine that waits for its place outlasts probes that time out, and give
   assert.equal(asked.length, 3);
 });
 
-test("a request for a place that times out is repeated, because it may have added the learner", async () => {
+test("a request to be added as a learner is retried after a timeout, because it may have succeeded", async () => {
   assert.equal(await clientOf([LATER, TIMEOUT, TIMEOUT, PLACED]).client.ask(PLACE), PLACED);
   for (const [question, count] of [
     [PLACE, 3],

@@ -39,7 +39,7 @@ interface Scene extends Partial<JoinHost> {
   readonly reached?: MembersOutcome;
 }
 
-/** What a newcomer hears. Default: a leader that would take it in. */
+/** Returns the join service's response to a joining member. By default the service is a leader that would admit it. */
 function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...host }: Scene = {}) {
   const members = [FIRST, ...known];
   const defaults: JoinHost = {
@@ -76,7 +76,7 @@ async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<strin
   return (answer as { readonly why: string }).why;
 }
 
-test("a newcomer gets its certificate, its place and its vote", async () => {
+test("a joining member receives a certificate, is added as a learner and is promoted", async () => {
   const certified = await answerTo("certificate");
   assert.equal(certified.kind, "certificate");
   assert.ok(new X509Certificate((certified as { readonly certificate: string }).certificate).checkIP("10.0.0.2"));
@@ -87,12 +87,12 @@ test("a newcomer gets its certificate, its place and its vote", async () => {
     /"id":5,.*10\.0\.0\.2.*"isLearner":true/,
   );
   assert.deepEqual(await answerTo("vote", { known: [NEW] }), { kind: "vote" });
-  // A newcomer that asks again hears the same.
+  // A repeated request gets the same response.
   assert.equal((await answerTo("place", { known: [NEW], add: () => assert.fail("it is a member") })).kind, "place");
   assert.deepEqual(await answerTo("vote", { known: [{ ...NEW, isLearner: false }] }), { kind: "vote" });
 });
 
-test("an invitation that is not ours, or has ended, or was used, lets nobody in", async () => {
+test("a foreign, expired or used join token admits no member", async () => {
   const foreign = encodeJoinToken(invitation, Buffer.alloc(32));
   const ended = encodeJoinToken({ ...invitation, untilMs: NOW_MS - 1000 }, authority.joinTokenSecret);
   for (const wants of ["certificate", "place", "vote"] as const) {
@@ -103,11 +103,11 @@ test("an invitation that is not ours, or has ended, or was used, lets nobody in"
     const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
     assert.match(await refusal(wants, { known: [elsewhere] }), /was used by the member at https:\/\/10\.0\.0\.3:2380/);
   }
-  // A member that is still catching up is let on.
+  // A member that is still catching up may continue with an expired token.
   assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: ended } }), { kind: "vote" });
 });
 
-test("a member that lost its data hears how to come back, and gets no second certificate", async () => {
+test("a member that has lost its data is told how to rejoin, and gets no second certificate", async () => {
   const ran = { ...NEW, clientUrls: ["https://10.0.0.2:2379"] };
   assert.match(
     await refusal("certificate", { known: [ran] }),
@@ -115,7 +115,7 @@ test("a member that lost its data hears how to come back, and gets no second cer
   );
 });
 
-test("nothing is added that the cluster cannot reach, or that is there already", async () => {
+test("no member is added that the cluster cannot reach, or that already exists", async () => {
   const reached: MembersOutcome = { kind: "unreachable", message: "connect ETIMEDOUT" };
   const add = (): void => assert.fail("it was not reached");
   assert.equal(
@@ -132,7 +132,7 @@ test("nothing is added that the cluster cannot reach, or that is there already",
   assert.match(await refusal("place", { known, reached: running, add, reshape }), /already, which runs/);
 });
 
-test("a newcomer takes the place of the member that had its address, or that its invitation names", async () => {
+test("a joining member replaces the member that had its address, or that its join token names", async () => {
   const changes: unknown[] = [];
   const reshape: JoinHost["reshape"] = (change, done) => {
     changes.push(change);
@@ -154,7 +154,7 @@ test("a machine whose clock is off gets no certificate", async () => {
   assert.equal((await answerTo("certificate", { asked: { nowMs: NOW_MS - 60_000 } })).kind, "certificate");
 });
 
-test("of two machines that use one invitation at the same moment, one is refused", async () => {
+test("of two machines that use one join token concurrently, one is rejected", async () => {
   const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
   const known: Member[] = [];
   const members = (): readonly Member[] => known;
@@ -165,7 +165,7 @@ test("of two machines that use one invitation at the same moment, one is refused
   assert.match(await refusal("place", { members, add }), /was used by the member at https:\/\/10\.0\.0\.3:2380/);
 });
 
-test("who cannot answer says who can, or when", async () => {
+test("a member that cannot handle a request redirects it, or asks for a retry", async () => {
   const behind: JoinHost["reshape"] = (_change, done) => done({ kind: "not yet", why: "wait" });
   assert.deepEqual(await answerTo("vote", { known: [NEW], reshape: behind }), { kind: "later", why: "wait" });
   const reshape: JoinHost["reshape"] = (_change, done) => done({ kind: "not leader" });
@@ -176,7 +176,7 @@ test("who cannot answer says who can, or when", async () => {
   assert.match((unhealthy as { readonly why: string }).why, /permanently lost, "quorate cluster rescue"/);
 });
 
-test("an invitation for observers lets in no member, also not at a release that knows no observers", async () => {
+test("an observer token admits no member, even in a release without observers", async () => {
   const forObservers = authority.inviteObservers(FIRST.peerUrls, invitation.untilMs);
   for (const wants of ["certificate", "place", "vote"] as const) {
     assert.match(await refusal(wants, { asked: { code: forObservers } }), /is for observers: add --observer/);

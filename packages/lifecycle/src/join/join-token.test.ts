@@ -13,7 +13,7 @@ const INVITATION: JoinToken = {
   peers: ["10.0.0.1:2380", "[2001:db8::1]:2380"],
 };
 
-test("an invitation says what it was made of, also when it was pasted with blanks, line ends and quotes", () => {
+test("a join token decodes to its original fields, even if pasted with whitespace, line breaks and quotes", () => {
   const code = encodeJoinToken(INVITATION, SECRET);
   assert.match(code, /^q1-[\w-]+$/);
   const wrapped = ` "${code.slice(0, 40)}\r\n  ${code.slice(40)}"\n`;
@@ -23,12 +23,12 @@ test("an invitation says what it was made of, also when it was pasted with blank
   assert.ok(isGenuine(code, SECRET));
 });
 
-test("no more than three members are named, so that the code stays short", () => {
+test("a join token names at most three members, so that it stays short", () => {
   const peers = ["a:1", "b:2", "c:3", "d:4"];
   assert.deepEqual(decodeJoinToken(encodeJoinToken({ ...INVITATION, peers }, SECRET)).peers, peers.slice(0, 3));
 });
 
-test("whatever is changed, missing or added, the code is not genuine any more", () => {
+test("any change, truncation or addition invalidates a join token", () => {
   const code = encodeJoinToken(INVITATION, SECRET);
   const bytes = Buffer.from(code.slice(3), "base64url");
   const codeOf = (changed: Buffer): string => `q1-${changed.toString("base64url")}`;
@@ -44,14 +44,14 @@ test("whatever is changed, missing or added, the code is not genuine any more", 
     assert.equal(isGenuine(text, SECRET), false, text);
 });
 
-test("what is no invitation, or only a part of one, is refused with a sentence that helps", () => {
+test("text that is not a complete join token is rejected with a helpful message", () => {
   const code = encodeJoinToken(INVITATION, SECRET);
   for (const text of ["", "7KQ2", "https://10.0.0.1"]) {
     assert.throws(() => decodeJoinToken(text), /begins with q1-; "quorate cluster invite" prints one/);
   }
   for (let length = 3; length < code.length - 1; length++) {
     try {
-      // Cut between two addresses it still names one member, and the proof tells.
+      // Truncated between two addresses, the token still decodes, and only the proof reveals the change.
       assert.equal(decodeJoinToken(code.slice(0, length)).peers.length, 1);
     } catch (error) {
       assert.ok(error instanceof BadJoinToken, `${length} characters: ${error}`);

@@ -48,7 +48,7 @@ test("an empty WAL overrules the stored token", () => {
   for (const token of [null, SECOND]) assert.equal(planEntry({ kind: "join", memberId: 1n }, token), "awaitLeader");
 });
 
-test("a learner asks the voters for its vote before the peers of its token that are none", () => {
+test("a learner requests promotion from voters before the non-voters in its join token", () => {
   const voters = ["https://a:1", "https://b:1"].map((url) => ({ peerUrls: [url] }));
   assert.deepEqual(promotersOf(["gone:1"], voters), ["a:1", "b:1", "gone:1"]);
   assert.deepEqual(promotersOf(["gone:1", "b:1"], voters), ["b:1", "a:1", "gone:1"]);

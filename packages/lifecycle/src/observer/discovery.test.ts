@@ -17,7 +17,7 @@ const configWith = (url = OWN_URL) => ({
   isLoopback: (each: string) => each.includes("localhost"),
 });
 
-/** Its name says what it is: "quorate", "etcd" or "down". */
+/** Creates a member whose name selects its behavior: "quorate", "etcd" or "down". */
 function member(name: string): Member {
   return {
     id: BigInt(name.length),
@@ -57,7 +57,7 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
   return typeof outcome === "string" ? outcome : outcome.kind;
 }
 
-test("an observer becomes a learner only if every member says that it serves none, or a learner was added for it", async () => {
+test("an observer becomes a learner only if no member serves observers, or a learner was added for it", async () => {
   assert.equal(await outcomeAmong([member("etcd"), member("down"), member("quorate")]), "observer");
   assert.equal(await outcomeAmong([member("etcd")]), "learner");
   assert.match(await outcomeAmong([member("etcd"), member("down")]), /^waiting .*: down does not answer$/);
@@ -65,12 +65,12 @@ test("an observer becomes a learner only if every member says that it serves non
   assert.equal(await outcomeAmong([member("quorate"), learner("another")]), "observer");
 });
 
-test("an observer waits for the cluster's version, and is refused if that is above its own", async () => {
+test("an observer waits for the cluster version, and is rejected if that is above its own", async () => {
   assert.match(await outcomeAmong([member("quorate")], null), /elect their first leader/);
   await assert.rejects(outcomeAmong([member("quorate")], "3.9.0"), { advice: /version is 3\.9\.0/ });
 });
 
-test("a learner is taken over, replaced or added, and never where the leader could not call", async () => {
+test("a learner is reused, replaced or added, but never at an address that the leader cannot reach", async () => {
   const steps: string[] = [];
   const api: MembersApi = {
     remove: async (id) => void steps.push(`remove ${id}`),

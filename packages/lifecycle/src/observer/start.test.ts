@@ -33,7 +33,7 @@ test("an observer keeps its data and certificate unless its token is from anothe
   assert.equal(planObserverCertificate({ ...RUNNING, hasWal: false, hasSecret: true }), "askBySecret");
 });
 
-test("a promoted learner's directory is no observer's, whatever its marker says", () => {
+test("a promoted learner's directory is not an observer's, whatever its marker file says", () => {
   assert.equal(isObserverDirectory({ isObserver: false, isLearner: false, isMarked: true }), false);
   assert.equal(isObserverDirectory({ isObserver: false, isLearner: true, isMarked: false }), true);
   assert.equal(isObserverDirectory({ isObserver: true, isLearner: undefined, isMarked: false }), true);

@@ -17,7 +17,7 @@ test("donors come from the cached member list, else from the flags, and none has
   assert.deepEqual(donorsOf({ memberId: 1n, members: members.slice(0, 1) }, flags, ["url1"]), []);
 });
 
-test("only a member that has nothing else to do waits for a donor without a deadline", () => {
+test("only a member that has no alternative waits for a donor without a deadline", () => {
   const facts = { canRun: false, forcesNewCluster: false, hasSecret: false };
   assert.equal(waitsForDonors(facts), true);
   for (const name of Object.keys(facts)) assert.equal(waitsForDonors({ ...facts, [name]: true }), false, name);

@@ -38,14 +38,14 @@ test("a member stops for a repair only after its backoff", async () => {
   assert.equal(facts.stops, 1);
 });
 
-test("a member goes on while the voters that it is connected with are no quorum without it", async () => {
+test("a member keeps serving while the connected voters have no quorum without it", async () => {
   const { facts, monitor } = scene();
   facts.connected = [2n];
   await monitor.check();
   assert.deepEqual([facts.asked, facts.stops], [2, 0]);
 });
 
-test("a member asks once at a time, and goes on if its database has been replaced meanwhile", async () => {
+test("a member runs one check at a time, and keeps serving if its database was replaced meanwhile", async () => {
   const { facts, monitor } = scene();
   const checks = [monitor.check(), monitor.check()];
   facts.damage.text = null;

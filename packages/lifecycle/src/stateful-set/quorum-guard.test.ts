@@ -1,4 +1,7 @@
-/** Guards of several members ask each other directly, with delays that a seed decides. tests/kubernetes runs them in real pods. */
+/**
+ * Tests the quorum guards of several members, which query each other directly with seeded delays. tests/kubernetes runs
+ * them in real pods.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -8,7 +11,7 @@ import { QuorumGuard } from "./quorum-guard.ts";
 import type { VoterState } from "./stop-decision.ts";
 
 class Cluster {
-  /** What Kubernetes says; null if it does not answer. */
+  /** The replica count that Kubernetes reports; null if it does not respond. */
   replicas: number | null;
   /** The ordinals of the members that run, and of those without --keep-quorum. */
   readonly running: Set<number>;

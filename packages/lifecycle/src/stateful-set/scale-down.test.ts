@@ -14,7 +14,7 @@ function scaleDownOf(member: object, client: object, world: ManualPlatform, repl
   return new ScaleDown(member as never, client as never, set, { clock: world, timers: world, log: silentLog });
 }
 
-test("the member that stays says that the other has left only when its database has the removal", async () => {
+test("the remaining member confirms the other's removal only after it has flushed that removal", async () => {
   // The removal is applied before the request, or while the leader works on it.
   for (const isRemoved of [true, false]) {
     const waiting: (() => void)[] = [];
@@ -33,7 +33,7 @@ test("the member that stays says that the other has left only when its database 
   }
 });
 
-test("a member that has applied its own removal goes on asking until the last voter says that it has left", async () => {
+test("a member that has applied its own removal keeps asking until the last voter confirms it", async () => {
   let members = [STAYING, LEAVING];
   const membership = { members: () => members, voters: () => members, isRemoved: () => members.length === 1 };
   const member = { id: LEAVING.id, state: { membership }, consensus: { isLeader: false, leader: STAYING.id } };

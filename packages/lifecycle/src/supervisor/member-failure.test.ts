@@ -10,6 +10,6 @@ test("a member that halts is repaired, and an observer that halts is resynced", 
   assert.deepEqual(interruptionOf(error, true), { kind: "obsolete", cause: "damaged", why: error.message });
 });
 
-test("no remedy is tried after a failed sync", () => {
+test("no recovery is attempted after a failed fsync", () => {
   for (const isObserver of [false, true]) assert.equal(interruptionOf(new Error("EIO: fsync"), isObserver), null);
 });

@@ -22,7 +22,10 @@ const interrupted = (interruption: Interruption, hasServed = true): Outcome => (
   hasServed,
 });
 
-/** One process. `on` reports an outcome, with the directory's contents if they have changed, and names the next action. */
+/**
+ * Simulates one process. `on` reports an outcome, with the directory's contents if they have changed, and returns the
+ * name of the next action.
+ */
 class Process {
   state: State;
   #contents: Contents;
@@ -125,7 +128,7 @@ test("a diverged member keeps its files and waits, until an operator has merged 
   );
 });
 
-test("a removed member that cannot rejoin is opened, and exits when it hears of its removal again", () => {
+test("a removed member that cannot rejoin is opened, and exits when it learns of its removal again", () => {
   const process = new Process({ kind: "removed" });
   assert.deepEqual([process.on(DONE), process.on(DECLINED), process.on(DONE)], ["rejoin", "open", "serve"]);
   assert.equal(process.on(interrupted({ kind: "removed" }, false)), "mark");
@@ -146,7 +149,7 @@ test("another member's database does not repair a corrupt WAL, and other errors 
   }
 });
 
-test("a member that can serve goes on after a repair that was not possible, and waits longer before each next one", () => {
+test("a member that can serve continues after an impossible repair, and backs off longer before each further attempt", () => {
   const process = Process.serving();
   const delayAfter = (outcome: Outcome): number => {
     assert.deepEqual([process.on(interrupted({ kind: "repairOffered" })), process.on(DONE)], ["close", "repair"]);
@@ -251,7 +254,7 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
   fc.assert(holds, round.runs(2000));
 });
 
-test("a member switches clusters only while it is closed, and serves on if the other cluster rejects it", () => {
+test("a member switches clusters only while it is closed, and keeps serving if the other cluster rejects it", () => {
   for (const [outcome, contents] of [
     [DONE, EMPTY],
     [DECLINED, MEMBER],
