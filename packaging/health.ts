@@ -1,15 +1,17 @@
 /**
- * `node health.ts [PID]`: whether the member in this container lives. It asks the ports on which the member listens, so it needs none of
- * the member's flags, variables or files. Without PID it takes the process that is called etcd or quorate and listens.
+ * `node health.ts [PID]`: the container's health check. It probes the ports on which the member listens, so it needs
+ * none of the member's flags, environment variables or files. Without a PID it uses the listening process named etcd or
+ * quorate.
  *
- * A port may serve only peers, or clients with a certificate. Any answer but an error of the server's shows that the member lives.
+ * A port may serve only peers, or only clients with a certificate. So any response except a server error shows that the
+ * member is alive.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { request as plainRequest } from "node:http";
 import { request as secureRequest } from "node:https";
 
 const TIMEOUT_MS = 4_000;
-/** How /proc/net/tcp calls the state LISTEN. */
+/** The code of the state LISTEN in /proc/net/tcp. */
 const LISTENS = "0A";
 
 interface Address {
@@ -23,7 +25,7 @@ function members(): string[] {
   });
 }
 
-/** Where a process listens. */
+/** Returns the addresses on which a process listens. */
 function addressesOf(pid: string): Address[] {
   const sockets = new Set(linksIn(`/proc/${pid}/fd`));
   const lines = ["tcp", "tcp6"].flatMap((kind) => textOf(`/proc/${pid}/net/${kind}`).split("\n").slice(1));
@@ -33,13 +35,16 @@ function addressesOf(pid: string): Address[] {
   });
 }
 
-/** From the kernel's form: each 32 bits of the address as a little-endian number in hex, a colon, and the port in hex. */
+/**
+ * Parses an address in /proc/net/tcp's format: each 32 bits as a little-endian hexadecimal number, a colon, and the
+ * port in hexadecimal.
+ */
 function addressIn(text: string): Address {
   const [address = "", port = ""] = text.split(":");
   const bytes = Buffer.from(address, "hex");
   bytes.swap32();
   const isAny = bytes.every((byte) => byte === 0);
-  // A member that listens everywhere does so by IPv4, too.
+  // A member that listens on all interfaces also accepts IPv4.
   const host = isAny
     ? "127.0.0.1"
     : bytes.length === 4
@@ -52,12 +57,12 @@ function textOf(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch {
-    // The process has ended, or it has no IPv6.
+    // The process has exited, or has no IPv6.
     return "";
   }
 }
 
-/** What a process has open. It opens and closes files meanwhile. */
+/** Returns the targets of a process's file descriptors, which it may open and close concurrently. */
 function linksIn(folder: string): string[] {
   return namesIn(folder).flatMap((name) => {
     try {
@@ -76,7 +81,7 @@ function namesIn(folder: string): string[] {
   }
 }
 
-/** The status of the answer; 0 for none. */
+/** Probes an address and resolves with the HTTP status; 0 if there is no response. */
 function ask(request: typeof plainRequest, { host, port }: Address): Promise<number> {
   return new Promise((resolve) => {
     const options = { host, port, path: "/livez", timeout: TIMEOUT_MS, rejectUnauthorized: false };
@@ -86,7 +91,7 @@ function ask(request: typeof plainRequest, { host, port }: Address): Promise<num
     });
     call.on("timeout", () => call.destroy());
     call.on("error", ({ code }: NodeJS.ErrnoException) => {
-      // The member asks for a certificate, by an alert of TLS.
+      // A TLS alert means that the member requires a client certificate.
       resolve(code?.startsWith("ERR_SSL_TLSV1") || code?.startsWith("ERR_SSL_SSLV3") ? 401 : 0);
     });
     call.end();
