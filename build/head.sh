@@ -1,5 +1,5 @@
-# Node forgets that it was started to ignore SIGHUP, as `nohup` has it, so that is told to it. Where there is no /proc, a shell
-# tries whether it survives one.
+# Node resets an inherited "ignore SIGHUP", as set by `nohup`, so pass that in an environment variable. Without /proc, a shell
+# tests whether it survives the signal.
 QUORATE_NOHUP=
 if [ -r /proc/$$/status ]; then
   while read -r field mask; do
@@ -9,7 +9,7 @@ else
   QUORATE_NOHUP=$({ sh -c 'kill -HUP $$; echo 1'; } 2>/dev/null)
 fi
 export QUORATE_NOHUP
-# Shells drop variables such as spring.url, which a command behind two dashes may need.
+# Shells drop environment variables with names like spring.url, which a command after "--" may need.
 case " $* " in
   *" -- "*)
     QUORATE_DROPPED=$(grep -azE '^[^=]*[^=A-Za-z0-9_][^=]*=' /proc/$$/environ 2>/dev/null | base64 2>/dev/null)

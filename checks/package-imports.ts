@@ -78,10 +78,10 @@ export function* rooms(repository: Repository): Generator<Finding> {
       if (target === "package.json" || target.startsWith(`packages/${packageName}/`)) continue;
       if (!isFile && allowed.some((entry) => includes(entry, imported))) continue;
       const instead = isFile
-        ? "import the other room's package by its name"
+        ? "import the other package by its name"
         : from.startsWith("node:")
           ? "pass in an interface of packages/platform"
-          : "let the server join the rooms";
+          : "let the server connect the packages";
       const advice = `${packageName} must not import ${from}: ${instead} (table in checks/package-imports.ts)`;
       yield findingAt(path, repository.text(path) ?? "", index, advice);
     }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# `quorate` and `etcd` in the image. Without a configuration file a member gets values that suit a container where neither a flag nor
-# a variable gives another. The image itself sets no variables, because members refuse a flag beside its variable.
+# `quorate` and `etcd` in the image. Without a configuration file a member gets container defaults, unless a flag or an environment
+# variable overrides them. The image sets no environment variables, because a member rejects a flag whose variable is also set.
 program=${0##*/}
 
 # given FLAG VARIABLE
@@ -9,13 +9,13 @@ given() {
   [ -n "$(printenv "$2")" ]
 }
 
-# suits FLAG VARIABLE VALUE: fails if the user has given another.
+# suits FLAG VARIABLE VALUE: fails if the user has set another value.
 suits() {
   ! given "$1" "$2" && export "$2=$3"
 }
 
 if [ "$program" = etcd ] || [ "$1" = serve ]; then
-  # etcd's image works in this folder. Without a data directory the data is in NAME.etcd there, and the volume goes on being used.
+  # This is the working directory of etcd's image. The default data directory is NAME.etcd there, so an existing volume stays in use.
   if [ -d /var/lib/etcd ] && [ "$PWD" = /var/lib/quorate ]; then
     cd /var/lib/etcd || exit 1
   fi
@@ -31,12 +31,12 @@ if [ "$program" = etcd ] || [ "$1" = serve ]; then
     elif [ ! -d /var/lib/etcd ]; then
       suits data-dir ETCD_DATA_DIR /var/lib/quorate/data
     fi
-    # An endpoint under this name belongs to somebody's script, and members ignore it.
+    # An endpoint in this environment variable is meant for a user's script, and members ignore it.
     printenv ETCD_ADDRESS | grep -Eq '[/,]|^[^:]*:[0-9]+[[:space:]]*$' && unset ETCD_ADDRESS
-    # These two stand for URLs at which clients need a certificate. Plain ones in their place would let everybody in.
+    # These two imply URLs that require a client certificate. Plaintext URLs in their place would admit any client.
     if ! given address ETCD_ADDRESS && ! given join ETCD_JOIN; then
       suits advertise-client-urls ETCD_ADVERTISE_CLIENT_URLS http://127.0.0.1:2379
-      # Whoever chooses the ports may run several members in one network, which cannot all have this one for metrics.
+      # A user who chooses the ports may run several members in one network, which cannot share this metrics port.
       suits listen-client-urls ETCD_LISTEN_CLIENT_URLS http://0.0.0.0:2379 &&
         suits listen-metrics-urls ETCD_LISTEN_METRICS_URLS http://127.0.0.1:2381
     fi

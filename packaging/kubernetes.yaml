@@ -12,7 +12,7 @@ spec:
   ports:
     - { name: client, port: 2379 }
 ---
-# Gives each member a name. Members have to find each other before they are ready, because no one is ready alone.
+# Gives each member a name. Members must find each other before they are ready, because readiness needs a quorum.
 apiVersion: v1
 kind: Service
 metadata:
@@ -37,8 +37,8 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
 ---
-# Members read how many of them there should be, and whether their StatefulSet or namespace is being deleted.
-# By that they tell a shutdown of all pods from a rollout.
+# Members read the replica count, and whether their StatefulSet or namespace is being deleted.
+# That distinguishes a shutdown of all pods from a rolling update.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -77,7 +77,7 @@ metadata:
 spec:
   serviceName: quorate-members
   replicas: 3
-  # All start at once, since the first would wait for a second. Updates go one by one, but do not wait for a lower ordinal that is down.
+  # Pods start in parallel, since one alone is never ready. Updates go one by one, but do not wait for a lower ordinal that is down.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
@@ -89,7 +89,7 @@ spec:
       enableServiceLinks: false
       # A member stops within seconds, unless the quorum needs it (ETCD_KEEP_QUORUM). This limits that wait to 30 days.
       terminationGracePeriodSeconds: 2592000
-      # Process 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes it the pause container.
+      # PID 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes the pause container PID 1.
       shareProcessNamespace: true
       affinity:
         podAntiAffinity:
@@ -118,7 +118,7 @@ spec:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             # Matters only to a member without data. Change it to "existing" once all three are ready, and apply this file again.
-            # A member that loses its volume is then refused, and its log names the two commands that replace it.
+            # A member that loses its volume is then rejected, and its log output names the two commands that replace it.
             - name: ETCD_INITIAL_CLUSTER_STATE
               value: new
             - name: ETCD_INITIAL_CLUSTER
@@ -144,7 +144,7 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # Ten minutes to read a large log. A member that waits for others counts as started.
+          # Allows ten minutes to replay a large WAL. A member that waits for others counts as started.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 5
@@ -156,7 +156,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
             terminationGracePeriodSeconds: 60
-          # Includes a read that needs the leader and a majority, so an update goes on only when the member is back among them.
+          # Includes a linearizable read, so a rolling update continues only when the member has rejoined the quorum.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
             timeoutSeconds: 5

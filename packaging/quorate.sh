@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs Quorate with the Node beside it: from any folder, through links, and also under the names of etcd's programs.
+# Runs Quorate with the bundled Node: from any directory, through symbolic links, and also under the names of etcd's programs.
 program=$(readlink -f -- "$0") && lib=${program%/bin/*}/lib || exit 1
 if ! [ -e @LOADER@ ]; then
   echo "quorate: this build is for linux-@ARCH@ with the GNU C library, and this machine has no @LOADER@." \

@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: "A member of {{ $labels.job }} finds that nothing can be written."
           description: quorate cluster status
-      # Catches what has no rule of its own, such as a member that is behind or cut off.
+      # Catches what has no rule of its own, such as a lagging or partitioned member.
       - alert: QuorateClusterDegraded
         expr: max by (cluster, namespace, job) (quorate_findings{severity="degraded"}) > 0
         for: 30m

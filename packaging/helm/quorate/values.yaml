@@ -1,9 +1,9 @@
-# What packaging/Dockerfile makes, by the name under which your registry has it.
+# The image built from packaging/Dockerfile, under its name in your registry.
 image: quorate
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# How many members there are. Without a number an installation has 3, and an upgrade keeps the number that it finds.
+# The number of members. If unset, an installation has 3, and an upgrade keeps the current number.
 replicas: null
 
 clients:
@@ -16,32 +16,32 @@ clients:
 # makes it. Tools that only render the chart (helm template, Argo CD) need this, because they would make another each time.
 existingSecret: ""
 
-# Further flags of the members, as variables, such as ETCD_AUTO_COMPACTION_RETENTION: 1h
+# Additional member flags, as environment variables, such as ETCD_AUTO_COMPACTION_RETENTION: 1h
 env: {}
-# Variables from Secrets, such as the AWS_* for ETCD_BACKUP_TO: [{ secretRef: { name: s3-keys } }]
+# Environment variables from Secrets, such as the AWS_* for ETCD_BACKUP_TO: [{ secretRef: { name: s3-keys } }]
 envFrom: []
-# Variables as a container lists them, for those that need valueFrom.
+# Environment variables in container syntax, for those that need valueFrom.
 extraEnv: []
 # Further volumes of the pods, such as a CA bundle: [{ name: ca, configMap: { name: s3-ca } }]
 extraVolumes: []
-# Where the members see them: [{ name: ca, mountPath: /etc/s3-ca }]. /tmp is an emptyDir unless you mount a volume there.
+# The mount points of those volumes: [{ name: ca, mountPath: /etc/s3-ca }]. /tmp is an emptyDir unless you mount a volume there.
 extraVolumeMounts: []
 
 # Members are known by their names in this domain, so it cannot be changed later.
 clusterDomain: cluster.local
 
 storage:
-  # Without a size an installation has 24Gi, and an upgrade keeps the size that it finds. Kubernetes rejects a change of it.
+  # If unset, an installation has 24Gi, and an upgrade keeps the current size. Kubernetes rejects a change of size.
   # Allow six times the sum of --quota-backend-bytes and --history-limit-bytes, which is 4 GiB by default (docs/guides/production-checklist.md).
   size: ""
-  # Without a name: the default class.
+  # If unset, the default storage class.
   className: ""
 
 resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 2Gi }
 
-# Without one, members prefer nodes that have no other member.
+# If unset, members prefer nodes that have no other member.
 affinity: {}
 nodeSelector: {}
 tolerations: []

@@ -1,6 +1,6 @@
 {{- $name := include "quorate.name" . -}}
-# Members read how many of them there should be, and whether their StatefulSet or namespace is being deleted.
-# By that they tell a pod that is scaled away from one that restarts.
+# Members read the replica count, and whether their StatefulSet or namespace is being deleted.
+# That distinguishes a scale-down from a pod restart.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

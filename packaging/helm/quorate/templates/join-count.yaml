@@ -1,4 +1,4 @@
-# How many pods without data have to meet before they begin a cluster. In the pods' template, a change of it would restart them all.
+# How many pods without data must find each other to bootstrap a cluster. Kept out of the pod template, where a change restarts all pods.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,14 +1,14 @@
 {{- if not .Values.existingSecret -}}
 {{- $name := printf "%s-join" (include "quorate.name" .) -}}
 {{- $present := lookup "v1" "Secret" .Release.Namespace $name -}}
-# Members let in whoever knows this. It is made once, and outlasts `helm uninstall` as the volumes do.
+# The join secret: anyone who knows it can join. It is generated once, and survives `helm uninstall` as the volumes do.
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
   annotations: { helm.sh/resource-policy: keep }
-# A tool that cannot look the secret up makes another, with which a new pod would not be let in. The API server refuses that.
+# A tool that cannot look up the secret generates another, with which new pods could not join. The API server rejects that change.
 immutable: true
 data:
   secret: {{ dig "data" "secret" (randAlphaNum 40 | b64enc) $present | quote }}

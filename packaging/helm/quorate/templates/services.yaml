@@ -10,7 +10,7 @@ spec:
   ports:
     - { name: client, port: 2379 }
 ---
-# Gives each member a name, and lists them all. Members have to find each other before they are ready, because no one is ready alone.
+# Gives each member a name, and lists them all. Members must find each other before they are ready, because readiness needs a quorum.
 apiVersion: v1
 kind: Service
 metadata:

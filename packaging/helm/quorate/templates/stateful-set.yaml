@@ -14,7 +14,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-members
   replicas: {{ include "quorate.replicas" . }}
-  # All start at once, since the first would wait for a second. Updates go one by one, but do not wait for a lower ordinal that is down.
+  # Pods start in parallel, since one alone is never ready. Updates go one by one, but do not wait for a lower ordinal that is down.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
@@ -30,7 +30,7 @@ spec:
       enableServiceLinks: false
       # A member stops within seconds, unless the quorum needs it (ETCD_KEEP_QUORUM). This limits that wait.
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 2592000 | int }}
-      # Process 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes it the pause container.
+      # PID 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes the pause container PID 1.
       shareProcessNamespace: true
       {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "affinity" }}
       {{- with get $.Values $key }}
@@ -97,7 +97,7 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # Ten minutes to read a large log.
+          # Allows ten minutes to replay a large WAL.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 5
@@ -109,7 +109,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
             terminationGracePeriodSeconds: 60
-          # Includes a read that needs the leader and a majority, so an update goes on only when the member is back among them.
+          # Includes a linearizable read, so a rolling update continues only when the member has rejoined the quorum.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
             periodSeconds: 5
