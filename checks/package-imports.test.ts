@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { rooms } from "./package-imports.ts";
+import { packageImports } from "./package-imports.ts";
 import { found } from "./testing.ts";
 
 function advices(path: string, text: string): string[] {
-  return found(rooms, { [path]: text }).map((line) => line.replace(/:[^:]*$/, ""));
+  return found(packageImports, { [path]: text }).map((line) => line.replace(/:[^:]*$/, ""));
 }
 
 describe("the table of allowed imports", () => {

@@ -58,7 +58,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   library: "platform membership local-cluster server node:*",
 };
 
-export function* rooms(repository: Repository): Generator<Finding> {
+export function* packageImports(repository: Repository): Generator<Finding> {
   for (const path of [...repository.endingIn(".ts"), ...repository.endingIn(".tsx")]) {
     const packageName = /^packages\/([^/]+)\/src\//.exec(path)?.[1];
     if (packageName === undefined || isTestFile(path)) continue;

@@ -10,11 +10,18 @@ import { constants } from "./constants.ts";
 import { dependencies } from "./dependencies.ts";
 import { references } from "./failure-catalog-ids.ts";
 import { layers } from "./layers.ts";
-import { rooms } from "./package-imports.ts";
+import { packageImports } from "./package-imports.ts";
 import { names } from "./path-references.ts";
 import { Repository, type Rule } from "./repository.ts";
 
-const RULES: Readonly<Record<string, Rule>> = { references, names, constants, rooms, layers, dependencies };
+const RULES: Readonly<Record<string, Rule>> = {
+  references,
+  names,
+  constants,
+  rooms: packageImports,
+  layers,
+  dependencies,
+};
 
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(RULES);
 const repository = Repository.read(join(import.meta.dirname, ".."));

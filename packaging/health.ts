@@ -63,19 +63,19 @@ function textOf(path: string): string {
 }
 
 /** Returns the targets of a process's file descriptors, which it may open and close concurrently. */
-function linksIn(folder: string): string[] {
-  return namesIn(folder).flatMap((name) => {
+function linksIn(directory: string): string[] {
+  return namesIn(directory).flatMap((name) => {
     try {
-      return [readlinkSync(`${folder}/${name}`)];
+      return [readlinkSync(`${directory}/${name}`)];
     } catch {
       return [];
     }
   });
 }
 
-function namesIn(folder: string): string[] {
+function namesIn(directory: string): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     return [];
   }

@@ -51,8 +51,8 @@ export function standaloneName(arch: Arch): string {
 }
 
 /** Creates the release directory, which must not exist yet. `dist/` must be compiled. Throws if npm fails. */
-export function layOut(arch: Arch, folder: string): void {
-  const library = join(folder, "lib");
+export function layOut(arch: Arch, directory: string): void {
+  const library = join(directory, "lib");
   mkdirSync(library, { recursive: true });
   cpSync(join(ROOT, "dist"), join(library, "dist"), {
     recursive: true,
@@ -62,19 +62,19 @@ export function layOut(arch: Arch, folder: string): void {
   unpackNode(arch, library);
   for (const name of ["quorate", "etcd", "etcdctl", "etcdutl"]) symlinkSync("node", join(library, name));
 
-  mkdirSync(join(folder, "bin"));
+  mkdirSync(join(directory, "bin"));
   const script = readFileSync(join(import.meta.dirname, "quorate.sh"), "utf8");
   const head = readFileSync(join(ROOT, "build/head.sh"), "utf8").trimEnd();
   const filled = script
     .replaceAll("@ARCH@", arch)
     .replaceAll("@LOADER@", LOADERS[arch])
     .replace("@HEAD@", () => head);
-  writeFileSync(join(folder, "bin/quorate"), filled);
-  chmodSync(join(folder, "bin/quorate"), 0o755);
-  for (const name of ["etcd", "etcdctl", "etcdutl"]) symlinkSync("quorate", join(folder, "bin", name));
+  writeFileSync(join(directory, "bin/quorate"), filled);
+  chmodSync(join(directory, "bin/quorate"), 0o755);
+  for (const name of ["etcd", "etcdctl", "etcdutl"]) symlinkSync("quorate", join(directory, "bin", name));
 
-  copyFileSync(join(ROOT, "LICENSE"), join(folder, "LICENSE"));
-  copyFileSync(join(import.meta.dirname, "quorate.service"), join(folder, "quorate.service"));
+  copyFileSync(join(ROOT, "LICENSE"), join(directory, "LICENSE"));
+  copyFileSync(join(import.meta.dirname, "quorate.service"), join(directory, "quorate.service"));
 }
 
 /** Installs the locked dependencies for this architecture, and keeps only the files that a member needs. */
@@ -125,11 +125,11 @@ function prune(modules: string): void {
  * Archives the directory with GNU tar, so that owners, dates and file order do not depend on the machine.
  * @param level the compression level, 0 to 9
  */
-export async function pack(folder: string, file: string, level = 6): Promise<void> {
+export async function pack(directory: string, file: string, level = 6): Promise<void> {
   // The date that npm gives to the files of packages.
   const alike = ["--sort=name", "--format=ustar", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@499162500"];
-  const args = ["--create", ...alike, "--mode=u=rwX,go=rX", "--hard-dereference", `--directory=${dirname(folder)}`];
-  const tar = spawn("tar", [...args, folder.slice(dirname(folder).length + 1)], {
+  const args = ["--create", ...alike, "--mode=u=rwX,go=rX", "--hard-dereference", `--directory=${dirname(directory)}`];
+  const tar = spawn("tar", [...args, directory.slice(dirname(directory).length + 1)], {
     stdio: ["ignore", "pipe", "inherit"],
   });
   const ended = once(tar, "close");
@@ -147,10 +147,10 @@ if (import.meta.main) {
   execFileSync(process.execPath, [join(ROOT, "build/build.js")], { stdio: "inherit" });
   const scratch = mkdtempSync(join(tmpdir(), "quorate-standalone-"));
   try {
-    const folder = join(scratch, standaloneName(arch));
-    layOut(arch, folder);
+    const directory = join(scratch, standaloneName(arch));
+    layOut(arch, directory);
     const file = `${standaloneName(arch)}.tar.gz`;
-    await pack(folder, join(ROOT, file));
+    await pack(directory, join(ROOT, file));
     process.stdout.write(`${file}\n`);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
