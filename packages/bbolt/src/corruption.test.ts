@@ -231,7 +231,7 @@ const forgeries: Record<string, readonly [make: (forge: FileBuilder) => MemoryFi
     (forge) => oneBucket(forge, forge.branch([["b", forge.leaf([["a", ""]])]])),
     /smaller than its branch/,
   ],
-  "a key of the branch behind": [
+  "a key that belongs to the next branch": [
     (forge) =>
       oneBucket(
         forge,
@@ -248,7 +248,7 @@ const forgeries: Record<string, readonly [make: (forge: FileBuilder) => MemoryFi
       ),
     /not smaller than the next branch key/,
   ],
-  "a key of the branch behind its branch": [
+  "a key that belongs to the branch after its parent": [
     (forge) => {
       const low = forge.branch([
         [

@@ -1,6 +1,6 @@
 /**
  * The layout of pages in a bbolt file, for the reader and the writer; docs/internals/bbolt-format.md explains the file as a
- * whole. All numbers are little-endian. Page p lies at p × page size.
+ * whole. All numbers are little-endian. Page p starts at p × page size.
  *
  *     page     0 id u64 │ 8 flags u16 │ 10 count u16 │ 12 overflow u32 │ 16 elements, then their bytes
  *     leaf     0 flags u32 (1: the value is a bucket) │ 4 pos u32 │ 8 key size u32 │ 12 value size u32
@@ -10,7 +10,7 @@
  *              │ 48 freelist page u64, or all ones │ 56 pages in use u64 │ 64 txid u64 │ 72 FNV-1a 64 of 16..71
  *
  * An element's pos is the distance from the element to its key; the value follows the key. A page's overflow is the
- * number of pages behind it that continue its bytes.
+ * number of following pages that continue its contents.
  */
 
 export const PAGE_HEADER_BYTES = 16;

@@ -6,11 +6,6 @@
  * preallocated next segment) and `*.broken` (copies of segments that etcd repaired). Segments are preallocated to 64
  * MB, so either a zero length word or the end of the file terminates a segment's records.
  *
- * A log is a directory of segments named after their place and the first entry that may be in them,
- * `<sequence>-<index>.wal`, both as 16 hex digits; sequences have no gaps. Other files are not part of the log, such as
- * `0.tmp`, the next segment in preparation, and `*.broken`, copies of segments that etcd repaired. Segments are
- * preallocated with 64 MB, so a zero word ends the records of one, as does the end of the file.
- *
  *   segment  │ crc │ metadata │ snapshot 0/0 (the first) or hard state (the others) │ records ... │ zeroes │
  *
  *   frame    ┌─────────────────────────────┬──────────────────────────────────┬─────────┐

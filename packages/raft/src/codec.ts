@@ -7,10 +7,6 @@
  * decode identically. It skips unknown fields and known fields with a wrong wire type, and rejects terms and indexes
  * beyond 2^53.
  *
- * Writing: fields in ascending order, only those that are not zero, as etcd 3.7 does. Reading: absent means zero, so the
- * messages of older etcds, which spell zeros out and always attach an empty snapshot, read the same. Unknown fields are
- * skipped, and so are known numbers with another wire type. Terms and indexes beyond 2^53 are refused.
- *
  *   Entry 1 type 2 term 3 index 4 data            HardState 1 term 2 vote 3 commit
  *   Snapshot 1 data 2 metadata {1 conf_state 2 index 3 term}
  *   ConfState 1 voters 2 learners 3 voters_outgoing 4 learners_next 5 auto_leave

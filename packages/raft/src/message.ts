@@ -3,15 +3,15 @@
  * the hot path and V8 optimizes objects of a single shape. The meaningful fields depend on `type`:
  *
  *   MsgApp            term, index/logTerm = the entry just before `entries`, entries, commit
- *   MsgAppResp        term, index; refused: reject, index = that of the refused MsgApp, rejectHint, logTerm = term at the hint
+ *   MsgAppResp        term, index; on rejection: reject, index = that of the MsgApp, rejectHint, logTerm = term at the hint
  *   Msg(Pre)Vote      term, index/logTerm = the candidate's last entry, context ("CampaignTransfer" or empty)
  *   MsgHeartbeat      term, commit, context;   MsgHeartbeatResp echoes the context byte for byte
  *   MsgSnap           term, snapshot
  *   MsgProp           entries, term 0;         MsgReadIndex: entries[0].data = request context, term 0
- *   MsgReadIndexResp  term, index, entries as asked
- *   MsgStorage...     see raw-node.ts: work for, and answers from, the local append and apply threads
+ *   MsgReadIndexResp  term, index, entries as requested
+ *   MsgStorage...     see raw-node.ts: requests to, and responses from, the local append and apply threads
  *
- * A message is immutable once it has left the node that made it.
+ * A message is immutable once it has been sent.
  */
 import { NO_BYTES } from "@quorate/platform";
 import type { ConfState, Entry, Index, NodeId, Term } from "./types.ts";

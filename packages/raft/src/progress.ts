@@ -3,12 +3,12 @@
  *
  *        match                next
  *   ───────┼────────────────────┼──────────▶ index      match < next, always
- *    known │  sent, unanswered  │ not sent
+ *    known │      in flight     │ not sent
  *
- *              reject, unreachable                      needs entries we no longer have
+ *              reject, unreachable                      needs compacted entries
  *   REPLICATE ─────────────────────▶ PROBE ──────────────────────────────▶ SNAPSHOT
  *       ▲   stream, bounded by         │ one message at a time               │  nothing is sent
- *       └───  inflights                ◀─────────────────────────────────────┘  until it answers
+ *       └───  inflights                ◀─────────────────────────────────────┘  until the member responds
  *                  accepted
  *
  * Only a leader uses it; every change of role resets it.

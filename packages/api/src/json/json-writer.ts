@@ -4,15 +4,13 @@
  *
  * The writer is reusable. For example, this writes one line of a stream:
  *
- * The writer is meant to be reused. The text of a line of a stream, for example, is made so:
- *
  *     writer.reset();
  *     writer.text('{"result":');
  *     writer.message(WatchResponse, bytes, start, end);
  *     writer.text("}\n");
  *     send(writer.bytes());
  *
- * The bytes must be a message that a service has encoded: malformed ones throw MalformedMessage. Strings are copied, so they must
+ * The input must be a message encoded by a service; malformed bytes throw MalformedMessage. Strings are copied, so they must
  * be UTF-8. Fields may come in any order: see {@link JsonWriter.members}.
  */
 import { Reader, Writer } from "@quorate/protobuf";

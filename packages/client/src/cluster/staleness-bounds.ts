@@ -1,5 +1,5 @@
 /**
- * Bounded staleness for reads and streams: a maximum age and a minimum revision (api/src/bounds.ts). Quorate's members
+ * Bounded staleness for reads and streams: a maximum age and a minimum revision (api/src/staleness-bounds.ts). Quorate's members
  * enforce the bound and confirm that in a response header. etcd and earlier releases ignore it, so the client falls
  * back to a linearizable read, which satisfies any bound.
  */
