@@ -148,7 +148,7 @@ export class BboltReader {
     }).walk(location);
   }
 
-  /** Reads the list of free pages, whose ids must ascend and lie in the file. */
+  /** Reads the freelist, whose page IDs must be ascending and inside the file. */
   #readFreelist(id: number, visited: PageSet): PageSet {
     const page = new Page();
     this.#pages.load(id, page);

@@ -73,7 +73,7 @@ export function decodeIdentityRecord(data: Uint8Array): LogIdentity {
 
 export function encodeMark({ index, term, confState }: SnapshotMark): Uint8Array {
   const writer = new Writer(64);
-  // Index and term are written even if they are zero, as etcd does in the first mark.
+  // Index and term are written even if they are zero, as etcd does in the first snapshot marker.
   writer.byte((1 << 3) | VARINT);
   writer.varint(index);
   writer.byte((2 << 3) | VARINT);

@@ -176,7 +176,7 @@ export class Progress {
     this.sentCommit = snapshotIndex;
   }
 
-  /** Notes that a MsgApp with `count` entries of `bytes` data bytes was sent. */
+  /** Records that a MsgApp with `count` entries and `bytes` of data was sent. */
   sentEntries(count: number, bytes: number): void {
     if (this.state === ProgressState.Replicate) {
       if (count > 0) {

@@ -1,5 +1,5 @@
 /**
- * Replays scenario files: our own, and those of etcd-io/raft in the folder that RAFT_SCENARIOS names.
+ * Replays Quorate's scenario files, and those of etcd-io/raft from the directory in RAFT_SCENARIOS.
  *
  * covers: RA-01 (figure_8), RA-03 (append_aba_race), RA-04, RA-05 (reads), RA-09 (forget_leader_prevote)
  * covers: RA-22 (transfer), MB-05 (step_down_on_removal, demoted_leader), MB-15 (learner_votes)

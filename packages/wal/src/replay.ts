@@ -156,7 +156,7 @@ export class ReplayBuilder implements RecordVisitor {
     };
   }
 
-  /** The term of the entry or usable mark at `index`, 0 if it is not known. */
+  /** Returns the term of the entry or usable snapshot marker at `index`, or 0 if unknown. */
   #termAt(index: number): number {
     if (this.#usableMark !== null && this.#usableMark.index === index) return this.#usableMark.term;
     const first = this.#entries[0];

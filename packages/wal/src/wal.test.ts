@@ -346,7 +346,7 @@ test("released segments are recycled, and the segment that contains the index is
 });
 
 // covers: WA-18
-test("a segment is released only when its last entry lies before the index", () => {
+test("a segment is released only if its last entry precedes the index", () => {
   const disk = newDisk(24);
   const wal = createWal(disk);
   const path = `${DIRECTORY}/0000000000000001.wal`;

@@ -83,7 +83,7 @@ export class JsonChunkEncoder {
    */
   #continueValue(bytes: Uint8Array, at: number): number {
     const available = Math.min(this.#valueLeft, bytes.length - at);
-    // Only the last characters of base64 may stand for fewer than three bytes.
+    // Encode whole groups of three bytes until the value's last chunk, since only the end of base64 may be padded.
     const length = available === this.#valueLeft ? available : available - (available % 3);
     this.#writer.base64(bytes, at, at + length);
     this.#valueLeft -= length;

@@ -115,7 +115,7 @@ export class SimulatedNode {
     return this.raw.hasReady() || this.#appendWork.length > 0 || this.#applyWork.length > 0;
   }
 
-  /** Does one random piece of the work that waits. */
+  /** Performs one randomly chosen pending task. */
   work(): void {
     const choices: (() => void)[] = [];
     if (this.raw.hasReady()) choices.push(() => this.#handleReady());
@@ -218,7 +218,7 @@ export class SimulatedNode {
 
   #applyAll(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      // The entry was handed out before a snapshot that covers it.
+      // Skip an entry that was delivered before a snapshot that covers it.
       if (entry.index <= this.#applied.index) continue;
       let confState = this.#applied.confState;
       if (entry.type !== EntryType.Normal) confState = this.#applyConfChange(entry, confState);
