@@ -1,7 +1,7 @@
 /**
- * Keeps ids such as LE-11 and the table in docs/internals/failure-catalog.md together. Each id is a row there, which says what guards
+ * Keeps IDs such as LE-11 consistent with the table in docs/internals/failure-catalog.md. Each id is a row there, which says what guards
  * against the failure and links tests. Tests name the ids they cover in a comment, `covers: LE-11, LE-12`; source and docs give
- * the reason in words instead. The rule also refuses section signs: who reads a comment may not have the document.
+ * the reason in words instead. The rule also rejects section signs: a comment's reader may not have the document.
  */
 import { posix } from "node:path";
 import { type Finding, findingAt, isTestFile, type Repository } from "./repository.ts";

@@ -107,7 +107,7 @@ export class JoinClient {
         "why" in answer ? answer.why : `only ${this.#referred?.join()} can tell. ${this.#problems.join("; ")}`;
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs && !mustRetry)
-        throw new BootstrapError(`no member named in the join token answers: ${why}. ${SILENCE_ADVICE}`);
+        throw new BootstrapError(`no member of the join token answers: ${why}. ${SILENCE_ADVICE}`);
       // Follow a new redirect without a delay, but not twice in a row.
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;

@@ -96,7 +96,7 @@ test("a foreign, expired or used join token admits no member", async () => {
   const foreign = encodeJoinToken(invitation, Buffer.alloc(32));
   const ended = encodeJoinToken({ ...invitation, untilMs: NOW_MS - 1000 }, authority.joinTokenSecret);
   for (const wants of ["certificate", "place", "vote"] as const) {
-    assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was changed/);
+    assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was altered/);
     assert.match(await refusal(wants, { asked: { code: "" } }), /not by a member of this cluster/);
     assert.match(await refusal(wants, { asked: { code: ended } }), /join token expired at 2026-05-31T23:59:59/);
     assert.match(await refusal(wants, { isRemoved: () => true }), /has been removed or replaced since/);
