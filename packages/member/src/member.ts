@@ -67,7 +67,7 @@ export interface MemberCallbacks {
   /** Sends the responses written since the last call. */
   flush(): void;
   /**
-   * Called on a fatal error; the process must exit. After {@link MemberHalted}, EntriesForgotten, HistoryDiverged,
+   * Called on a fatal error; the process must exit. After {@link MemberHalted}, LogRollbackDetected, HistoryDiverged,
    * ObserverDiverged or ObserverCloned, it is enough to close all connections immediately and stop the member.
    */
   failed(error: Error): void;
