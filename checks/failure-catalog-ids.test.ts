@@ -8,7 +8,7 @@ const TEST = "packages/lease/src/lessor.test.ts";
 
 /** Returns a failure catalog with one row. */
 function page(guard: string): string {
-  return `| id | what went wrong |\n| --- | --- |\n| LE-11 | a \\| b | ${guard} | [lessor](../${TEST}) |\n`;
+  return `| id | what went wrong |\n| --- | --- |\n| LE-11 | a \\| b | ${guard} | [lessor](../../${TEST}) |\n`;
 }
 
 describe("the rule for failure catalog IDs", () => {
@@ -32,7 +32,7 @@ describe("the rule for failure catalog IDs", () => {
   it("requires a guard in each row, and the covers tag in the linked test", () => {
     assert.deepEqual(found(references, { [PAGE]: page(""), [TEST]: "" }), [
       `${PAGE}:3: say what guards against LE-11`,
-      `${PAGE}:3: ../${TEST} has no mark "covers: LE-11": add it there, or link another test`,
+      `${PAGE}:3: ../../${TEST} has no mark "covers: LE-11": add it there, or link another test`,
     ]);
   });
 

@@ -23,7 +23,9 @@ function scene(history: History | null, others: readonly (History | null)[] = []
   const state = {
     auth,
     membership: { clusterId: 0xcn, members: () => [1n, 2n, 3n].map((id) => ({ id })) },
-    backend: { stamps: { of: (revisions: number[]) => revisions.map((each) => ({ request: requests[each - 11] })) } },
+    backend: {
+      revisionMetadata: { of: (revisions: number[]) => revisions.map((each) => ({ request: requests[each - 11] })) },
+    },
     get store() {
       return { revision: 10 + requests.length };
     },

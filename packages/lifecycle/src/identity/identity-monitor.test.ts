@@ -50,7 +50,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
   const state = {
     membership: { clusterId, members: () => members, member: () => undefined },
     backend: {
-      stamps: { of: () => [] },
+      revisionMetadata: { of: () => [] },
       storage: { get: () => (isRescued ? Buffer.from(JSON.stringify(lineage)) : undefined) },
     },
     store: { revision: 1_000_000 },

@@ -8,13 +8,13 @@ import { RepairMonitor, recallCorruption } from "./repair-monitor.ts";
 
 /** Member 1 of three voters, with a corrupt database. The others offer theirs. */
 function scene() {
-  const facts = { nowMs: 0, damage: { text: "corrupt" as string | null }, connected: [2n, 3n], asked: 0, stops: 0 };
+  const facts = { nowMs: 0, corruption: { text: "corrupt" as string | null }, connected: [2n, 3n], asked: 0, stops: 0 };
   const voters = () => [{ id: 1n }, { id: 2n }, { id: 3n }];
   const member = {
     id: 1n,
     options: { clock: { monotonicMs: () => facts.nowMs } },
     network: { activeSinceMs: (id: bigint) => (facts.connected.includes(id) ? 0 : null) },
-    state: { damage: facts.damage, membership: { members: voters, voters }, backend: { flushedIndex: 7 } },
+    state: { corruption: facts.corruption, membership: { members: voters, voters }, backend: { flushedIndex: 7 } },
   } as unknown as Member;
   const monitor = new RepairMonitor({
     member,
@@ -48,7 +48,7 @@ test("a member keeps serving while the connected voters have no quorum without i
 test("a member runs one check at a time, and keeps serving if its database was replaced meanwhile", async () => {
   const { facts, monitor } = scene();
   const checks = [monitor.check(), monitor.check()];
-  facts.damage.text = null;
+  facts.corruption.text = null;
   await Promise.all(checks);
   assert.deepEqual([facts.asked, facts.stops], [2, 0]);
 });
@@ -57,7 +57,10 @@ test("corruption is recalled and checked again only if an earlier run has left i
   const disk = new SimDisk({ random: { below: () => 0 } });
   for (const path of ["/data", "/data/member"]) disk.makeDirectory(path);
   const told: unknown[] = [];
-  const state = { damage: { recall: (text: string) => told.push(text) }, recheckDamage: () => told.push("recheck") };
+  const state = {
+    corruption: { recall: (text: string) => told.push(text) },
+    recheckCorruption: () => told.push("recheck"),
+  };
   const recall = (): string | null => recallCorruption({ state } as unknown as Member, "/data", disk);
   assert.deepEqual([recall(), told], [null, []]);
   writeMarker("/data", "corrupt", "a bad block", { disk, log: silentLog });
