@@ -302,7 +302,7 @@ onBothStores({ size: 1 }, (clusters) => {
       /129 operations in then.*max-txn-ops.*putAll/,
     );
     for (const sizeBytes of [2_000_000, 4_000_000]) {
-      await assert.rejects(store.put("a", "x".repeat(sizeBytes)), /too large: members take 1.5 MiB/);
+      await assert.rejects(store.put("a", "x".repeat(sizeBytes)), /too large: members accept 1.5 MiB/);
     }
     await assert.rejects(store.txn().then(put("a", "1"), put("a", "2")).commit(), /writes a key twice/);
   });

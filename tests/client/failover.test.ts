@@ -85,7 +85,10 @@ onBothStores({ size: 3 }, (clusters) => {
       await member.calls.unary("etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, LeaseRevokeResponse, request, {});
       tunnel.dispose();
       await own.store.count("");
-      await assert.rejects(foreign.store.count("", { timeout: "1s" }), /did not prove to be of the same store/);
+      await assert.rejects(
+        foreign.store.count("", { timeout: "1s" }),
+        /could not be verified to belong to the same cluster/,
+      );
       await Promise.all([own.store.close(), foreign.store.close()]);
     }));
 

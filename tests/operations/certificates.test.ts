@@ -154,7 +154,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       certificate: new X509Certificate(own),
     };
     for (const machine of [a, app]) writeFileSync(fileOn(machine), encodeClientFile(file));
-    assert.match(await app.run("get k --client-file app.pem", 128), /app.pem has ended on .*certificates --renew/);
+    assert.match(await app.run("get k --client-file app.pem", 128), /app.pem expired on .*certificates --renew/);
     assert.match(
       await app.run("cluster certificates app.pem", 1),
       /app.pem +members .* expired(.|\n)*certificates --renew app.pem/,

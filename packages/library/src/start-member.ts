@@ -113,7 +113,7 @@ async function temporaryDirectory(callSite: Error): Promise<string> {
   try {
     return await mkdtemp(join(tmpdir(), "quorate-member-"));
   } catch (error) {
-    const advice = "without dataDir, a member needs a temporary folder; set TMPDIR to a place for one";
+    const advice = "without dataDir, a member needs a temporary directory; set TMPDIR to a writable one";
     throw errorAt(callSite, `${advice} (${(error as Error).message})`, error as Error);
   }
 }

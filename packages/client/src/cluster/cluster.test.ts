@@ -522,7 +522,7 @@ test("who answers at a learned address without being that member gets neither pa
   await setup.first.kill();
   const outcome = call(setup, put, { timeoutMs: 3000 });
   await setup.platform.passes(3000);
-  assert.match(String(outcome.error), /somebody else answers at this address/);
+  assert.match(String(outcome.error), /a different server responds at this address/);
   assert.deepEqual(new Set(other.calls), new Set(["AuthStatus"]));
 });
 
@@ -535,7 +535,8 @@ test("a member of another store with the same ids gets no calls at a learned add
   await setup.first.kill();
   const outcomes = [call(setup), call(setup, range)];
   await setup.platform.passes(10_000);
-  for (const { error } of outcomes) assert.match(String(error), /b:2379: .* did not prove to be of the same store/);
+  for (const { error } of outcomes)
+    assert.match(String(error), /b:2379: .* could not be verified to belong to the same cluster/);
   assert.deepEqual(new Set(twin.calls), new Set(["AuthStatus", "LeaseTimeToLive"]));
 });
 
@@ -551,7 +552,7 @@ test("nor does a store that was made from a backup while the client was connecte
   await first.kill();
   const outcome = call(setup);
   await platform.passes(10_000);
-  assert.match(String(outcome.error), /b:2379: .* did not prove to be of the same store/);
+  assert.match(String(outcome.error), /b:2379: .* could not be verified to belong to the same cluster/);
 });
 
 test("another store's refusal of the user does not end the calls that wait for the right one", async () => {
@@ -702,7 +703,7 @@ test("an answer that is none of etcd's is an error of its call alone", async () 
   const [written, read] = [call(setup), call(setup, range)];
   await setup.platform.passes(100);
   assert.ok(written.error instanceof UnknownOutcomeError, String(written.error));
-  assert.match(String(read.error), /the answer to \/etcdserverpb.KV\/Range is none of etcd's/);
+  assert.match(String(read.error), /the response to \/etcdserverpb.KV\/Range is not a valid etcd message/);
   member.answers.delete("Put");
   const next = call(setup);
   await setup.platform.passes(100);

@@ -171,10 +171,7 @@ export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean
     default:
   }
   if (isWrite && (kind === "RequestTooLarge" || message.startsWith(TOO_LARGE))) {
-    return new StoreError(
-      "the write is too large: members take 1.5 MiB, or what their --max-request-bytes says",
-      details,
-    );
+    return new StoreError("the write is too large: members accept 1.5 MiB by default (--max-request-bytes)", details);
   }
   if (code === "NOT_FOUND") return new NotFoundError(message, details);
   if (code === "PERMISSION_DENIED" || code === "UNAUTHENTICATED") return new AccessError(message, details);

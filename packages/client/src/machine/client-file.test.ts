@@ -98,8 +98,8 @@ test("each connection takes the file as it is then, and the one before while it 
   const [ended, renewed] = [fileOf("app", undefined, new Date("2021-02-03")), fileOf("app")];
   writeFileSync(path, encodeClientFile(ended));
   const source = new ClientFileSource(path);
-  assert.throws(() => source.tls(), /app.pem has ended on 2021-02-03: .*cluster certificates --renew/);
-  assert.throws(() => connect({ file: path }), /has ended/);
+  assert.throws(() => source.tls(), /app.pem expired on 2021-02-03: .*cluster certificates --renew/);
+  assert.throws(() => connect({ file: path }), /expired on/);
   writeFileSync(path, encodeClientFile(renewed));
   assert.deepEqual(source.tls(), pemsOf(renewed));
   writeFileSync(path, "");
@@ -115,6 +115,6 @@ test("the variable names the file only for a program that gives no addresses, no
   assert.throws(() => connect(), /missing.pem/);
   assert.throws(() => connect({ namespace: "app/" }), /missing.pem/);
   assert.throws(() => untyped(undefined), /none was given/);
-  assert.throws(() => untyped({ hosts: "a:2379" }), /"an object" is no address/);
+  assert.throws(() => untyped({ hosts: "a:2379" }), /"an object" is not a valid endpoint/);
   assert.throws(() => connect("app.pem"), /connect\(\{ file: "app.pem" \}\)/);
 });

@@ -158,7 +158,7 @@ export class ClientFileSource {
     if (given.cert !== undefined || given.key !== undefined) return trusting;
     if (allowsExpired || Date.parse(this.#file.certificate.validTo) >= realWallMs()) return { ...trusting, cert, key };
     const advice = 'on the machine of a member, "quorate cluster certificates --renew FILE" renews it';
-    throw new UnusableClientFile(`${this.#name} has ended on ${dayOf(this.#file)}: ${advice}`);
+    throw new UnusableClientFile(`${this.#name} expired on ${dayOf(this.#file)}: ${advice}`);
   }
 
   get #name(): string {
