@@ -1,9 +1,9 @@
 /**
- * What all examples stand on: a store, programs whose output appears in one terminal, and an end that leaves nothing behind.
+ * The harness of all examples: it starts a store, runs programs with their output in one terminal, and cleans up.
  *
  *   show.ts ── stage.start(name, program) ──▶ a process for each program ──▶ the store
  *
- * The programs are written as for machines of their own: they find the store by ETCDCTL_ENDPOINTS, as etcdctl does.
+ * The programs could run on separate machines: like etcdctl, they find the store through ETCDCTL_ENDPOINTS.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { on, once } from "node:events";
@@ -17,17 +17,17 @@ import { type Member, startMember } from "@quorate/library";
 
 const COLOURS = ["cyan", "yellow", "green", "magenta", "blue", "red"] as const;
 const NAME_WIDTH = 9;
-/** A program that has not ended by then is killed. */
+/** How long a program gets to exit after SIGTERM before it is killed. */
 const END_LIMIT_MS = 3_000;
-/** A program ends with the show even if that was killed: the channel between them closes. */
+/** Preloaded into each program, so that it exits when its IPC channel closes, even if the demo was killed. */
 const WITH_SHOW = "process.once('disconnect', () => process.exit()); process.channel.unref();";
 
 export class Stage implements AsyncDisposable {
-  /** Where the store of the examples listens. */
+  /** The store's client port. */
   readonly port: number;
-  /** The same as an address, such as `http://localhost:2379`. */
+  /** The store's URL, such as `http://localhost:2379`. */
   readonly url: string;
-  /** The first of ten ports for the show's own servers. */
+  /** The first of ten ports for the demo's own servers. */
   readonly firstPort: number;
   readonly #ending: AbortController = new AbortController();
   readonly #programs: Set<ChildProcess> = new Set();
@@ -41,35 +41,35 @@ export class Stage implements AsyncDisposable {
     this.url = `http://localhost:${port}`;
     this.firstPort = port + 10;
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => this.#ending.abort());
-    // Nobody reads any more: `npm run example fleet | head`.
+    // Stop when stdout is closed, as in `npm run example fleet | head`.
     process.stdout.on("error", () => this.#ending.abort());
-    // Also if the store fails, which ends this process without more ado.
+    // Clean up on any exit, including the crash that a store failure causes.
     process.once("exit", () => {
       for (const program of this.#programs) program.kill("SIGKILL");
       if (this.#directory !== undefined) rmSync(this.#directory, { recursive: true, force: true });
     });
   }
 
-  /** Starts the store, at {@link url}, for this machine alone. Rejects if somebody else listens there. */
+  /** Starts a local store at {@link url}. Rejects if the port is in use. */
   async openStore(): Promise<Store> {
     this.#member = await startMember({ listenClientUrls: [this.url] });
     this.#store = connect(this.url);
     return this.#store;
   }
 
-  /** Aborts when somebody presses Ctrl-C, and when the show has ended: nothing waits or starts any more. */
+  /** Aborts on Ctrl-C, and when the demo is finished. */
   get signal(): AbortSignal {
     return this.#ending.signal;
   }
 
-  /** Resolves after Ctrl-C, for shows that go on until then. */
+  /** Resolves after Ctrl-C, for demos that run until then. */
   async untilInterrupted(): Promise<void> {
     if (!this.signal.aborted) await once(this.signal, "abort");
   }
 
   /**
-   * Runs a program with this Node: `program` is the path of its file. Each line that it prints appears behind its `name`. The process
-   * ends with the show at the latest.
+   * Runs the script `program` with the current Node binary, and prefixes its output lines with `name`. The process is
+   * stopped when the demo finishes.
    */
   start(name: string, program: string, args: readonly string[] = []): ChildProcess {
     const child = fork(program, args, {
@@ -83,14 +83,14 @@ export class Stage implements AsyncDisposable {
     return this.keep(child);
   }
 
-  /** The same for a server: resolves when it has printed its first line, which says that it serves. */
+  /** Like `start`, but resolves when the server has printed its first line, which means that it is ready. */
   async startServer(name: string, program: string, args: readonly string[] = []): Promise<ChildProcess> {
     const server = this.start(name, program, args);
     await this.untilPrinted(server);
     return server;
   }
 
-  /** Resolves when a program prints `words`, or anything if there are none. Rejects if it ends before. */
+  /** Resolves when a program prints `words`; by default, any output. Rejects if it exits first. */
   async untilPrinted(program: ChildProcess, words = ""): Promise<void> {
     for await (const [output] of on(program.stdout!, "data", { signal: this.signal, close: ["end"] })) {
       if (String(output).includes(words)) return;
@@ -98,7 +98,7 @@ export class Stage implements AsyncDisposable {
     throw new Error("a program has ended, see above");
   }
 
-  /** Ends `program`, which somebody has started, with the show at the latest. */
+  /** Registers a child process to be stopped when the demo finishes. */
   keep<Program extends ChildProcess>(program: Program): Program {
     this.#programs.add(program);
     const forget = (): boolean => this.#programs.delete(program);
@@ -106,13 +106,13 @@ export class Stage implements AsyncDisposable {
     return program;
   }
 
-  /** A folder for the show's files, which is removed at the end. */
+  /** A temporary directory for the demo's files, removed on exit. */
   get directory(): string {
     this.#directory ??= mkdtempSync(join(tmpdir(), "quorate-example-"));
     return this.#directory;
   }
 
-  /** Prints a line, in the name of a program or of the show itself. */
+  /** Prints a line, prefixed with a program's name if one is given. */
   say(text: string, name = ""): void {
     if (name !== "" && !this.#names.includes(name)) this.#names.push(name);
     const colour = COLOURS[this.#names.indexOf(name) % COLOURS.length];
@@ -131,7 +131,7 @@ export class Stage implements AsyncDisposable {
 async function end(program: ChildProcess): Promise<void> {
   const ended = once(program, "exit");
   program.kill("SIGTERM");
-  // One that is paused takes a signal only when it goes on.
+  // A paused process handles SIGTERM only after it resumes.
   program.kill("SIGCONT");
   const limit = setTimeout(() => program.kill("SIGKILL"), END_LIMIT_MS);
   await ended;

@@ -1,13 +1,13 @@
 /**
- * `npm run example NAME`: shows one of the examples in one terminal, with a store of its own. Each folder beside this file is an
- * example, and its show.ts says what happens on the stage.
+ * `npm run example NAME`: runs an example in one terminal, with its own store. Each subdirectory is an example, and its
+ * show.ts is the demo script.
  */
 import { readdirSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Stage } from "./stage.ts";
 
-/** The next twenty are for the examples' own servers. */
+/** Leaves the twenty ports after the store's for the examples' own servers. */
 const PORT_MAX = 65_515;
 const HELP = `usage: npm run example NAME
 
@@ -48,7 +48,8 @@ async function main(): Promise<void> {
   try {
     await show(stage);
   } catch (error) {
-    // Whatever fails after Ctrl-C failed because of it. The programs get that as well, and may end before this process hears of it.
+    // Ignore errors caused by Ctrl-C. Child processes get the signal too and may exit first, so let the signal handler
+    // run before checking.
     await setImmediate();
     if (!stage.signal.aborted) throw error;
   }

@@ -1,4 +1,4 @@
-/** Requests and responses as bytes. */
+/** Decodes DNS requests and encodes responses. */
 import {
   type Answer,
   AUTHORITATIVE_ANSWER,
@@ -13,9 +13,9 @@ import {
 } from "dns-packet";
 import { RCODES, type Resolution } from "./resolver.ts";
 
-/** Every client takes so much over UDP. With EDNS it says how much more. */
+/** The UDP response size that every client accepts. With EDNS, a client may advertise more. */
 const UDP_BYTES = 512;
-/** Larger packets get lost on the way. */
+/** Larger packets are likely to be dropped. */
 const UDP_BYTES_MAX = 4_096;
 const HEADER_BYTES = 12;
 const RESPONSE = 0x8000;
@@ -30,8 +30,8 @@ interface Query {
 }
 
 /**
- * The response to a request, with the records that `resolve` finds; undefined if the request is malformed, or none. What does not fit
- * into `limit` bytes is left out, and the response says so. Default: what the client takes over UDP.
+ * Returns the response to a request, with the records from `resolve`; undefined if the request is malformed or not a
+ * query. A response over `limit` bytes is truncated and flagged. The default limit is the client's UDP size.
  */
 export function respond(
   request: Buffer,
@@ -76,13 +76,13 @@ function resolutionOf({ flags, question, edns }: Query, resolve: (question: Ques
 function readQuery(request: Buffer): Query | undefined {
   if (request.length < HEADER_BYTES || (request.readUInt16BE(2) & RESPONSE) !== 0) return undefined;
   const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((offset) => request.readUInt16BE(offset));
-  // A query asks one question. Beside it there are EDNS and a signature at most.
+  // A query has one question, and at most two additional records: EDNS and a signature.
   if (questions !== 1 || answers !== 0 || authorities !== 0 || additionals! > 2) return undefined;
   try {
     const query = decode(request);
     const question = query.questions![0]!;
     const edns = query.additionals!.find((record) => record.type === "OPT");
-    // A label may hold a dot, or bytes that are no text: then the name that was read is another.
+    // A label with a dot or with invalid UTF-8 decodes to a different name, which re-encoding detects.
     const written = encode({ questions: [question] });
     const isExact = written.subarray(HEADER_BYTES).equals(request.subarray(HEADER_BYTES, written.length));
     return isExact ? { id: query.id!, flags: query.flags!, question, edns } : undefined;

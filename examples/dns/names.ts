@@ -1,25 +1,25 @@
-/** Names as DNS has them: labels between dots, of which the last is the most general. Case does not matter. */
+/** DNS names and their keys in the store. Names are case-insensitive. */
 
-/** With this all keys of names begin. */
+/** The prefix of all DNS keys. */
 export const PREFIX = "/skydns/";
 
-/** The form in which names are compared. */
+/** Normalizes a name for comparison: lowercase, without a trailing dot. */
 export function plain(name: string): string {
   return name.toLowerCase().replace(/\.$/, "");
 }
 
-/** Whether a name is this one, or below it. */
+/** True if `name` is `parent` or one of its subdomains. */
 export function isWithin(name: string, parent: string): boolean {
   return `.${plain(name)}`.endsWith(`.${plain(parent)}`);
 }
 
-/** Whether DNS can say this name. */
+/** True if `name` is within DNS's length limits and has no empty label. */
 export function isName(name: string): boolean {
   const labels = name.replace(/\.$/, "").split(".");
   return Buffer.byteLength(name) <= 253 && labels.every((label) => label !== "" && Buffer.byteLength(label) <= 63);
 }
 
-/** Leaves away `count` labels from the left, unless nothing would be left. */
+/** Removes `count` labels from the left, unless none would remain. */
 export function withoutLabels(name: string, count: number): string {
   const labels = plain(name).split(".");
   return count > 0 && count < labels.length ? labels.slice(count).join(".") : name;
@@ -30,7 +30,7 @@ export function keyOf(name: string): string {
   return PREFIX + plain(name).split(".").reverse().join("/");
 }
 
-/** The name that a key stands for. */
+/** Converts a key back to its DNS name. */
 export function nameOf(key: string): string {
   return key.slice(PREFIX.length).split("/").filter(Boolean).reverse().join(".");
 }

@@ -1,12 +1,13 @@
-/** What SkyDNS' messages mean together: which of them belong into one answer, and how requests are shared among them. */
+/** SkyDNS's rules for combining services into one response: groups, weights and deduplication. */
 import type { Answer } from "dns-packet";
 import type { NamedService } from "./service-directory.ts";
 
-/** A record holds text in pieces of so many bytes. */
+/** The maximum length of one string in a TXT record. */
 const PIECE_BYTES = 255;
 
 /**
- * Leaves out the services of other groups. The topmost names say which group it is; if they do not agree, there is none.
+ * Keeps the services of one group, and those without a group. The topmost names determine the group; if they disagree,
+ * nothing is filtered.
  */
 export function ofOneGroup(services: NamedService[]): NamedService[] {
   const depths = services.map(({ name }) => name.split(".").length);
@@ -17,7 +18,7 @@ export function ofOneGroup(services: NamedService[]): NamedService[] {
   return services.filter((service) => service.group === "" || service.group === group);
 }
 
-/** Shares 100 among the services of each priority. */
+/** Returns a function that scales SRV weights to a total of 100 per priority. */
 export function weightsOf(services: readonly NamedService[]): (service: NamedService) => number {
   const sums = new Map<number, number>();
   for (const { priority, weight } of services) sums.set(priority, (sums.get(priority) ?? 0) + (weight || 100));
@@ -30,7 +31,7 @@ export function piecesOf(text: string): Buffer[] {
   return Array.from({ length: count }, (_, i) => bytes.subarray(i * PIECE_BYTES, (i + 1) * PIECE_BYTES));
 }
 
-/** Leaves out records that say the same as one before them. */
+/** Removes duplicate records. */
 export function once(records: readonly Answer[]): Answer[] {
   const first = new Map<string, Answer>();
   for (const record of records) {

@@ -1,6 +1,6 @@
 /**
- * Which records answer a question, by the rules of CoreDNS' etcd plugin: a name has the services at all names below it, and the host of
- * a service is an address or an alias.
+ * Resolves a DNS question by the rules of CoreDNS's etcd plugin: a name has the services of all its subdomains, and a
+ * service's host is an IP address or an alias (CNAME).
  */
 import { CodecError } from "@quorate/client";
 import type { Answer, Question, RecordType } from "dns-packet";
@@ -20,23 +20,23 @@ export interface Resolution {
 
 type Records = Pick<Resolution, "answers" | "additionals">;
 
-/** What was found on the way from alias to alias. */
+/** The state of following a chain of CNAMEs. */
 interface Trail {
   readonly records: Answer[];
-  /** The names that were looked at, and whether there are records. */
+  /** The visited names, each with whether it led to records. */
   readonly names: Map<string, boolean>;
 }
 
-/** One answer leads to no more names than that. */
+/** The maximum number of names visited for one response. */
 const NAMES_MAX = 1_000;
-/** How long others may remember that there is nothing, in seconds. */
+/** The TTL for negative caching, in seconds. */
 const NOTHING_TTL_S = 30;
 
 export class Resolver {
   readonly #directory: ServiceDirectory;
   readonly #zones: readonly string[];
 
-  /** `zones` are the names that are answered for, with all below them, such as `example.local`. */
+  /** `zones` are the domains for which this resolver is authoritative, such as `example.local`. */
   constructor(directory: ServiceDirectory, zones: readonly string[]) {
     this.#directory = directory;
     this.#zones = zones.map(plain).sort((a, b) => b.length - a.length);
@@ -53,7 +53,7 @@ export class Resolver {
       const records = this.#records(name, type, services);
       return records.answers?.length ? { rcode: RCODES.ok, ...records } : { rcode: RCODES.ok, authorities };
     } catch (error) {
-      // What was stored is no service, and an answer without it would not be whole.
+      // A stored value is invalid, so fail rather than return an incomplete answer.
       if (!(error instanceof CodecError)) throw error;
       return { rcode: RCODES.failure, authorities };
     }
@@ -76,7 +76,7 @@ export class Resolver {
     return { name: zone, type: "SOA", ttl: NOTHING_TTL_S, data };
   }
 
-  /** The services that a question is about. Undefined if there is no such name. */
+  /** Returns the services that match a question; undefined if the name does not exist. */
   #services(name: string, type: RecordType): NamedService[] | undefined {
     const services = this.#find(plain(name), type);
     return services && ofOneGroup(services.filter(({ host, text }) => host !== "" || (type === "TXT" && text !== "")));
@@ -85,7 +85,7 @@ export class Resolver {
   #find(name: string, type: RecordType): NamedService[] | undefined {
     if (type === "CNAME" || type === "PTR") return this.#directory.at(name);
     if (!this.#zones.includes(name)) return this.#directory.below(name);
-    // Everything is below a zone's own name, so what belongs to that name alone has places of its own.
+    // The zone apex would match every key, so its own records are stored under ns.dns and apex.dns.
     if (type === "NS") return this.#directory.below(`ns.dns.${name}`);
     const own = type === "A" || type === "AAAA" ? this.#directory.below(`apex.dns.${name}`) : undefined;
     return own ?? this.#directory.below(name);
@@ -133,7 +133,10 @@ export class Resolver {
     }
   }
 
-  /** Records that name another host, and its addresses. A service that has only an address is a host by its own name. */
+  /**
+   * Builds records that point to a host (SRV, MX, NS), with the host's addresses as additional records. A service with
+   * only an IP address uses its own name as the host.
+   */
   #pointers(services: readonly NamedService[], toRecord: (service: NamedService, host: string) => Answer): Records {
     const answers: Answer[] = [];
     const trail: Trail = { records: [], names: new Map() };
@@ -148,11 +151,11 @@ export class Resolver {
     return { answers: once(answers), additionals: once(trail.records) };
   }
 
-  /** Adds the records of a type that a name's services give, and those behind its aliases. Returns whether there are any. */
+  /** Adds the records of one type for a name's services, following CNAMEs. Returns true if there are any. */
   #follow(name: string, type: "A" | "AAAA" | "TXT", services: readonly NamedService[], trail: Trail): boolean {
     const { records, names } = trail;
     let hasRecords = false;
-    // An alias that leads back here leads nowhere.
+    // Mark the name as visited, so that a CNAME loop yields no records.
     names.set(plain(name), false);
     for (const service of services) {
       const { host, text, ttl } = service;
@@ -170,7 +173,7 @@ export class Resolver {
     return hasRecords;
   }
 
-  /** The same for a name that was met on the way. */
+  /** Like `#follow`, for the target of a CNAME or another pointer record. */
   #leadsOn(name: string, type: "A" | "AAAA" | "TXT", trail: Trail): boolean {
     const known = trail.names.get(plain(name));
     if (known !== undefined) return known;

@@ -1,9 +1,10 @@
 /**
- * Answers DNS questions from the store:
+ * A DNS server for the names in the store:
  *
  *     node server.ts --zone=example.local --port=5300
  *
- * It holds a copy of all names in memory, which follows the store. So it answers without asking anybody, even while the store is away.
+ * It serves from an in-memory replica, so it needs no request to the store, and keeps working while the store is
+ * unavailable.
  */
 import { parseArgs } from "node:util";
 import { connect, json } from "@quorate/client";
@@ -25,7 +26,7 @@ const { zone, address, port } = parseArgs({
 const store = connect(process.env.ETCDCTL_ENDPOINTS ?? "http://localhost:2379");
 const names = await store.replica(PREFIX, { codec: json(readService) });
 const directory = new ServiceDirectory(names);
-// Before anybody can ask: a name that leaves the copy has to leave the directory too.
+// Start following before the port opens, so that the index never has a key that the replica has dropped.
 const following = follow();
 const resolver = new Resolver(directory, zone);
 await listen(address, Number(port), (request, limit) => {
@@ -43,7 +44,7 @@ async function follow(): Promise<void> {
   }
 }
 
-/** Names that need an unreadable value are not answered, so somebody should know. */
+/** Logs an invalid value, since queries that need it fail. */
 function check(entry: { readonly value: unknown }): void {
   try {
     entry.value;

@@ -1,24 +1,24 @@
 /**
- * Finds the services of a name in a replica of the store. Keys are names from right to left, so that all names below another stand
- * together: www.example.local is local/example/www.
+ * Looks up the services of a DNS name in a replica of the store. Keys are names with their labels reversed, so that
+ * subdomains sort together: www.example.local is local/example/www.
  */
 import type { Event, Replica } from "@quorate/client";
 import { isName, keyOf, nameOf } from "./names.ts";
 import type { Service } from "./service.ts";
 
 export interface NamedService extends Service {
-  /** The name that its own key stands for. */
+  /** The DNS name of the service's own key. */
   readonly name: string;
 }
 
-/** What ends with a lease may be gone soon, so others remember it only for so long. */
+/** The maximum DNS TTL of a key with a lease, which may expire soon. */
 const LEASED_TTL_S = 30;
-/** No answer has room for more. */
+/** More services would not fit in a response. */
 const SERVICES_MAX = 10_000;
 
 export class ServiceDirectory {
   readonly #replica: Replica<Service>;
-  /** In order. */
+  /** The keys of all valid names, sorted. */
   readonly #keys: string[];
 
   constructor(replica: Replica<Service>) {
@@ -26,7 +26,7 @@ export class ServiceDirectory {
     this.#keys = [...replica.keys()].filter((key) => isName(nameOf(key))).sort();
   }
 
-  /** To be called with all changes of the replica since then. */
+  /** Updates the index. Call it with every batch of the replica's changes. */
   changed(changes: readonly Event<Service>[]): void {
     for (const { key, type } of changes) {
       const index = firstFrom(this.#keys, key);
@@ -36,20 +36,20 @@ export class ServiceDirectory {
     }
   }
 
-  /** The store's revision from which answers are. */
+  /** The store revision that lookups reflect. */
   get revision(): number {
     return this.#replica.revision;
   }
 
-  /** The service at this very name. Undefined if there is no such name. */
+  /** Returns the service at exactly this name; undefined if the name does not exist. */
   at(name: string): NamedService[] | undefined {
     const { path, matches } = search(name);
     return this.#replica.has(path) ? this.#services([path], matches) : undefined;
   }
 
   /**
-   * The services at all names below this one, or else at the name itself. `*` and `any` stand for any one label. Undefined if there is
-   * no such name. Throws CodecError if a value is no service.
+   * Returns the services of all subdomains of `name`, or else of the name itself. `*` and `any` match any one label.
+   * Returns undefined if the name does not exist. Throws CodecError if a value is invalid.
    */
   below(name: string): NamedService[] | undefined {
     const { path, matches } = search(name);
@@ -73,7 +73,7 @@ export class ServiceDirectory {
   }
 }
 
-/** The key of what stands behind the last wildcard of a name, and which of the keys below it are meant. */
+/** Returns the key of the labels after the last wildcard, and a filter for the keys below it. */
 function search(name: string): { path: string; matches: (key: string) => boolean } {
   const labels = name.split(".");
   const wildcard = labels.findLastIndex(isWildcard);
@@ -91,7 +91,7 @@ function isWildcard(label: string): boolean {
   return label === "*" || label === "any";
 }
 
-/** Where the first of the sorted keys stands that is not before `key`. */
+/** Binary search: returns the index of the first key that is not less than `key`. */
 function firstFrom(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;

@@ -1,5 +1,5 @@
 /**
- * The value of a name's key: a message of SkyDNS, as CoreDNS' etcd plugin reads it.
+ * The value of a DNS key: a SkyDNS message, as CoreDNS's etcd plugin reads it.
  *
  *     /skydns/local/example/www/a    {"host": "10.0.0.1", "port": 8080}
  */
@@ -7,21 +7,21 @@ import { isIP, isIPv4, isIPv6 } from "node:net";
 import { isName } from "./names.ts";
 
 export interface Service {
-  /** An address, or another name. May be empty if there is a text. */
+  /** An IP address or another DNS name. May be empty if `text` is set. */
   readonly host: string;
-  /** -1: there is none, so no SRV record either. */
+  /** -1 means no port, and so no SRV record. */
   readonly port: number;
   readonly priority: number;
-  /** Its part of the requests, among those of the same priority. 0: 100. */
+  /** The SRV weight among services of the same priority. 0 means 100. */
   readonly weight: number;
   readonly text: string;
-  /** Whether the host takes mail for the name. */
+  /** Whether the host gets an MX record. */
   readonly mail: boolean;
-  /** How long others may remember it, in seconds. */
+  /** The DNS TTL, in seconds. */
   readonly ttl: number;
-  /** How many labels to leave away from the left of the name that an SRV record gives to an address. */
+  /** The number of labels to strip from the left of an SRV record's target. */
   readonly targetstrip: number;
-  /** Only services of the same group are answered together. */
+  /** A response contains only services of the same group. */
   readonly group: string;
 }
 
@@ -39,7 +39,9 @@ const NOTHING: Service = {
 const PRIORITY = 10;
 const TTL_S = 300;
 
-/** Checks what was stored, for `json()`. Names of fields are taken in any case, and unknown ones ignored, as Go does. */
+/**
+ * Validates a stored value, for `json()`. As in Go, field names are case-insensitive and unknown fields are ignored.
+ */
 export function readService(stored: unknown): Service {
   if (typeof stored !== "object" || Array.isArray(stored)) throw new TypeError("it is no object");
   const fields: Record<string, unknown> = { ...NOTHING };
@@ -51,14 +53,14 @@ export function readService(stored: unknown): Service {
     fields[field] = value;
   }
   const service = fields as unknown as Service;
-  // An IPv4 address may be written as one of IPv6.
+  // Unwrap an IPv4-mapped IPv6 address.
   const host = service.host.replace(/^::ffff:(?=\d+\.)/i, "");
   if (host !== "" && !isName(host)) throw new TypeError("its host is no name");
   if (service.ttl < 0 || service.ttl >= 2 ** 32) throw new TypeError("its ttl is out of range");
   return { ...service, host, priority: service.priority || PRIORITY, ttl: service.ttl || TTL_S };
 }
 
-/** As which record a service is answered first of all. */
+/** Returns the record type that a service primarily yields. */
 export function typeOf({ host, text }: Service): "A" | "AAAA" | "CNAME" | "TXT" {
   if (isIPv4(host)) return "A";
   if (isIPv6(host)) return "AAAA";

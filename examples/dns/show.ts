@@ -1,5 +1,7 @@
 /**
- *     who asks ──▶ server.ts ── follows ──▶ the store ◀── names itself ── web.ts
+ * The DNS demo: changes a name, then kills a web server that registered itself.
+ *
+ *     DNS client ──▶ server.ts ── watches ──▶ the store ◀── registers ── web.ts
  */
 import { Resolver } from "node:dns/promises";
 import { join } from "node:path";
@@ -42,6 +44,6 @@ export async function show(stage: Stage): Promise<void> {
 }
 
 async function until(stage: Stage, holds: () => Promise<boolean>): Promise<void> {
-  // A name that is not there yet is an error.
+  // Resolving a name that does not exist yet throws.
   while (!(await holds().catch(() => false))) await sleep(1, undefined, { signal: stage.signal });
 }

@@ -1,23 +1,26 @@
-/** Takes requests over UDP, and over TCP from clients whose answer was too long for UDP. */
+/** The DNS listeners: UDP, and TCP for responses that are too large for UDP. */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer, isIPv6, type Socket } from "node:net";
 
-/** Gives the response to a request, or undefined for none. `limit`: how many bytes it may have; if not given, the request says it. */
+/**
+ * Returns the response to a request, or undefined to send none. `limit` is its maximum size in bytes; by default the
+ * request determines it.
+ */
 type Respond = (request: Buffer, limit?: number) => Buffer | undefined;
 
 const TCP_BYTES = 65_535;
 const CONNECTIONS_MAX = 200;
 const IDLE_MS = 10_000;
 
-/** Resolves when the port is open, both for UDP and TCP. Rejects if somebody else has it. */
+/** Resolves when both the UDP and the TCP port are open. Rejects if either is in use. */
 export async function listen(address: string, port: number, respond: Respond): Promise<void> {
   const datagrams = createSocket(isIPv6(address) ? "udp6" : "udp4");
   datagrams.on("message", (request, client) => {
-    // Nobody can be answered there, and trying would end this program.
+    // Sending to port 0 would throw and crash the server.
     if (client.port === 0) return;
     const response = respond(request);
-    // One that cannot be sent is lost, as any packet may be: the client asks again.
+    // Send errors are ignored, like any packet loss: the client retries.
     if (response !== undefined) datagrams.send(response, client.port, client.address, () => {});
   });
   datagrams.bind(port, address);
@@ -29,7 +32,7 @@ export async function listen(address: string, port: number, respond: Respond): P
   await once(connections, "listening");
 }
 
-/** Takes one request, which has its length in front, and hangs up after the response. */
+/** Reads one length-prefixed request, responds, and closes the connection. */
 function answerOne(connection: Socket, respond: Respond): void {
   let received = Buffer.alloc(0);
   const take = (bytes: Buffer): void => {

@@ -1,5 +1,5 @@
 /**
- * A web server that has its name as long as it lives, and shares the name above it with others of its kind:
+ * A web server that registers its DNS name while it runs. The parent name resolves to all such servers:
  *
  *     node web.ts web-1.shop.example.local 10.0.0.7 8080
  */

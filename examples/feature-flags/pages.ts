@@ -1,4 +1,4 @@
-/** The two halves of a page, in the colours of the old shop or of the new one. */
+/** Renders the two halves of a page, in the colors of the old or the new shop. */
 
 /** `user` may be any text. `offers` is HTML. */
 export function pageHtml(user: string, isNew: boolean, offers: string): string {
@@ -20,7 +20,7 @@ function half(isNew: boolean, html: string): string {
   return `<h1 style="background: ${isNew ? "gold" : "lightgray"}; margin: 0; padding: 1em">${html}</h1>`;
 }
 
-/** Text as HTML that shows it as it is. */
+/** Escapes text for HTML. */
 function escaped(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }

@@ -1,12 +1,12 @@
 /**
- * A web server that shows each visitor the old shop or the new one, as the feature flag `flags/newShop` says.
+ * A web server that shows each visitor the old or the new shop, depending on the feature flag `flags/newShop`.
  *
  *   node shop.ts PORT NEIGHBOUR      such as: node shop.ts 2389 http://127.0.0.1:2390
  *
- * Two servers make a page: the one that is asked, and its neighbour, which adds the offers. So that no visitor gets half of the old
- * shop and half of the new one, both decide by the flags as they were at the same revisions of the store:
+ * Two servers render a page: the one that gets the request, and its neighbor, which adds the offers. Both evaluate the
+ * flags at the same store revisions, so that no page is half old and half new:
  *
- *   browser ── /?user=ann ──▶ server ── /offers?user=ann, flags-revisions: 7-52 ──▶ neighbour
+ *   browser ── /?user=ann ──▶ server ── /offers?user=ann, flags-revisions: 7-52 ──▶ neighbor
  */
 import { createServer, type IncomingMessage } from "node:http";
 import { connect } from "@quorate/client";
@@ -18,7 +18,7 @@ const store = connect(process.env.ETCDCTL_ENDPOINTS ?? "http://localhost:2379");
 const flags = featureFlags(store, "flags", { newShop: false });
 
 async function page(user: string): Promise<string> {
-  // Both lines belong together: after an `await` between them, a flag might have changed.
+  // No `await` between these two lines, or a flag could change in between.
   const isNew = flags.get("newShop", user);
   const headers = { "flags-revisions": flags.revisions };
 
@@ -42,13 +42,13 @@ const server = createServer(async (request, response) => {
     else if (pathname === "/offers") response.end(await offers(user, request));
     else response.writeHead(404).end("There is no such page.\n");
   } catch (error) {
-    // The cause of "fetch failed" says more.
+    // For "fetch failed", the cause is more informative.
     console.error(String(error instanceof Error ? (error.cause ?? error) : error));
     response.writeHead(503).end("The shop cannot answer now. Please try again.\n");
   }
 });
 
-// The server waits for the flags, so that nobody gets mere defaults. If the store is away, it starts with the defaults.
+// Wait for the flags before serving. If the store is unavailable, start with the defaults.
 await flags.reach(undefined, { timeout: "5s" }).catch((error) => {
   console.error(`The shop begins without its flags: ${error.message}`);
 });

@@ -1,4 +1,4 @@
-/** Three servers of one shop, and visitors who look at it while its flag changes. */
+/** The feature-flag demo: three shop servers, and visitors who load pages while the flag changes. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Store } from "@quorate/client";

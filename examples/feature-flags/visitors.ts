@@ -1,4 +1,4 @@
-/** A hundred visitors who load the shop's page again and again, from each server in turn, and look at both of its halves. */
+/** Simulates a hundred visitors who load the shop's page from each server in turn, and check that both halves match. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 const NAMES: readonly string[] = Array.from({ length: 100 }, (_, i) => `user-${i + 1}`);
@@ -7,22 +7,22 @@ const PAUSE_MS = 400;
 type Page = "old" | "new" | "mixed" | "missing";
 
 export class Visitors {
-  /** How many pages they have got. */
+  /** The number of pages loaded. */
   pageCount = 0;
-  /** How many of these were half old and half new. */
+  /** The number of pages that were half old and half new. */
   mixedCount = 0;
   readonly #servers: readonly string[];
   readonly #signal: AbortSignal;
   #roundCount = 0;
   #newCount = 0;
 
-  /** `signal` ends the visits. */
+  /** `signal` stops the visits. */
   constructor(servers: readonly string[], signal: AbortSignal) {
     this.#servers = servers;
     this.#signal = signal;
   }
 
-  /** Resolves with how many see the new shop, once that is another number than before, and the same on all servers. */
+  /** Resolves with the number of visitors who see the new shop, once it has changed and is stable across servers. */
   async untilChanged(): Promise<number> {
     for (let last: number | null = null; ; await sleep(PAUSE_MS, undefined, { signal: this.#signal })) {
       const newCount = await this.visit();
@@ -34,7 +34,9 @@ export class Visitors {
     }
   }
 
-  /** Each visitor loads the page once. Resolves with how many have seen the new shop, or null if somebody got no page. */
+  /**
+   * Loads the page once for each visitor. Resolves with the number who saw the new shop, or null if a request failed.
+   */
   async visit(): Promise<number | null> {
     const servers = this.#servers;
     const round = this.#roundCount++;

@@ -1,6 +1,6 @@
 /**
- * The agent on each machine of a fleet. It reboots its machine when another system is due: in the maintenance window, and while
- * few enough machines are down. It is told which system its machine runs:
+ * The reboot agent on each machine of a fleet. When a new system version is due, it reboots during the maintenance
+ * window, as soon as a reboot slot is free. Its arguments are the machine's name and current version:
  *
  *     ETCDCTL_ENDPOINTS=http://db1:2379 node machine.ts web-7 "$(uname -r)"
  */
@@ -13,11 +13,11 @@ const LOOK_EVERY_MS = 250;
 
 const [name, system] = process.argv.slice(2) as [string, string];
 const store = connect(process.env.ETCDCTL_ENDPOINTS ?? "http://localhost:2379");
-// A copy of all settings in this process: looking at them costs the store nothing.
+// An in-memory replica of all settings, so that polling them puts no load on the store.
 const fleet = await store.replica("fleet/");
 const places = new RebootSlots(store);
 
-// This program runs, so the machine is up: if it was down, others may take its place.
+// The machine is up again, so release its reboot slot if it holds one.
 await store.put(`fleet/machines/${name}`, system);
 await places.leave(name);
 
@@ -30,7 +30,7 @@ function isDue(): boolean {
   return wanted !== undefined && wanted !== system;
 }
 
-/** On a real machine: `execFileSync("systemctl", ["reboot"])`. Here the process ends, and the show starts it again. */
+/** On a real machine: `execFileSync("systemctl", ["reboot"])`. Here the process exits, and the demo restarts it. */
 function reboot(): never {
   process.exit();
 }

@@ -1,13 +1,13 @@
 /**
- * When machines may reboot, as people write it: `02:00-04:00`, `Sat 22:00-06:00, Sun 22:00-06:00`. Times are local. A window that ends
- * before it begins ends on the next day, and a day is the one on which it begins.
+ * Parses maintenance windows such as `02:00-04:00` or `Sat 22:00-06:00, Sun 22:00-06:00`, in local time. A window may
+ * span midnight; its weekday is the day on which it starts.
  */
 const DAYS = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 const TIME = "([01]?\\d|2[0-4]):([0-5]\\d)(?::([0-5]\\d))?";
 const WINDOW = new RegExp(`^(?:([a-z]{3})[a-z]*\\s+)?${TIME}\\s*[-–]\\s*${TIME}$`, "i");
 const DAY_SECONDS = 24 * 60 * 60;
 
-/** Whether one of the windows is open at `time`. Without any, machines may always reboot. Throws if a window cannot be read. */
+/** True if any window is open at `time`, or if there are no windows. Throws if a window is malformed. */
 export function isOpen(windows: string | undefined, time: Date): boolean {
   const wanted = (windows ?? "").split(/[,\n]/).map((window) => window.trim());
   const all = wanted.filter((window) => window !== "");

@@ -1,9 +1,9 @@
 /**
- * A semaphore whose holders reboot: as many machines may be down at once as there are places.
+ * A semaphore of reboot slots, which limits how many machines are down at once.
  *
- * The recipe `acquire` would be wrong here. Its permits end with their lease, which a machine that is down cannot renew; if an update
- * broke every machine, each would make room for the next. A place is kept until its machine is back. All of it is one value, such as
- * `{"places":2,"down":["web-7"]}`, so that an operator can see and correct it.
+ * The recipe `acquire` would be wrong here. Its permits expire with their lease, which a rebooting machine cannot
+ * renew, so a bad update would break one machine after another. A slot is held until its machine is back. The state is
+ * one value, such as `{"places":2,"down":["web-7"]}`, so that an operator can read and correct it.
  */
 import { ConflictError, json, type Key, type Store } from "@quorate/client";
 
@@ -21,7 +21,7 @@ export class RebootSlots {
     this.#key = store.key("fleet/down", json<Taken>());
   }
 
-  /** Whether `machine` has a place from now on. */
+  /** Tries to take a slot for `machine`. Returns true on success. */
   async take(machine: string): Promise<boolean> {
     const { value = INITIAL, revision } = await this.#key.get();
     const { places, down } = value;

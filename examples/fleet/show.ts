@@ -1,6 +1,6 @@
 /**
- * Ten machines that pretend: each is a process, a reboot is its end, and this program is the electricity that starts it again. One of
- * them does not come back.
+ * The fleet demo: ten simulated machines. Each is a process that exits to reboot, and this program restarts it. One of
+ * them fails to come back.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Replica } from "@quorate/client";
@@ -57,7 +57,7 @@ function count(fleet: Replica<string>, state: string): number {
   return MACHINES.filter((machine) => stateOf(fleet, machine) === state).length;
 }
 
-/** The local time in some seconds, as `HH:MM:SS`. */
+/** Returns the local time `seconds` from now, as `HH:MM:SS`. */
 function timeIn(seconds: number): string {
   return new Date(Date.now() + seconds * 1000).toTimeString().slice(0, 8);
 }

@@ -1,4 +1,4 @@
-/** Calls to an API server of Kubernetes, as its administrator. */
+/** A minimal client of the Kubernetes API server, authenticated as the administrator. */
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
@@ -8,7 +8,7 @@ export class ApiServer {
   readonly #url: string;
   readonly #credentials: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer };
 
-  /** `pki`: the folder with `ca.crt`, `admin.crt` and `admin.key`. */
+  /** `pki` is the directory with `ca.crt`, `admin.crt` and `admin.key`. */
   constructor(url: string, pki: string) {
     this.#url = url;
     const read = (name: string): Buffer => readFileSync(`${pki}/${name}`);
@@ -16,14 +16,14 @@ export class ApiServer {
   }
 
   async isReady(): Promise<boolean> {
-    // Its own namespace is the last thing that a new cluster gets.
+    // The default namespace is the last object that a new cluster creates.
     return this.call("GET", "/api/v1/namespaces/default").then(
       () => true,
       () => false,
     );
   }
 
-  /** The answer's object. Rejects with the server's message if it refuses. */
+  /** Resolves with the response's JSON object. Rejects with the server's message on an error status. */
   async call(method: "GET" | "POST", path: string, body?: object): Promise<unknown> {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       const headers = { "content-type": "application/json" };
@@ -35,7 +35,7 @@ export class ApiServer {
     return object;
   }
 
-  /** The configuration for `kubectl`; JSON is YAML, too. */
+  /** Returns a kubeconfig for `kubectl`, as JSON, which is valid YAML. */
   kubeconfig(): string {
     const { ca, cert, key } = this.#credentials;
     const cluster = { server: this.#url, "certificate-authority-data": ca.toString("base64") };

@@ -1,4 +1,7 @@
-/** The certificates that `kubeadm` makes, as far as a store and an API server on one machine need them, in the same files. */
+/**
+ * Creates the subset of `kubeadm`'s certificates that a store and an API server on one machine need, with the same file
+ * names.
+ */
 import { execFile } from "node:child_process";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,7 +16,10 @@ const CERTIFICATES = {
   admin: ["/O=system:masters/CN=admin"],
 } as const;
 
-/** Writes `NAME.crt` and `NAME.key` of each, their authority `ca`, and the keys for service accounts, `sa.key` and `sa.pub`. */
+/**
+ * Writes `NAME.crt` and `NAME.key` for each certificate and for the CA `ca`, and the service account keys `sa.key` and
+ * `sa.pub`.
+ */
 export async function makeCertificates(directory: string): Promise<void> {
   await mkdir(join(directory, "etcd"), { recursive: true });
   const openssl = (...args: readonly string[]): Promise<unknown> =>

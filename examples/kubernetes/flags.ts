@@ -1,6 +1,9 @@
-/** What a cluster made by `kubeadm` 1.34 starts its store and its API server with; only folders and addresses are others. */
+/** The flags with which `kubeadm` 1.34 starts etcd and the API server. Only directories and addresses differ. */
 
-/** The flags of `etcd` in `/etc/kubernetes/manifests/etcd.yaml`, where `port` is 2379. `quorate serve` takes them as they are. */
+/**
+ * Returns etcd's flags from `/etc/kubernetes/manifests/etcd.yaml`, where `port` is 2379. `quorate serve` accepts them
+ * unchanged.
+ */
 export function storeFlags(pki: string, dataDirectory: string, port: number): string[] {
   return [
     `--advertise-client-urls=https://127.0.0.1:${port}`,
@@ -25,7 +28,7 @@ export function storeFlags(pki: string, dataDirectory: string, port: number): st
   ];
 }
 
-/** The flags of `kube-apiserver` that say where the store is, and those without which it does not start. */
+/** Returns the etcd flags of `kube-apiserver`, and the flags that it needs to start. */
 export function apiServerFlags(pki: string, port: number, storePort: number): string[] {
   return [
     `--etcd-servers=https://127.0.0.1:${storePort}`,
@@ -43,7 +46,7 @@ export function apiServerFlags(pki: string, port: number, storePort: number): st
     `--tls-cert-file=${pki}/apiserver.crt`,
     `--tls-private-key-file=${pki}/apiserver.key`,
 
-    // One machine alone has no address at which others would reach its API server.
+    // The demo runs on loopback, so there is no routable address to advertise.
     "--bind-address=127.0.0.1",
     "--advertise-address=127.0.0.1",
     "--endpoint-reconciler-type=none",

@@ -1,4 +1,7 @@
-/** Quorate in etcd's place under a real API server of Kubernetes. `KUBE_APISERVER` names its program if that is not on the path. */
+/**
+ * The Kubernetes demo: a real API server on Quorate instead of etcd. Set `KUBE_APISERVER` if its binary is not on the
+ * PATH.
+ */
 import { spawn } from "node:child_process";
 import { openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,7 +29,7 @@ export async function show(stage: Stage): Promise<void> {
 async function showApiServer(stage: Stage, pki: string): Promise<void> {
   const certificate = { ca: `${pki}/ca.crt`, cert: `${pki}/etcd/server.crt`, key: `${pki}/etcd/server.key` };
   await using store = connect(`https://127.0.0.1:${stage.port}`, { tls: certificate });
-  // An API server ends if it does not find its store soon; kubelet would start it again.
+  // Wait for the store first: an API server exits if it cannot connect soon, and there is no kubelet to restart it.
   await store.count("", { timeout: "1m", signal: stage.signal });
   const { KUBE_APISERVER = "kube-apiserver" } = process.env;
   const flags = apiServerFlags(pki, stage.firstPort, stage.port);
@@ -51,7 +54,7 @@ async function tell(stage: Stage, store: Store, pki: string): Promise<void> {
   await stage.untilInterrupted();
 }
 
-/** Runs a program whose output goes to a file. Rejects when it ends. */
+/** Runs a program with its output in a log file. Rejects when it exits. */
 function run(stage: Stage, name: string, program: string, flags: readonly string[]): Promise<never> {
   const log = join(stage.directory, `${name}.log`);
   const output = openSync(log, "a");

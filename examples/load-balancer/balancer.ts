@@ -1,10 +1,10 @@
 /**
- * Runs beside HAProxy and keeps its servers as the registry has them:
+ * Keeps HAProxy's server list in sync with the service registry:
  *
  *     node balancer.ts /etc/haproxy/haproxy.cfg /etc/haproxy/web.cfg "systemctl reload haproxy"
  *
- * HAProxy reads both files; in Debian, EXTRAOPTS="-f /etc/haproxy/web.cfg" in /etc/default/haproxy adds the second. People write the
- * first, and this program the second. Let it run as a service that is started again whenever it ends.
+ * HAProxy reads both files; on Debian, add the second with EXTRAOPTS="-f /etc/haproxy/web.cfg" in /etc/default/haproxy.
+ * Operators write the first, and this program writes the second. Run it as a service that restarts automatically.
  */
 import { exec, execFile } from "node:child_process";
 import { rename, writeFile } from "node:fs/promises";
@@ -14,14 +14,14 @@ import { connect } from "@quorate/client";
 import { type Instance, type Roster, watchService } from "@quorate/client/recipes";
 import { addressesOf, backend, isAddress } from "./backend.ts";
 
-/** Servers that come or go within this time share a reload. */
+/** The debounce time: changes within it share one reload. */
 const GATHER_MS = 250;
 const RETRY_MS = 5_000;
 
 const [main = "/etc/haproxy/haproxy.cfg", list = "/etc/haproxy/web.cfg", reload = "systemctl reload haproxy"] =
   process.argv.slice(2);
 
-/** The file is replaced as a whole, and only by one that HAProxy accepts. */
+/** Validates the configuration with HAProxy, replaces the file atomically, and reloads. */
 async function load(configuration: string): Promise<void> {
   const draft = `${list}.new`;
   await writeFile(draft, configuration, { flush: true });
@@ -31,7 +31,7 @@ async function load(configuration: string): Promise<void> {
 }
 
 async function follow(web: Roster<Instance>): Promise<void> {
-  // Unknown at first, so HAProxy is told once in any case.
+  // HAProxy's state is unknown at startup, so the first list is always loaded.
   let loaded = "";
   for await (const { members } of web.changes()) {
     for (const [id, { address }] of members) {
@@ -41,7 +41,7 @@ async function follow(web: Roster<Instance>): Promise<void> {
       await sleep(GATHER_MS);
       const addresses = addressesOf(web.members.values());
       const configuration = backend("web", addresses);
-      // Nobody takes the last server away on purpose: an empty registry was emptied by mistake, or lost its data.
+      // Never load an empty list: an empty registry almost certainly means a mistake or data loss.
       if (addresses.length === 0 || configuration === loaded) break;
       try {
         await load(configuration);

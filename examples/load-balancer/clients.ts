@@ -1,4 +1,4 @@
-/** Clients that never try a request twice, so that each one that the load balancer loses is counted. */
+/** A load generator that never retries, so that every request that the load balancer drops is counted. */
 import { Agent, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -7,13 +7,13 @@ const PAUSE_MS = 80;
 
 export class Clients implements AsyncDisposable {
   answered = 0;
-  /** What went wrong, for each request that had no answer or a wrong one. */
+  /** The error of each failed request. */
   readonly lost: string[] = [];
   readonly #url: string;
   readonly #running: readonly Promise<void>[];
   #isStopped = false;
 
-  /** Half of them keep their connections, as browsers do, and half connect for each request. */
+  /** Half of the clients use keep-alive, as browsers do, and half connect for each request. */
   constructor(url: string) {
     this.#url = url;
     this.#running = Array.from({ length: CLIENTS }, (_, i) => this.#run(new Agent({ keepAlive: i % 2 === 0 })));
@@ -32,7 +32,7 @@ export class Clients implements AsyncDisposable {
     agent.destroy();
   }
 
-  /** Resolves when each request has had its answer, or will have none. */
+  /** Stops the clients, and resolves when all requests have finished. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#running);

@@ -1,5 +1,5 @@
 /**
- * A server behind the load balancer. It is given the address by which others reach it:
+ * A backend server that registers itself. Its arguments are the address at which the load balancer reaches it:
  *
  *     node server.ts 10.0.0.7 8080
  */
@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 import { registerService } from "@quorate/client/recipes";
 
-/** Until load balancers have followed the registry, and their old connections are gone: 2 s in haproxy.cfg. */
+/** The time for load balancers to see the deregistration and close their old connections (2 s in haproxy.cfg). */
 const DRAIN_MS = 3_000;
 
 const [host = "127.0.0.1", port = "8080"] = process.argv.slice(2);

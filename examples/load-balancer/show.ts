@@ -1,7 +1,9 @@
 /**
- *     clients ──▶ HAProxy ──▶ web-1, web-2, web-3 ── who serves ──▶ the store
+ * The load balancer demo: servers join, crash and shut down under load.
+ *
+ *     clients ──▶ HAProxy ──▶ web-1, web-2, web-3 ─── register ───▶ the store
  *                    ▲                                                │
- *                    └── web.cfg, reload ── balancer ◀── who serves ──┘
+ *                    └── web.cfg, reload ── balancer ◀──── watch ─────┘
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -22,7 +24,7 @@ export async function show(stage: Stage): Promise<void> {
   const port = stage.firstPort;
   const list = join(stage.directory, "web.cfg");
   writeFileSync(list, backend("web", []));
-  // Debian has HAProxy in a folder that is not on everybody's PATH.
+  // Debian installs HAProxy in /usr/sbin, which is not on every user's PATH.
   process.env.PATH += ":/usr/sbin";
   const env = { ...process.env, LISTEN: `127.0.0.1:${port}` };
   const haproxy = stage.keep(
@@ -34,7 +36,7 @@ export async function show(stage: Stage): Promise<void> {
   await Promise.race([story(stage, port, [MAIN, list, `kill -USR2 ${haproxy.pid}`]), failureOf(haproxy)]);
 }
 
-/** Rejects when HAProxy has ended, with what it says about that. */
+/** Rejects with HAProxy's alerts when it exits. */
 async function failureOf(haproxy: ChildProcess): Promise<never> {
   const lines = (await text(haproxy.stderr!)).split("\n");
   throw new Error(["HAProxy has ended", ...lines.filter((line) => line.startsWith("[ALERT]"))].join("\n"));

@@ -1,8 +1,8 @@
 /**
- * A bank: the ledger behind HTTP. It knows nothing of elections.
+ * A bank: the ledger as an HTTP service. It checks fencing tokens, and knows nothing of elections.
  *
  *   GET  /JOB                           the payments of a job
- *   PUT  /JOB  {token}                  the same for a new leader, which shuts out earlier ones
+ *   PUT  /JOB  {token}                  the same for a new leader, which fences off earlier ones
  *   POST /JOB  {token, payee, amount}   makes a payment
  *
  * node bank.ts [PORT] [FILE]
@@ -35,7 +35,7 @@ function statusOf(error: unknown): number {
 
 const server = createServer(async (request, response) => {
   const job = request.url!.slice(1);
-  // A client that was paused would find a kept connection closed.
+  // No keep-alive: a client that was paused would reuse a connection that has been closed meanwhile.
   response.setHeader("connection", "close");
   try {
     if (request.method === "PUT" || request.method === "POST") await obey(request, job);

@@ -1,6 +1,6 @@
 /**
- * Payments in an SQLite file that refuses leaders of the past: for each job it remembers the greatest token that it has seen, and takes
- * no smaller one. Other databases can do so with the same statements.
+ * A payment ledger in SQLite with fencing: for each job it stores the highest token seen, and rejects lower ones. The
+ * same statements work in other databases.
  */
 import { DatabaseSync } from "node:sqlite";
 
@@ -13,7 +13,7 @@ const TABLES = `
   CREATE TABLE IF NOT EXISTS fences (job TEXT PRIMARY KEY, token INTEGER NOT NULL) STRICT;
   CREATE TABLE IF NOT EXISTS payments (job TEXT NOT NULL, payee TEXT NOT NULL, amount INTEGER NOT NULL) STRICT;
 `;
-/** Changes nothing if a greater token was here. An equal one is the same leader's, who comes again. */
+/** Raises the job's fence, and changes no row if the token is too low. An equal token is the same leader's. */
 const PASS = `
   INSERT INTO fences (job, token) VALUES (?, ?)
   ON CONFLICT (job) DO UPDATE SET token = excluded.token WHERE excluded.token >= fences.token
@@ -29,12 +29,12 @@ export class Ledger {
     this.#database.exec(TABLES);
   }
 
-  /** Shuts out all earlier leaders, so that `payments` then tells for certain how far they came. */
+  /** Fences off all earlier leaders, so that their list of `payments` is final. */
   lead(job: string, token: number): void {
     this.#asLeader(job, token, () => {});
   }
 
-  /** Throws TokenTooOldError, and does not pay, if a later leader was here. */
+  /** Records a payment. Throws TokenTooOldError instead if a higher token has been seen. */
   pay(job: string, token: number, { payee, amount }: Payment): void {
     this.#asLeader(job, token, () => this.#database.prepare(PAY).run(job, payee, amount));
   }
@@ -43,7 +43,7 @@ export class Ledger {
     return this.#database.prepare(PAYMENTS).all(job) as unknown as Payment[];
   }
 
-  /** The check and the write are one transaction: nobody comes in between. */
+  /** Checks the token and writes in one transaction, so that no other leader can intervene. */
   #asLeader(job: string, token: number, write: () => void): void {
     this.#database.exec("BEGIN IMMEDIATE");
     try {

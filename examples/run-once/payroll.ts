@@ -1,6 +1,6 @@
 /**
- * Pays a month's salaries, once. Start it on several machines: one of them leads and pays, and if it does not come to the end, the next
- * one goes on.
+ * Pays a month's salaries exactly once. Start it on several machines: the elected leader pays, and if it fails, the
+ * next leader continues.
  *
  * node payroll.ts [JOB] [BANK]
  */
@@ -14,13 +14,14 @@ const SALARIES = { Ada: 5200, Barbara: 4900, Edsger: 5100, Grace: 5600, Ken: 480
 const [job = "salaries-2026-12", bank = "http://localhost:2389"] = process.argv.slice(2);
 
 async function paySalaries(token: number): Promise<void> {
-  // In this order: what is paid is certain only when earlier leaders are shut out.
+  // Fence off earlier leaders before reading what was paid, since they could otherwise still pay.
   const paid = new Set((await ask("PUT", { token })).map(({ payee }) => payee));
   const unpaid = Object.entries(SALARIES).filter(([payee]) => !paid.has(payee));
   console.log(`leads with token ${token}: ${unpaid.length} salaries are to be paid`);
   for (const [payee, amount] of unpaid) {
-    await sleep(500); // Real work takes its time.
-    // Does this process still lead? It cannot know: only the bank can when the payment arrives.
+    await sleep(500); // Simulates slow work.
+    // This process cannot know whether it still leads. Only the bank can decide, by the token, when the payment
+    // arrives.
     await ask("POST", { token, payee, amount });
   }
 }
@@ -37,8 +38,8 @@ async function task(leadership: Leadership): Promise<void> {
   try {
     await paySalaries(leadership.token);
   } catch (error) {
-    // The payment was refused, or nobody knows whether it was made. To send it again could pay twice, so this process resigns. When it
-    // leads again, its new token shuts out what it has sent before, and the bank tells what is left to do.
+    // The payment was rejected, or its outcome is unknown. A retry could pay twice, so resign. After reelection, the
+    // new token fences off the earlier request, and the bank reports what is left to pay.
     console.log(`resigns: ${(error as Error).message}`);
     await leadership.resign();
     await sleep(1_000);

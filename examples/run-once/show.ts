@@ -1,4 +1,7 @@
-/** The leader is paused in the middle of its job, another one takes over, and the first one goes on. */
+/**
+ * The fencing demo: the leader is paused in the middle of its job, another worker takes over, and the old leader
+ * resumes.
+ */
 import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +24,7 @@ export async function show(stage: Stage): Promise<void> {
     }
   };
 
-  // All stand in line before the first one leads, so that they lead in this order.
+  // Hold the leadership until all workers are campaigning, so that they are elected in this order.
   const curtain = await election(store, JOB).campaign("");
   const workers: ChildProcess[] = [];
   for (const name of ["worker 1", "worker 2", "worker 3"]) {

@@ -1,9 +1,9 @@
-/** Users, and roles that say which keys they may read and write. */
+/** Users and roles (RBAC). */
 import type { CallOptions } from "./calls.ts";
 import { Range } from "./range.ts";
 import type { AuthClient, Permission } from "./services/auth.ts";
 
-/** What a role may do, with one key or a range. */
+/** A permission on one key or a range. */
 export type IPermissionRequest =
   | { permission: keyof typeof Permission; range: Range }
   | { permission: keyof typeof Permission; key: Buffer | string };
@@ -37,7 +37,7 @@ export class Role {
     return this;
   }
 
-  /** Takes permissions from the role. */
+  /** Revokes permissions from the role. */
   async revoke(req: IPermissionRequest | IPermissionRequest[], options?: CallOptions): Promise<this> {
     for (const { start, end } of [req].flat().map(rangeOf)) {
       await this.#auth.roleRevokePermission({ role: this.name, key: start, range_end: end }, options);
@@ -45,7 +45,7 @@ export class Role {
     return this;
   }
 
-  /** Gives the role permissions. */
+  /** Grants permissions to the role. */
   async grant(req: IPermissionRequest | IPermissionRequest[], options?: CallOptions): Promise<this> {
     for (const request of [req].flat()) {
       const { start, end } = rangeOf(request);
@@ -60,13 +60,13 @@ export class Role {
     return perm.map(({ permType, key, range_end }) => ({ permission: permType, range: new Range(key, range_end) }));
   }
 
-  /** Gives a user this role. */
+  /** Grants this role to a user. */
   async addUser(user: string | User, options?: CallOptions): Promise<this> {
     await this.#auth.userGrantRole({ user: nameOf(user), role: this.name }, options);
     return this;
   }
 
-  /** Takes this role from a user. */
+  /** Revokes this role from a user. */
   async removeUser(user: string | User, options?: CallOptions): Promise<this> {
     await this.#auth.userRevokeRole({ name: nameOf(user), role: this.name }, options);
     return this;

@@ -1,4 +1,4 @@
-/** What programs are told of each call, and what they put in the cluster's place in their tests. */
+/** The types for per-call default options and for mocking the cluster in tests. */
 import type { CallOptions, IDuplexStream } from "./calls.ts";
 import type {
   IAuthenticateRequest,
@@ -31,7 +31,7 @@ import type {
 import type { ILeaseGrantRequest, ILeaseRevokeRequest, ILeaseTimeToLiveRequest } from "./services/lease.ts";
 import type { IAlarmRequest, IDowngradeRequest, IHashKVRequest, IMoveLeaderRequest } from "./services/maintenance.ts";
 
-/** What `defaultCallOptions` is told of each call. */
+/** The description of a call that is passed to `defaultCallOptions`. */
 export type CallContext =
   | { service: "KV"; method: "range"; isStream: false; params: IRangeRequest }
   | { service: "KV"; method: "put"; isStream: false; params: IPutRequest }
@@ -75,13 +75,13 @@ export type CallContext =
   | { service: "Lease"; method: "leaseKeepAlive"; isStream: true }
   | { service: "Maintenance"; method: "snapshot"; isStream: true };
 
-/** Options for all calls, or a function that gives them for each. */
+/** Options for all calls, or a function that returns them for each call. */
 export type CallOptionsFactory = CallOptions | ((context: CallContext) => CallOptions);
 
 /** The name of one of etcd's services. */
 export type ServiceName = CallContext["service"];
 
-/** Carries out calls. `client.mock()` takes one, or only its `exec`. */
+/** Executes calls. `client.mock()` accepts one, or only its `exec`. */
 export interface ICallable {
   exec<T>(service: ServiceName, method: string, params: unknown, options?: CallOptions): Promise<T>;
   open<T, R>(service: ServiceName, method: string, options?: CallOptions): Promise<IDuplexStream<T, R>>;

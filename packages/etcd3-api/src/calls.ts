@@ -1,10 +1,10 @@
-/** What a call takes, and the streams that some calls open. */
+/** The types of call options and streams. */
 
 /** Options of a single call. */
 export interface CallOptions {
-  /** When the call has to be answered: a Date, or milliseconds since 1970. */
+  /** The deadline of the call: a Date, or milliseconds since the Unix epoch. */
   deadline?: { getTime(): number } | number | undefined;
-  /** Ends the call, which then rejects with the signal's reason. A write that was sent already may still be carried out. */
+  /** Cancels the call, which rejects with the signal's reason. A write that was already sent may still be applied. */
   signal?: AbortSignal | undefined;
 }
 
@@ -16,15 +16,15 @@ export interface IResponseStream<T> {
 
 export interface IRequestStream<T> {
   write(item: T): void;
-  /** Nothing more will be written. */
+  /** Closes the sending side of the stream. */
   end(): void;
-  /** Ends the stream both ways. */
+  /** Cancels the stream in both directions. */
   cancel(): void;
 }
 
 export interface IDuplexStream<T, R> extends IRequestStream<T>, IResponseStream<R> {}
 
-/** Carries out the calls of etcd's services: the cluster, or a program's own object in its tests. */
+/** Executes the calls of etcd's services: the real cluster, or a test's mock. */
 export interface Callable {
   exec<T>(service: string, method: string, params: unknown, options?: CallOptions): Promise<T>;
   open<T, R>(service: string, method: string, options?: CallOptions): Promise<IDuplexStream<T, R>>;

@@ -1,4 +1,4 @@
-/** What programs begin with: the client, or a namespace of its keys. */
+/** The entry points of the etcd3-compatible API: `Etcd3` and `Namespace`. */
 import { unrefPlatform } from "@quorate/client/machine";
 import { Role, User } from "./auth.ts";
 import type { ICallable } from "./call-context.ts";
@@ -16,7 +16,7 @@ import { WatchClient } from "./services/watch.ts";
 import { type ISTMOptions, Isolation, SoftwareTransaction } from "./stm.ts";
 
 /**
- * The keys that begin with a prefix, which is added to what programs write and cut off again.
+ * A view of the keys under a prefix, which is added to requests and removed from results.
  *
  * @example
  * const users = client.namespace("users/");
@@ -33,12 +33,12 @@ export class Namespace extends KeyView {
     this.watchClient = new WatchClient(pool);
   }
 
-  /** A lock that is taken at once or not at all. */
+  /** Returns a lock whose `acquire` fails instead of waiting. */
   lock(key: string | Buffer): Lock {
     return new Lock(this, key);
   }
 
-  /** A transaction that is written as a function. */
+  /** Returns a software transaction (STM), which runs a function atomically. */
   stm(options?: Partial<ISTMOptions>): SoftwareTransaction {
     const defaults = { retries: 3, prefetch: [], isolation: Isolation.SerializableSnapshot };
     return new SoftwareTransaction(this.kv, this.space, { ...defaults, ...options });
@@ -48,19 +48,19 @@ export class Namespace extends KeyView {
     return Range.from(r);
   }
 
-  /** The namespace `prefix` inside this one. */
+  /** Returns the namespace `prefix` nested in this one. */
   namespace(prefix: string | Buffer): Namespace {
     return new Namespace(this.pool, Buffer.concat([this.prefix, toBuffer(prefix)]));
   }
 
-  /** `ttl`: for how many seconds a leader that is gone keeps others waiting. Default: 60. */
+  /** Returns an election. `ttl`: the seconds after which a dead leader is replaced. Default: 60. */
   election(name: string, ttl?: number): Election {
     return new Election(this.namespace(`${Election.prefix}/${name}/`), name, ttl);
   }
 }
 
 /**
- * The client itself: the whole store, its users and its members.
+ * The client: all keys, and the Auth, Cluster and Maintenance services.
  *
  * @example
  * const client = new Etcd3({ hosts: "http://localhost:2379" });
@@ -72,7 +72,7 @@ export class Etcd3 extends Namespace {
   readonly maintenance: MaintenanceClient;
   readonly cluster: ClusterClient;
 
-  /** Connects with the first call. Default: a member on this machine, at port 2379. */
+  /** The first call opens the connection. Default host: 127.0.0.1:2379. */
   constructor(options: IOptions = {} as IOptions) {
     const { platform, eventLoopRefs } = unrefPlatform(tlsFor(options));
     super(new Pool(platform, eventLoopRefs, options), Buffer.alloc(0));
@@ -85,7 +85,7 @@ export class Etcd3 extends Namespace {
     return (await this.auth.roleList()).roles.map((role) => this.role(role));
   }
 
-  /** The role of this name, whether there is one or not. */
+  /** Returns a handle for the role, which need not exist. */
   role(name: string): Role {
     return new Role(this.auth, name);
   }
@@ -94,14 +94,14 @@ export class Etcd3 extends Namespace {
     return (await this.auth.userList()).users.map((user) => this.user(user));
   }
 
-  /** The user of this name, whether there is one or not. */
+  /** Returns a handle for the user, who need not exist. */
   user(name: string): User {
     return new User(this.auth, name);
   }
 
   /**
-   * Lets `callable.exec(service, method, request)` answer all calls in place of the cluster, for tests, until `unmock()`. Leases are
-   * not renewed meanwhile.
+   * For tests: sends all calls to `callable.exec(service, method, request)` instead of the cluster, until `unmock()`.
+   * Leases are not renewed meanwhile.
    *
    * @example
    * client.mock({ exec: async () => ({ kvs: [{ key: Buffer.from("a"), value: Buffer.from("1") }] }) as never });
@@ -115,7 +115,7 @@ export class Etcd3 extends Namespace {
     this.pool.unmock();
   }
 
-  /** Ends all calls, watches and leases. Leases are not revoked: they run out. */
+  /** Cancels all calls, watches and lease renewals. Leases are not revoked; they expire. */
   close(): void {
     this.pool.close();
   }

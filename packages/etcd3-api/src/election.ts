@@ -1,4 +1,4 @@
-/** Elections: among all programs that campaign, one leads. */
+/** Leader election in the etcd3-compatible API. */
 import { EventEmitter } from "node:events";
 import { NotCampaigningError } from "./errors.ts";
 import type { KeyView } from "./key-view.ts";
@@ -20,20 +20,20 @@ const TTL_S = 60;
  * campaign.on("error", () => stopWork());
  */
 export class Election {
-  /** The keys of all elections begin with this, inside their namespace. */
+  /** The key prefix of all elections, within their namespace. */
   static readonly prefix = "election";
   readonly name: string;
   readonly #view: KeyView;
   readonly #ttl: number;
 
-  /** @internal `view`: the keys of this election. */
+  /** @internal `view` is the namespace of this election's keys. */
   constructor(view: KeyView, name: string, ttl: number = TTL_S) {
     this.#view = view;
     this.name = name;
     this.#ttl = ttl;
   }
 
-  /** Becomes a candidate. Listen for `elected`, and for `error`, after which the campaign is over. */
+  /** Starts a campaign. Listen for `elected`, and for `error`, which finishes the campaign. */
   campaign(value: string): Campaign {
     return new Campaign(this.#view, value, this.#ttl);
   }
@@ -47,7 +47,7 @@ export class Election {
     return encoding === "buffer" ? value : value?.toString(encoding);
   }
 
-  /** Follows who leads. Cancel the observer when it is not needed any more. */
+  /** Observes the leader. Cancel the observer when you are done with it. */
   async observe(): Promise<ElectionObserver> {
     const observer = new ElectionObserver(this.#view);
     await observer.ready;
@@ -56,8 +56,8 @@ export class Election {
 }
 
 /**
- * One candidate of an election. Each has a key, named by its lease, under the election's prefix. The oldest key is the leader's, and
- * everybody else waits for the next older one to go.
+ * One candidate in an election. Each candidate has a key, named after its lease, under the election's prefix. The
+ * oldest key is the leader's, and every other candidate waits for the deletion of its predecessor.
  *
  *     campaigning ──▶ elected ──▶ over: resigned, or the key or its lease was lost
  *          └──────────────────────▲
@@ -66,11 +66,11 @@ export class Campaign extends EventEmitter {
   readonly #view: KeyView;
   readonly #lease: Lease;
   #state: "campaigning" | "elected" | "over" = "campaigning";
-  /** The value that the key has, or will have when it is there. */
+  /** The key's current value, or its initial value until it is created. */
   #value: Buffer;
-  /** The revision that created the key. Settles when the key is there. */
+  /** Resolves with the key's create revision once it exists. */
   readonly #created: Promise<string>;
-  /** The last change of the value. Each waits for the one before, so that the last one called wins. */
+  /** The last `proclaim`. Each waits for the previous one, so that the last call wins. */
   #proclaimed: Promise<void> = Promise.resolve();
   readonly #watchers: Set<Watcher> = new Set();
 
@@ -85,15 +85,18 @@ export class Campaign extends EventEmitter {
     this.#run().catch((error: Error) => this.#fail(error));
   }
 
-  /** This candidate leads, until it resigns or `error` is emitted. */
+  /** This candidate is the leader, until it resigns or `error` is emitted. */
   override on(event: "elected", handler: () => void): this;
-  /** The campaign is over. Whoever led must stop at once: somebody else may lead soon. */
+  /** The campaign has failed. A leader must stop immediately, since another candidate may soon be elected. */
   override on(event: "error", handler: (error: Error) => void): this;
   override on(event: string, handler: (...args: never[]) => void): this {
     return super.on(event, handler as () => void);
   }
 
-  /** Resolves when this candidate leads, and rejects if the campaign fails. It does neither if the candidate resigns before. */
+  /**
+   * Resolves when this candidate is elected, and rejects if the campaign fails. Never settles if the candidate resigns
+   * first.
+   */
   wait(): Promise<this> {
     if (this.#state === "elected") return Promise.resolve(this);
     return new Promise((resolve, reject) => {
@@ -102,7 +105,10 @@ export class Campaign extends EventEmitter {
     });
   }
 
-  /** Changes the candidate's value, which others see if it leads. Rejects with NotCampaigningError if the campaign is over. */
+  /**
+   * Changes the candidate's value, which observers see while it leads. Rejects with NotCampaigningError if the campaign
+   * is over.
+   */
   async proclaim(value: string | Buffer): Promise<void> {
     this.#check();
     const before = this.#proclaimed;
@@ -114,12 +120,12 @@ export class Campaign extends EventEmitter {
     return change;
   }
 
-  /** The candidate's key, as it is in the store. */
+  /** Returns the candidate's full key. */
   async getCampaignKey(): Promise<string> {
     return this.#view.prefix.toString() + (await this.#lease.grant());
   }
 
-  /** Ends the campaign, and the leadership with it. */
+  /** Stops campaigning, and gives up leadership. */
   async resign(): Promise<void> {
     if (this.#state === "over") return;
     this.#finish();
@@ -152,7 +158,7 @@ export class Campaign extends EventEmitter {
     emitSafely(this.#view.pool.platform, this, "elected");
   }
 
-  /** The candidate before this one in the line. */
+  /** Returns this candidate's predecessor, by create revision; undefined if there is none. */
   async #nextOlder(created: string): Promise<{ readonly key: Buffer; readonly readRevision: string } | undefined> {
     const query = this.#view
       .getAll()
@@ -163,7 +169,9 @@ export class Campaign extends EventEmitter {
     return kvs[0] && { key: kvs[0].key, readRevision: header.revision };
   }
 
-  /** Resolves when the key is deleted after `revision`, or when the watch fails and has to be begun anew. Never, if all is over. */
+  /**
+   * Resolves when the key is deleted after `revision`, or when the watch fails. Never resolves if the campaign is over.
+   */
   #deleted(key: string | Buffer, revision: string): Promise<void> {
     return new Promise((resolve) => {
       if (this.#state === "over") return;
@@ -219,12 +227,9 @@ export class Campaign extends EventEmitter {
   }
 }
 
-/** Follows who leads an election, by the keys of all candidates. */
+/** Tracks the leader of an election by watching the keys of all candidates. */
 export class ElectionObserver extends EventEmitter {
-  /**
-   * Settles when the first leader, or that there is none, is known.
-   * @internal
-   */
+  /** Settles when the initial leader, or its absence, is known. @internal */
   readonly ready: Promise<void>;
   readonly #view: KeyView;
   #candidates: Map<string, IKeyValue> = new Map();
@@ -243,17 +248,17 @@ export class ElectionObserver extends EventEmitter {
     return this.#leader !== undefined;
   }
 
-  /** Somebody else leads, or the leader has another value; undefined if nobody leads. */
+  /** The leader or its value has changed; undefined if there is no leader. */
   override on(event: "change", handler: (value: string | undefined) => void): this;
-  /** The member was lost. The observer goes on with another. */
+  /** The connection to the member was lost. The observer resumes on another. */
   override on(event: "disconnected", handler: (value: Error) => void): this;
-  /** The observer has ended and cannot go on. */
+  /** The observer has failed permanently. */
   override on(event: "error", handler: (value: Error) => void): this;
   override on(event: string, handler: (...args: never[]) => void): this {
     return super.on(event, handler as () => void);
   }
 
-  /** Ends the observer. */
+  /** Stops observing. */
   async cancel(): Promise<void> {
     this.#isOver = true;
     await this.#watcher?.cancel();
@@ -267,7 +272,7 @@ export class ElectionObserver extends EventEmitter {
     return encoding === "buffer" ? value : value?.toString(encoding);
   }
 
-  /** Reads all candidates, and watches them from there. */
+  /** Reads all candidates, and watches them from that revision on. */
   async #begin(): Promise<void> {
     const query = this.#view.getAll();
     const { kvs, header } = await withRetries(
@@ -286,7 +291,7 @@ export class ElectionObserver extends EventEmitter {
     this.#watcher = watcher;
     watcher.on("data", ({ events }) => this.#changed(events));
     watcher.on("disconnected", (error) => emitSafely(this.#view.pool.platform, this, "disconnected", error));
-    // The history may have been compacted; if more is wrong, the next read tells.
+    // The revision may have been compacted, so start over. The read reports any permanent error.
     watcher.on("error", () => {
       this.#begin().catch((error: Error) => emitSafely(this.#view.pool.platform, this, "error", error));
     });

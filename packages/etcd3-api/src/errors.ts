@@ -1,14 +1,14 @@
 /**
- * The errors of this API. Programs tell them apart by class: first by what etcd says, then by gRPC's status. The `cause` of each is
- * the client's own error, which also names the member.
+ * The errors of this API. The class is chosen by etcd's error text, or else by the gRPC status. Each error's `cause` is
+ * the underlying client's error, which names the member.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { ClosedError, type StatusName, StoreError, UnknownOutcomeError } from "@quorate/client/internal-api";
 
-/** Marks errors after which the same call may succeed, and does no harm if it is made again. */
+/** Marks errors after which the call is safe to retry and may succeed. */
 export const RecoverableError: unique symbol = Symbol("RecoverableError");
 
-/** Whether the same call may succeed later, and does no harm if it is made again. */
+/** True if the call is safe to retry and may then succeed. */
 export function isRecoverableError(error: Error): boolean {
   return (error as { [RecoverableError]?: boolean })[RecoverableError] === true;
 }
@@ -30,7 +30,7 @@ export class ClientClosedError extends NamedError {
   }
 }
 
-/** A call failed, and no other class says more. */
+/** A call failed with no more specific error class. */
 export class GRPCGenericError extends NamedError {}
 
 abstract class RecoverableGrpcError extends GRPCGenericError {
@@ -45,7 +45,7 @@ export class GRPCInternalError extends RecoverableGrpcError {}
 export class GRPCCancelledError extends RecoverableGrpcError {}
 export class GRPCUnknownError extends RecoverableGrpcError {}
 export class GRPCInvalidArgumentError extends GRPCGenericError {}
-/** No answer came before the call's deadline. */
+/** The call's deadline passed without a response. */
 export class GRPCDeadlineExceededError extends RecoverableGrpcError {}
 export class GRPCNotFoundError extends GRPCGenericError {}
 export class GRPCAlreadyExistsError extends GRPCGenericError {}
@@ -59,7 +59,7 @@ export class GRPCDataLossError extends GRPCGenericError {}
 export class GRPCUnavailableError extends RecoverableGrpcError {}
 export class GRPCUnauthenticatedError extends GRPCGenericError {}
 
-/** etcd refused something, and no other class says more. */
+/** etcd rejected a request with no more specific error class. */
 export class EtcdError extends NamedError {}
 
 /** The lease has expired or was revoked. */
@@ -71,33 +71,33 @@ export class EtcdLeaseInvalidError extends NamedError {
 
 export class EtcdRoleExistsError extends NamedError {}
 export class EtcdUserExistsError extends NamedError {}
-/** The user does not have the role that was to be taken away. */
+/** The role to revoke is not granted to the user. */
 export class EtcdRoleNotGrantedError extends NamedError {}
 export class EtcdRoleNotFoundError extends NamedError {}
 export class EtcdUserNotFoundError extends NamedError {}
-/** Somebody else holds the lock. */
+/** Another client holds the lock. */
 export class EtcdLockFailedError extends NamedError {}
 /** The user or the password is wrong. */
 export class EtcdAuthenticationFailedError extends NamedError {}
 export class EtcdInvalidAuthTokenError extends NamedError {}
-/** The user may not do this. */
+/** The user lacks permission. */
 export class EtcdPermissionDeniedError extends NamedError {}
 
-/** A member ended a watch stream in order. The watch goes on on another. */
+/** A member closed the watch stream gracefully. The watch resumes on another. */
 export class EtcdWatchStreamEnded extends NamedError {
   constructor(options?: ErrorOptions) {
     super("the member has ended the watch stream", options);
   }
 }
 
-/** The campaign is over: it was resigned, or its lease was lost. */
+/** The campaign is over: the candidate resigned, or lost its lease. */
 export class NotCampaigningError extends NamedError {
   constructor(message = "this campaign is over", options?: ErrorOptions) {
     super(message, options);
   }
 }
 
-/** Others have changed what a software transaction has read, each time it was tried. */
+/** A software transaction conflicted with other writers on every attempt. */
 export class STMConflictError extends NamedError {
   constructor() {
     super("others have changed what the transaction has read, each time it was tried");
@@ -141,19 +141,19 @@ function classByText(message: string): ErrorClass | undefined {
   return BY_KIND.find(([kind]) => message.includes(ERRORS[kind].message))?.[1];
 }
 
-/** The error for a text of etcd. */
+/** Returns the error for one of etcd's error texts. */
 export function castGrpcErrorMessage(message: string): Error {
   return new (classByText(message) ?? EtcdError)(message);
 }
 
-/** The error of this API for one of the client's own. Others, such as the reason of an aborted signal, stay as they are. */
+/** Converts a StoreError to this API's error class. Other errors, such as abort reasons, are returned unchanged. */
 export function castGrpcError(error: unknown, called = "a method"): Error {
   if (error instanceof ClosedError) return new ClientClosedError(called, { cause: error });
   if (!(error instanceof StoreError)) return error as Error;
   const [number, byStatus] = BY_STATUS[error.code];
   const text = `${number} ${error.code}: ${error.message}`;
   const cast = new (classByText(error.message) ?? byStatus)(text, { cause: error });
-  // Whoever repeats calls by isRecoverableError must not write twice.
+  // A write with an unknown outcome must not be retried by code that relies on isRecoverableError.
   if (error instanceof UnknownOutcomeError) Object.assign(cast, { [RecoverableError]: false });
   return cast;
 }

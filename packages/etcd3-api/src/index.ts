@@ -1,4 +1,4 @@
-/** The API of npm's etcd3, on this package's client: programs change their import. */
+/** A drop-in replacement for npm's etcd3, built on Quorate's client. */
 export { type IPermissionRequest, type IPermissionResult, Role, User } from "./auth.ts";
 export type { CallContext, CallOptionsFactory, ICallable } from "./call-context.ts";
 export type { CallOptions, IDuplexStream, IRequestStream, IResponseStream } from "./calls.ts";

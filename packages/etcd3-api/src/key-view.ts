@@ -1,4 +1,4 @@
-/** What can be done with the keys of a namespace. Locks and elections stand on it; programs use it as Namespace. */
+/** The key operations of a namespace. Locks and elections build on it; programs use its subclass Namespace. */
 
 import { type ILeaseOptions, Lease } from "./lease.ts";
 import type { Pool } from "./pool.ts";
@@ -9,9 +9,9 @@ import { type COMPARATORS, type COMPARE_TARGETS, ComparatorBuilder } from "./tra
 import { WatchBuilder } from "./watch.ts";
 
 export abstract class KeyView {
-  /** What all keys of this namespace begin with. */
+  /** The prefix of all keys in this namespace. */
   readonly prefix: Buffer;
-  /** etcd's methods for keys. They know nothing of namespaces. */
+  /** The raw KV service, which ignores the namespace. */
   readonly kv: KVClient;
   /** @internal */
   readonly pool: Pool;
@@ -26,27 +26,27 @@ export abstract class KeyView {
     this.kv = new KVClient(pool);
   }
 
-  /** Starts to read one key. */
+  /** Builds a read of one key. */
   get(key: string | Buffer): SingleRangeBuilder {
     return new SingleRangeBuilder(this.kv, this.space, key);
   }
 
-  /** Starts to read several keys. */
+  /** Builds a read of several keys. */
   getAll(): MultiRangeBuilder {
     return new MultiRangeBuilder(this.kv, this.space);
   }
 
-  /** Starts to write a key. */
+  /** Builds a write. */
   put(key: string | Buffer): PutBuilder {
     return new PutBuilder(this.kv, this.space, key);
   }
 
-  /** Starts to delete keys. */
+  /** Builds a deletion. */
   delete(): DeleteBuilder {
     return new DeleteBuilder(this.kv, this.space);
   }
 
-  /** Starts a transaction. It does nothing before its `commit()`. */
+  /** Builds a transaction. Nothing is sent before `commit()`. */
   if(
     key: string | Buffer,
     column: keyof typeof COMPARE_TARGETS,
@@ -56,12 +56,12 @@ export abstract class KeyView {
     return new ComparatorBuilder(this.kv, this.space).and(key, column, cmp, value);
   }
 
-  /** Starts to watch keys. */
+  /** Builds a watch. */
   watch(): WatchBuilder {
     return new WatchBuilder(this.pool, this.space);
   }
 
-  /** A lease that lives `ttl` seconds, and is renewed until it is released or revoked. */
+  /** Grants a lease of `ttl` seconds, which is renewed until it is released or revoked. */
   lease(ttl: number, options?: ILeaseOptions): Lease {
     return new Lease(this.pool, this.space, ttl, options);
   }

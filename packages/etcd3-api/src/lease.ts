@@ -1,4 +1,4 @@
-/** Leases: keys written with one end with it. `client.lease(10).put("hosts/a").value("")`. */
+/** Leases, whose keys are deleted when they expire: `client.lease(10).put("hosts/a").value("")`. */
 import { EventEmitter } from "node:events";
 import { grantLease, LeaseLostError, type Lease as RenewingLease } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
@@ -18,8 +18,8 @@ export interface ILeaseOptions extends CallOptions {
 }
 
 /**
- * Is granted at once, and renewed until it is released or revoked. If it cannot be saved, `lost` is emitted before the store gives
- * its keys to others.
+ * A lease that is granted immediately, and renewed until it is released or revoked. If renewal fails, `lost` is emitted
+ * before the store expires its keys.
  */
 export class Lease extends EventEmitter {
   readonly #pool: Pool;
@@ -27,10 +27,10 @@ export class Lease extends EventEmitter {
   readonly #space: ByteSpace;
   readonly #ttl: number;
   readonly #options: CallOptions;
-  /** The id, or why there is none. */
+  /** The lease ID, or the error of the grant. */
   readonly #granted: Promise<string | Error>;
   #state: LeaseState = LeaseState.Pending;
-  /** The client's own lease, which renews itself. Null if this one is not to be renewed. */
+  /** The underlying client's self-renewing lease. Null without automatic keepalive. */
   #kept: RenewingLease | null = null;
 
   /** @internal */
@@ -41,7 +41,7 @@ export class Lease extends EventEmitter {
     this.#client = new LeaseClient(pool);
     this.#space = space;
     this.#ttl = Math.ceil(ttl);
-    // A deadline is a point in time, which means the first call alone.
+    // The deadline is an absolute time, so it applies only to the grant.
     this.#options = { signal: options.signal };
     this.#granted = this.#begin(autoKeepAlive && !pool.isMocked, options);
   }
@@ -50,14 +50,14 @@ export class Lease extends EventEmitter {
     return this.#state;
   }
 
-  /** The lease's id, when the store has granted it. Rejects if it did not. */
+  /** Resolves with the lease ID once it is granted. Rejects if the grant failed. */
   async grant(): Promise<string> {
     const id = await this.#granted;
     if (id instanceof Error) throw id;
     return id;
   }
 
-  /** Ends the lease, and its keys with it. */
+  /** Revokes the lease, which deletes its keys. */
   async revoke(options: CallOptions = this.#options): Promise<void> {
     this.release();
     const id = await this.#granted;
@@ -69,16 +69,16 @@ export class Lease extends EventEmitter {
     }
   }
 
-  /** Lets the lease run out: it is not renewed any more, and its keys end when its time is up. */
+  /** Stops renewing the lease. Its keys are deleted when it expires. */
   release(): void {
     this.#state = LeaseState.Revoked;
     this.#kept?.release();
   }
 
-  /** Starts to write a key that ends with the lease. */
+  /** Builds a write of a key that is attached to the lease. */
   put(key: string | Buffer): PutBuilder {
     const id = this.grant();
-    // Who awaits the builder hears of it.
+    // The error is reported when the builder is awaited.
     id.catch(() => {});
     return new PutBuilder(this.#calls(), this.#space, key).lease(id);
   }
@@ -93,17 +93,20 @@ export class Lease extends EventEmitter {
     throw error;
   }
 
-  /** Whether the lease has ended, or is not renewed any more. */
+  /** True if the lease is lost, revoked or released. */
   revoked(): boolean {
     return this.#state === LeaseState.Revoked;
   }
 
-  /** The lease could not be granted, or it has ended without `revoke()` or `release()`: it has expired, or somebody revoked it. */
+  /**
+   * The grant failed, or the lease expired or was revoked by another client. Not emitted after `revoke()` or
+   * `release()`.
+   */
   override on(event: "lost", handler: (err: Error) => void): this;
-  /** A renewal was asked for and answered. */
+  /** A renewal was sent and acknowledged. */
   override on(event: "keepaliveFired", handler: () => void): this;
   override on(event: "keepaliveSucceeded", handler: (res: ILeaseKeepAliveResponse) => void): this;
-  /** Half of the lease's time has gone without a renewal. It may still be saved. */
+  /** Half of the TTL has passed without a renewal. Renewal may still succeed. */
   override on(event: "keepaliveFailed", handler: (err: Error) => void): this;
   /** The lease was granted, and is renewed from now on. */
   override on(event: "keepaliveEstablished", handler: () => void): this;
@@ -190,7 +193,7 @@ export class Lease extends EventEmitter {
     }
   }
 
-  /** Writes keys, and learns from refusals that the lease has ended. */
+  /** Returns KV calls that mark the lease as lost when a put fails with "lease not found". */
   #calls(): KeyCalls {
     const kv = new KVClient(this.#pool);
     return {

@@ -1,4 +1,4 @@
-/** Locks: `client.lock("job").do(() => …)`, and keys that one program may have. Such a key is there as long as somebody holds it. */
+/** Try-locks: `client.lock("job").do(() => …)`. A lock is a key that exists while it is held. */
 import { UnknownOutcomeError } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { EtcdLockFailedError } from "./errors.ts";
@@ -8,8 +8,9 @@ import type { Lease } from "./lease.ts";
 const TTL_S = 30;
 
 /**
- * A lock that is taken at once or not at all. Its lease is renewed while it is held. A holder that is paused, or cut off from the
- * store, for longer than the lease lives has lost the lock and may not know: what must not happen twice needs another guard.
+ * A lock whose `acquire` fails instead of waiting. Its lease is renewed while it is held. A holder that is paused or
+ * partitioned for longer than the TTL loses the lock and may not notice, so work that must not happen twice needs
+ * fencing.
  */
 export class Lock {
   readonly #view: KeyView;
@@ -24,20 +25,20 @@ export class Lock {
     this.#key = key;
   }
 
-  /** For how many seconds the lock outlives its holder. Default: 30. */
+  /** Sets the TTL of the lock's lease, in seconds. Default: 30. */
   ttl(seconds: number): this {
     if (this.#lease !== null) throw new Error("the lock is held, or was; set its ttl before acquire()");
     this.#ttl = seconds;
     return this;
   }
 
-  /** Deadline and signal of the calls. */
+  /** Sets the deadline and signal of the calls. */
   options(options: CallOptions | undefined): this {
     this.#options = options;
     return this;
   }
 
-  /** Takes the lock. Rejects with EtcdLockFailedError if somebody has it. */
+  /** Acquires the lock. Rejects with EtcdLockFailedError if it is held. */
   async acquire(): Promise<this> {
     const lease = this.#view.lease(this.#ttl);
     this.#lease = lease;
@@ -49,23 +50,23 @@ export class Lock {
       throw error;
     }
     if (created !== null) return this;
-    // The lease has no keys, so nobody waits for its end.
+    // Not awaited: the lease has no keys, so it blocks no other client.
     lease.revoke().catch(() => {});
     throw new EtcdLockFailedError(`somebody else holds the lock ${this.#key}`);
   }
 
-  /** The id of the lock's lease; null before `acquire()`. */
+  /** Returns the ID of the lock's lease; null before `acquire()`. */
   async leaseId(): Promise<string | null> {
     return this.#lease === null ? null : this.#lease.grant();
   }
 
-  /** Gives the lock to whoever asks next. */
+  /** Releases the lock. */
   async release(): Promise<void> {
     if (this.#lease === null) throw new Error("the lock was not acquired");
     await this.#lease.revoke(this.#options);
   }
 
-  /** Runs `fn` while it holds the lock. Rejects with EtcdLockFailedError, and does not run it, if somebody has the lock. */
+  /** Runs `fn` while holding the lock. If the lock is taken, rejects with EtcdLockFailedError without running `fn`. */
   async do<T>(fn: () => T | Promise<T>): Promise<T> {
     await this.acquire();
     let result: T;
@@ -83,8 +84,8 @@ export class Lock {
 const ATTEMPTS = 5;
 
 /**
- * Creates `key` with the lease unless somebody has it. Resolves with the revision that created it, or null if it is somebody else's.
- * A write whose answer was lost is made again, because the key tells by its lease whose it is.
+ * Creates `key` with the lease if it does not exist. Resolves with its create revision, or null if another lease owns
+ * it. A write with an unknown outcome is safe to retry, because the key's lease identifies its owner.
  */
 export async function claim(
   view: KeyView,

@@ -1,10 +1,12 @@
-/** Turns the messages of this API into those of the wire, and back, by the tables of @quorate/api. */
+/** Converts between this API's messages and the protobuf codec's, using the field tables of @quorate/api. */
 import type { EnumNames, Field, MessageType } from "@quorate/api/messages";
 import { ClientRuntimeError } from "./errors.ts";
 
 type Bag = Record<string, unknown>;
 
-/** What the wire's codec takes. Fields that `type` does not have are left out. Throws ClientRuntimeError. */
+/**
+ * Converts a request for the protobuf codec, dropping unknown fields. Throws ClientRuntimeError for an invalid value.
+ */
 export function toWire(type: MessageType<object>, given: object): object {
   const message: Bag = {};
   for (const field of type.fields) {
@@ -22,7 +24,7 @@ function toWireValue(field: Field, value: unknown): unknown {
     case "message":
       return toWire(field.message!(), value as object);
     case "bytes":
-      // A text is taken for base64, as JSON has bytes.
+      // A string is decoded as base64, as in protobuf's JSON mapping.
       return typeof value === "string" ? Buffer.from(value, "base64") : value;
     case "string":
       return String(value);
@@ -49,7 +51,7 @@ function whole<T extends number | bigint>(field: Field, value: unknown, convert:
   return convert(text);
 }
 
-/** An answer as this API has it: every field is set, and an embedded message that was not sent is null. */
+/** Converts a decoded response for this API: every field is set, and a missing embedded message is null. */
 export function fromWire(type: MessageType<object>, message: object): object {
   const result: Bag = {};
   for (const field of type.fields) {
@@ -81,13 +83,13 @@ function fromWireValue(field: Field, value: unknown): unknown {
   }
 }
 
-/** The names of an enum as programs have them: NotEqual for the wire's NOT_EQUAL. */
+/** The names of an enum's values in this API, such as NotEqual for protobuf's NOT_EQUAL. */
 interface Names {
   readonly byNumber: ReadonlyMap<number, string>;
   readonly byName: ReadonlyMap<string, number>;
 }
 
-/** Belongs to the process, as the tables of names do. */
+/** A process-wide cache, keyed by the enum tables. */
 const namesOf: WeakMap<EnumNames, Names> = new WeakMap();
 
 function namesFor({ names }: Field): Names {

@@ -1,12 +1,12 @@
-/** How a client is made, and what becomes of the options. */
+/** The options of `Etcd3`, and their conversion to the underlying client's options. */
 import { type ClientPlatform, Cluster, readEndpoints } from "@quorate/client/cluster";
 import type { TlsOptions } from "@quorate/client/machine";
 import type { CallOptionsFactory } from "./call-context.ts";
 
 export interface IOptions {
-  /** The members, such as "http://localhost:2379" or "localhost:2379". When one fails, the others are asked. */
+  /** The endpoints, such as "http://localhost:2379" or "localhost:2379". The client fails over between them. */
   hosts: string[] | string;
-  /** For TLS, in PEM: the authority to trust, and the client's own key and certificate if members ask for them. */
+  /** TLS settings in PEM: the CA certificate, and for mTLS the client's key and certificate. */
   credentials?:
     | {
         rootCertificate: Buffer;
@@ -14,7 +14,7 @@ export interface IOptions {
         certChain?: Buffer | undefined;
       }
     | undefined;
-  /** Only "grpc.ssl_target_name_override" is used of gRPC's channel options. */
+  /** gRPC channel options. Only "grpc.ssl_target_name_override" is used. */
   grpcOptions?: object | undefined;
   auth?:
     | {
@@ -30,9 +30,9 @@ export interface IOptions {
    * new Etcd3({ hosts, defaultCallOptions: (call) => (call.isStream ? {} : { deadline: Date.now() + 10_000 }) });
    */
   defaultCallOptions?: CallOptionsFactory | undefined;
-  /** How many milliseconds a call waits for a member that can serve it. Default: 5000. */
+  /** How long a call waits for an available member, in milliseconds. Default: 5000. */
   dialTimeout?: number | undefined;
-  /** Not used: the client finds another member and repeats calls by itself, wherever that does no harm. */
+  /** Ignored: the client fails over and retries automatically wherever that is safe. */
   faultHandling?:
     | {
         host?: ((hostname: string) => object) | undefined;
@@ -42,14 +42,14 @@ export interface IOptions {
     | undefined;
 }
 
-/** Where a client looks that was not told. */
+/** The default host. */
 const HOST = "127.0.0.1:2379";
 
-/** A call without a deadline ends after this: a member that is asked answers within seconds, or not at all. */
+/** The timeout of a call without a deadline. A member responds within seconds or not at all. */
 const TIMEOUT_MS = 60_000;
 const WAIT_MS = 5_000;
 
-/** The cluster for a client with these options. Throws for hosts that are no addresses. */
+/** Creates the cluster connection for these options. Throws for invalid hosts. */
 export function clusterFor(
   platform: ClientPlatform,
   { hosts = HOST, credentials, auth, dialTimeout = WAIT_MS }: IOptions,
@@ -73,7 +73,7 @@ export function tlsFor({ credentials, grpcOptions = {} }: IOptions): TlsOptions 
   };
 }
 
-/** With credentials, every host is spoken to by TLS, whatever its scheme. */
+/** Adds a scheme to each host. With credentials, all hosts use TLS, whatever their scheme. */
 export function addressesOf(hosts: string | readonly string[], hasCredentials: boolean): string[] {
   const all = (typeof hosts === "string" ? [hosts] : hosts).flatMap((host) => host.split(/[\s,]+/)).filter(Boolean);
   const secureCount = all.filter((host) => host.startsWith("https:")).length;

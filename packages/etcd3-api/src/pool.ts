@@ -1,4 +1,7 @@
-/** Carries out the calls of one client, and of all its namespaces, by the cluster or by a mock; and tells programs what comes of them. */
+/**
+ * Executes the calls of one client and its namespaces, on the cluster or on a mock, and converts their results and
+ * errors.
+ */
 import { EventEmitter } from "node:events";
 import {
   type Abortable,
@@ -88,7 +91,7 @@ export class Pool implements ICallable {
     });
   }
 
-  /** How long a call may take, and what else ends it. */
+  /** Returns a call's timeout and signal, from its own options and the client's defaults. */
   limits(context: CallContext, given: CallOptions = {}): CallLimits {
     const { defaultCallOptions: defaults } = this.#options;
     const { deadline, signal } = { ...(typeof defaults === "function" ? defaults(context) : defaults), ...given };
@@ -103,7 +106,7 @@ export class Pool implements ICallable {
   }
 }
 
-/** A stream to one member as an event emitter, for `client.watchClient` and its like. */
+/** A raw stream to one member as an event emitter, for `client.watchClient` and the other service clients. */
 class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
   readonly #method: Method<object, object>;
   readonly #stream: ClusterStream<object>;
@@ -129,7 +132,7 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
       },
       ended: (error) => {
         this.#finish();
-        // Who closes the client expects no error for it.
+        // Closing the client is a normal end of the stream, not an error.
         if (error === null || error instanceof ClosedError) emitSafely(platform, this, "end");
         else emitSafely(platform, this, "error", castGrpcError(error, method.path));
       },
@@ -162,8 +165,8 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
 }
 
 /**
- * Emits an event. What a listener throws, or an error that nobody listens for, becomes an uncaught exception of the program; the
- * stream that brought the news goes on.
+ * Emits an event. A listener's exception, or an unhandled "error" event, is rethrown later as an uncaught exception, so
+ * that it does not break the stream.
  */
 export function emitSafely(
   platform: ClientPlatform,
@@ -182,7 +185,7 @@ export function emitSafely(
 
 const PAUSE_MS = 500;
 
-/** Repeats `call` after errors that pass, as long as `shouldContinue` says so. It has to be one that does no harm if it is repeated. */
+/** Retries the idempotent `call` after recoverable errors, while `shouldContinue` returns true. */
 export async function withRetries<T>(
   { platform, eventLoopRefs }: Pool,
   shouldContinue: () => boolean,

@@ -1,4 +1,4 @@
-/** Which keys a request is for: by their bytes, and as they are in the store if a namespace stands before them. */
+/** Key ranges, and their translation into a namespace. */
 import { type KeyRange, KeySpace, prefixRange } from "@quorate/client/internal-api";
 import { castGrpcError } from "./errors.ts";
 import type { IRequestOp, KVClient } from "./services/kv.ts";
@@ -11,7 +11,10 @@ export type Rangable =
   | { start: string | Buffer; end: string | Buffer }
   | { prefix: string | Buffer };
 
-/** The keys from `start`, included, to `end`, excluded. An empty `end` means `start` alone; a zero byte, no end. */
+/**
+ * The keys from `start` (inclusive) to `end` (exclusive). An empty `end` means only `start`; a zero byte means
+ * unbounded.
+ */
 export class Range {
   readonly start: Buffer;
   readonly end: Buffer;
@@ -21,7 +24,7 @@ export class Range {
     this.end = toBuffer(end);
   }
 
-  /** All keys that begin with `prefix`; all there are, if it is empty. */
+  /** Returns the range of keys that begin with `prefix`; all keys if it is empty. */
   static prefix(prefix: string | Buffer): Range {
     const { key, rangeEnd } = prefixRange(toBuffer(prefix));
     return new Range(toBuffer(key), toBuffer(rangeEnd));
@@ -33,14 +36,14 @@ export class Range {
     return "prefix" in v ? Range.prefix(v.prefix) : new Range(v.start, v.end);
   }
 
-  /** Whether `value` is one of the keys. */
+  /** True if the range contains `value`. */
   includes(value: string | Buffer): boolean {
     const key = toBuffer(value);
     if (this.end.length === 0) return key.equals(this.start);
     return this.start.compare(key) <= 0 && (isUnbounded(this.end) || this.end.compare(key) > 0);
   }
 
-  /** -1 if all keys of this range come before those of the other, 1 if all come after, 0 if they have some in common. */
+  /** Returns -1 if this range is entirely before the other, 1 if it is entirely after, and 0 if they overlap. */
   compare(other: Range): number {
     if (isBefore(this, other)) return -1;
     return isBefore(other, this) ? 1 : 0;
@@ -52,34 +55,37 @@ function isBefore(first: Range, second: Range): boolean {
   return !isUnbounded(first.end) && first.end.compare(second.start) <= 0;
 }
 
-/** Whether `bound` is the zero byte, which means no bound at either side of a range. */
+/** True if `bound` is the zero byte, which means unbounded on either side of a range. */
 export function isUnbounded(bound: Buffer): boolean {
   return bound.length === 1 && bound[0] === 0;
 }
 
-/** The bytes of a text, a number's digits, or the bytes themselves. Throws a TypeError for what has no bytes, as `undefined`. */
+/**
+ * Converts a string, a number (as decimal digits) or bytes to a Buffer. Throws TypeError for values such as
+ * `undefined`.
+ */
 export function toBuffer(input: string | Uint8Array | number): Buffer {
   if (input instanceof Buffer) return input;
   if (input instanceof Uint8Array) return Buffer.from(input.buffer, input.byteOffset, input.byteLength);
   return Buffer.from(typeof input === "number" ? String(input) : input);
 }
 
-/** A namespace whose keys may be any bytes. Entries name them in Latin-1, one character a byte, so that nothing is lost. */
+/** A namespace for binary keys. It decodes key names as Latin-1, which is lossless. */
 export class ByteSpace extends KeySpace {
   override name(key: Uint8Array): string {
     return Buffer.from(this.nameBytes(key)).toString("latin1");
   }
 
-  /** The keys from `start` to `end`. A zero byte at either side means no bound there. */
+  /** Returns the range from `start` to `end`. A zero byte on either side means unbounded. */
   selection(start: Buffer, end: Buffer): KeyRange {
     return { from: isUnbounded(start) ? "" : start, to: isUnbounded(end) ? undefined : end };
   }
 }
 
-/** Who carries out requests: the cluster, or a software transaction that keeps its writes until the end. */
+/** Executes KV requests: the cluster, or a software transaction that buffers writes until its commit. */
 export type KeyCalls = Pick<KVClient, "range" | "put" | "deleteRange" | "txn">;
 
-/** A builder that can be a step of a transaction. */
+/** A builder that can be an operation of a transaction. */
 export interface IOperation {
   op(): Promise<IRequestOp>;
 }
@@ -89,12 +95,12 @@ interface KeyRequest {
   range_end?: Buffer | undefined;
 }
 
-/** The request with its keys as they are in the store. */
+/** Returns the request with the namespace prefix added to its keys. */
 export function inSpace<Request extends KeyRequest>(space: ByteSpace, request: Request): Request {
   const { key = toBuffer(""), range_end: end = toBuffer("") } = request;
   try {
     if (end.length === 0) return { ...request, key: toBuffer(space.key(key)) };
-    // A range that ends before it begins has no keys, which etcd says itself.
+    // Pass an inverted range through unchanged except for the prefix; etcd treats it as empty.
     if (!isUnbounded(end) && key.compare(end) >= 0)
       return { ...request, key: space.key(key), range_end: space.key(end) };
     const range = space.range(space.selection(key, end));

@@ -1,5 +1,5 @@
 /**
- * Requests for keys, which programs put together step by step:
+ * Fluent builders for key requests:
  *
  *     client.get("a").string()                    client.put("a").value("1")
  *     client.getAll().prefix("a/").keys()         client.delete().prefix("a/")
@@ -21,7 +21,7 @@ import {
   SortTarget,
 } from "./services/kv.ts";
 
-/** What all requests have in common: awaiting one carries it out, as often as it is awaited. */
+/** The base of all request builders. Each `await` executes the request again. */
 export abstract class PromiseWrap<T> implements PromiseLike<T> {
   /** @internal */
   protected readonly kv: KeyCalls;
@@ -56,13 +56,13 @@ export abstract class RangeBuilder<T> extends PromiseWrap<T> implements IOperati
   protected request: IRangeRequest = {};
   protected callOptions: CallOptions | undefined;
 
-  /** Reads what was there at this revision of the store. */
+  /** Reads at this store revision. */
   revision(rev: number | string): this {
     this.request.revision = rev;
     return this;
   }
 
-  /** Lets whichever member is asked answer from what it has, which may be old. */
+  /** Lets the member respond from its local, possibly stale data. */
   serializable(serializable: boolean): this {
     this.request.serializable = serializable;
     return this;
@@ -92,13 +92,13 @@ export abstract class RangeBuilder<T> extends PromiseWrap<T> implements IOperati
     return this;
   }
 
-  /** Deadline and signal of the call. */
+  /** Sets the deadline and signal of the call. */
   options(options: CallOptions | undefined): this {
     this.callOptions = options;
     return this;
   }
 
-  /** The read as a step of a transaction. */
+  /** Returns the read as an operation of a transaction. */
   async op(): Promise<IRequestOp> {
     return { request_range: inSpace(this.space, this.request) };
   }
@@ -112,7 +112,7 @@ export abstract class RangeBuilder<T> extends PromiseWrap<T> implements IOperati
   }
 }
 
-/** Reads one key. Awaiting it gives the value as text, or null if there is no such key. */
+/** Reads one key. Awaiting it returns the value as a string, or null if the key does not exist. */
 export class SingleRangeBuilder extends RangeBuilder<string | null> {
   /** @internal */
   constructor(kv: KeyCalls, space: ByteSpace, key: string | Buffer) {
@@ -121,23 +121,23 @@ export class SingleRangeBuilder extends RangeBuilder<string | null> {
     this.request.limit = 1;
   }
 
-  /** The value, which has to be JSON; null if there is no such key. */
+  /** Returns the value parsed as JSON; null if the key does not exist. */
   async json(): Promise<unknown> {
     return JSON.parse((await this.string()) ?? "null");
   }
 
-  /** The value as text, or null if there is no such key. */
+  /** Returns the value as a string; null if the key does not exist. */
   async string(encoding: BufferEncoding = "utf8"): Promise<string | null> {
     return (await this.buffer())?.toString(encoding) ?? null;
   }
 
-  /** The value as a number, NaN if it is none, or null if there is no such key. */
+  /** Returns the value as a number (NaN if it is not numeric); null if the key does not exist. */
   async number(): Promise<number | null> {
     const value = await this.string();
     return value === null ? null : Number(value);
   }
 
-  /** The value, or null if there is no such key. */
+  /** Returns the raw value; null if the key does not exist. */
   async buffer(): Promise<Buffer | null> {
     return (await this.exec()).kvs[0]?.value ?? null;
   }
@@ -146,7 +146,7 @@ export class SingleRangeBuilder extends RangeBuilder<string | null> {
     return (await this.read({ keys_only: true })).count !== "0";
   }
 
-  /** etcd's answer. */
+  /** Returns etcd's raw response. */
   exec(): Promise<IRangeResponse> {
     return this.read();
   }
@@ -156,7 +156,7 @@ export class SingleRangeBuilder extends RangeBuilder<string | null> {
   }
 }
 
-/** Reads several keys, all there are unless told otherwise. Awaiting it gives their values as text, by key. */
+/** Reads a range, by default all keys. Awaiting it returns the values as strings, by key. */
 export class MultiRangeBuilder extends RangeBuilder<{ [key: string]: string }> {
   /** @internal */
   constructor(kv: KeyCalls, space: ByteSpace) {
@@ -192,7 +192,7 @@ export class MultiRangeBuilder extends RangeBuilder<{ [key: string]: string }> {
     return this;
   }
 
-  /** How many keys there are, whatever the limit. */
+  /** Returns the number of keys, ignoring the limit. */
   async count(): Promise<number> {
     return Number((await this.read({ count_only: true })).count);
   }
@@ -205,27 +205,27 @@ export class MultiRangeBuilder extends RangeBuilder<{ [key: string]: string }> {
     return (await this.read({ keys_only: true })).kvs.map((kv) => this.nameOf(kv.key));
   }
 
-  /** The values, which have to be JSON, by key. */
+  /** Returns the values parsed as JSON, by key. */
   json(): Promise<{ [key: string]: unknown }> {
     return this.#values((value) => JSON.parse(value.toString()));
   }
 
-  /** The values as text, by key. */
+  /** Returns the values as strings, by key. */
   strings(encoding: BufferEncoding = "utf8"): Promise<{ [key: string]: string }> {
     return this.#values((value) => value.toString(encoding));
   }
 
-  /** The values as numbers, by key; NaN for those that are none. */
+  /** Returns the values as numbers (NaN if not numeric), by key. */
   numbers(): Promise<{ [key: string]: number }> {
     return this.#values((value) => Number(value.toString()));
   }
 
-  /** The values by key. */
+  /** Returns the raw values, by key. */
   buffers(): Promise<{ [key: string]: Buffer }> {
     return this.#values((value) => value);
   }
 
-  /** etcd's answer, with the keys as this namespace has them. */
+  /** Returns etcd's response, with the namespace prefix removed from the keys. */
   async exec(): Promise<IRangeResponse> {
     const response = await this.read();
     return { ...response, kvs: response.kvs.map((kv) => ({ ...kv, key: this.nameOf(kv.key) })) };
@@ -260,31 +260,31 @@ export class PutBuilder extends PromiseWrap<IPutResponse> implements IOperation 
     return this;
   }
 
-  /** The key ends with the lease of this id. `client.lease(…).put(…)` does this by itself. */
+  /** Attaches the key to the lease with this ID. `client.lease(…).put(…)` does so automatically. */
   lease(lease: LeaseId | Promise<LeaseId>): this {
     this.#lease = lease;
     return this;
   }
 
-  /** The key keeps the lease that it has. */
+  /** Keeps the key's current lease. */
   ignoreLease(): this {
     this.#request.ignore_lease = true;
     return this;
   }
 
-  /** Deadline and signal of the call. */
+  /** Sets the deadline and signal of the call. */
   options(options: CallOptions | undefined): this {
     this.#options = options;
     return this;
   }
 
-  /** Writes, and gives what was there before: without `key` and `value` if there was no such key. */
+  /** Writes the key and returns the previous entry, which lacks `key` and `value` if there was none. */
   async getPrevious(): Promise<IKeyValue & { header: IResponseHeader }> {
     const { prev_kv: previous, header } = await this.#put({ prev_kv: true });
     return { ...previous, header };
   }
 
-  /** Writes the value that the key has again, which makes a new revision of it. */
+  /** Rewrites the key with its current value, which creates a new revision. */
   touch(): Promise<IPutResponse> {
     return this.#put({ value: undefined, ignore_value: true });
   }
@@ -293,7 +293,7 @@ export class PutBuilder extends PromiseWrap<IPutResponse> implements IOperation 
     return this.#put({});
   }
 
-  /** The write as a step of a transaction. */
+  /** Returns the write as an operation of a transaction. */
   async op(): Promise<IRequestOp> {
     return { request_put: await this.#whole({}) };
   }
@@ -341,12 +341,12 @@ export class DeleteBuilder extends PromiseWrap<IDeleteRangeResponse> implements 
     return this.range(Range.from(r));
   }
 
-  /** Deletes, and gives what was there. */
+  /** Deletes the keys and returns their entries. */
   async getPrevious(): Promise<IKeyValue[]> {
     return (await this.#delete({ prev_kv: true })).prev_kvs;
   }
 
-  /** Deadline and signal of the call. */
+  /** Sets the deadline and signal of the call. */
   options(options: CallOptions | undefined): this {
     this.#options = options;
     return this;
@@ -356,7 +356,7 @@ export class DeleteBuilder extends PromiseWrap<IDeleteRangeResponse> implements 
     return this.#delete({});
   }
 
-  /** The deletion as a step of a transaction. */
+  /** Returns the deletion as an operation of a transaction. */
   async op(): Promise<IRequestOp> {
     return { request_delete_range: inSpace(this.space, this.#request) };
   }

@@ -1,6 +1,6 @@
 /**
- * Software transactions: a function reads and writes keys as it likes, and all its writes are done at once, if nobody has changed
- * meanwhile what it has read. Otherwise it runs again.
+ * Software transactional memory (STM): a function reads and writes keys, and its writes are committed atomically if
+ * nothing that it read has changed. Otherwise it runs again.
  */
 
 import type { CallOptions } from "./calls.ts";
@@ -20,23 +20,23 @@ import type {
   ITxnResponse,
 } from "./services/kv.ts";
 
-/** What a transaction is protected from. */
+/** The isolation levels of a software transaction. */
 export const Isolation = {
-  /** All reads are of one revision, and neither what was read nor what is written was changed since. */
+  /** All reads see one revision, and the commit fails if a key that was read or written has changed since. */
   SerializableSnapshot: 0,
-  /** All reads are of one revision, and what was read was not changed since. */
+  /** All reads see one revision, and the commit fails if a key that was read has changed since. */
   Serializable: 1,
-  /** What was read was not changed since. */
+  /** The commit fails if a key that was read has changed since. */
   RepeatableReads: 2,
-  /** Nothing: others may have changed what was read. */
+  /** No conflict detection. */
   ReadCommitted: 3,
 } as const;
 export type Isolation = (typeof Isolation)[keyof typeof Isolation];
 
 export interface ISTMOptions {
-  /** How often the function runs again after a conflict. Default: 3. */
+  /** The maximum number of retries after conflicts. Default: 3. */
   retries: number;
-  /** Keys that the function will read, to be fetched all at once. */
+  /** Keys to fetch concurrently before the function reads them. */
   prefetch: string[];
   /** Default: SerializableSnapshot. */
   isolation: Isolation;
@@ -69,8 +69,8 @@ export class SoftwareTransaction {
   }
 
   /**
-   * Runs `fn`, then writes what it has put and deleted. It may run several times, so it should do nothing else. Rejects with
-   * STMConflictError if others change what it reads each time.
+   * Runs `fn` and commits its writes. It may run several times, so it should have no other side effects. Rejects with
+   * STMConflictError if every attempt conflicts.
    */
   async transact<T>(fn: (tx: this) => T | PromiseLike<T>): Promise<T> {
     for (let left = this.#options.retries; ; left--) {
@@ -81,25 +81,25 @@ export class SoftwareTransaction {
     }
   }
 
-  /** Reads a key, as the transaction has written it or as it is in the store. */
+  /** Reads a key, seeing the transaction's own writes. */
   get(key: string | Buffer): SingleRangeBuilder {
     return new SingleRangeBuilder(this.#record, this.#space, key);
   }
 
-  /** Writes a key when the transaction is done. */
+  /** Writes a key when the transaction commits. */
   put(key: string | Buffer): PutBuilder {
     return new PutBuilder(this.#record, this.#space, key);
   }
 
-  /** Deletes keys when the transaction is done. */
+  /** Deletes keys when the transaction commits. */
   delete(): DeleteBuilder {
     return new DeleteBuilder(this.#record, this.#space);
   }
 
-  /** Null if there was a conflict. */
+  /** Runs one attempt. Returns null after a conflict. */
   async #run<T>(fn: (tx: this) => T | PromiseLike<T>): Promise<{ readonly value: T } | null> {
     for (const key of this.#options.prefetch) {
-      // Whoever reads the key hears of the error.
+      // The error is reported when `fn` reads the key.
       this.#record.range(inSpace(this.#space, { key: toBuffer(key) })).catch(() => {});
     }
     const value = await fn(this);
@@ -113,7 +113,7 @@ export class SoftwareTransaction {
   }
 }
 
-/** What a read within a transaction cannot have. */
+/** The request fields that a read in a software transaction must not set. */
 const READ_ONE_KEY_NOW = [
   "revision",
   "range_end",
@@ -123,13 +123,13 @@ const READ_ONE_KEY_NOW = [
   "max_create_revision",
 ] as const;
 
-/** What a software transaction has read and will write. Its builders call this in place of the store. */
+/** The read set and the buffered writes of a software transaction. Its builders call this instead of the store. */
 class TransactionRecord implements KeyCalls {
   readonly #kv: KeyCalls;
-  /** All reads are of the revision of the first. */
+  /** True if all reads use the revision of the first. */
   readonly #isSnapshot: boolean;
   #first: Promise<IRangeResponse> | null = null;
-  /** The store's revision at the first read that was answered. */
+  /** The store revision of the first completed read. */
   #revision: string | null = null;
   readonly #reads: Map<string, Promise<IRangeResponse>> = new Map();
   readonly #seen: { readonly key: Buffer; readonly modRevision: string }[] = [];
@@ -140,19 +140,19 @@ class TransactionRecord implements KeyCalls {
     this.#isSnapshot = isSnapshot;
   }
 
-  /** The steps of the commit, in the order in which they were made. */
+  /** The buffered writes, in order. */
   get writes(): IRequestOp[] {
     return this.#writes;
   }
 
-  /** Conditions: what was read is still as it was. */
+  /** Returns comparisons that hold if no key that was read has changed. */
   readsUnchanged(): ICompare[] {
     return this.#seen.map(({ key, modRevision }) => {
       return { key, target: "Mod", result: "Equal", mod_revision: modRevision };
     });
   }
 
-  /** Conditions: nobody has written, since the first read, what the transaction writes. */
+  /** Returns comparisons that hold if no key to be written has changed since the first read. */
   writesUnchanged(): ICompare[] {
     if (this.#revision === null) return [];
     const next = Number(this.#revision) + 1;
@@ -212,7 +212,7 @@ class TransactionRecord implements KeyCalls {
     return response;
   }
 
-  /** The key as the transaction leaves it; undefined if it does not write it, or not its value. */
+  /** Returns the key according to the buffered writes; undefined if they do not determine its value. */
   #written(key: Buffer): IRangeResponse | undefined {
     for (const { request_put: put, request_delete_range: deletion } of this.#writes.toReversed()) {
       if (put?.key?.equals(key) && !put.ignore_value) return answer([{ key, value: put.value } as IKeyValue]);
@@ -221,7 +221,7 @@ class TransactionRecord implements KeyCalls {
     return undefined;
   }
 
-  /** etcd takes only one write of a key in a transaction: the last counts. */
+  /** Drops earlier buffered writes of `key`, since etcd allows only one write per key in a transaction. */
   #forget(key: Buffer): void {
     this.#writes = this.#writes.filter(({ request_put: put, request_delete_range: deletion }) => {
       return !put?.key?.equals(key) && !(deletion && isSingle(deletion) && deletion.key?.equals(key));

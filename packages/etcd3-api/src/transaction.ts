@@ -5,7 +5,7 @@ import { ClientRuntimeError } from "./errors.ts";
 import { type ByteSpace, type IOperation, inSpace, type KeyCalls, toBuffer } from "./range.ts";
 import { CompareResult, CompareTarget, type ICompare, type IRequestOp, type ITxnResponse } from "./services/kv.ts";
 
-/** How a comparison may be written. */
+/** The comparison operators. */
 export const COMPARATORS: Readonly<Record<"==" | "===" | ">" | "<" | "!=" | "!==", CompareResult>> = {
   "==": CompareResult.Equal,
   "===": CompareResult.Equal,
@@ -15,7 +15,7 @@ export const COMPARATORS: Readonly<Record<"==" | "===" | ">" | "<" | "!=" | "!==
   "!==": CompareResult.NotEqual,
 };
 
-/** What of a key can be compared, with the field of the request that has the value to compare with. */
+/** The comparable fields of a key, each with the request field that holds the operand. */
 export const COMPARE_TARGETS = {
   Value: "value",
   Version: "version",
@@ -40,13 +40,13 @@ export class ComparatorBuilder {
     this.#space = space;
   }
 
-  /** Deadline and signal of the call. */
+  /** Sets the deadline and signal of the call. */
   options(options: CallOptions | undefined): this {
     this.#options = options;
     return this;
   }
 
-  /** One more condition. All have to hold. */
+  /** Adds a condition. All conditions must hold. */
   and(
     key: string | Buffer,
     column: keyof typeof CompareTarget,
@@ -63,10 +63,10 @@ export class ComparatorBuilder {
     return this;
   }
 
-  /** What is done if all conditions hold. */
+  /** Sets the operations that run if all conditions hold. */
   // biome-ignore lint/suspicious/noThenProperty: etcd's own words are if, then and else; awaiting a transaction is told from it.
   then(...clauses: Clause[]): this {
-    // `await` calls this as it does a promise's.
+    // `await` treats any object with `then` as a promise, and passes it callbacks.
     if (typeof clauses[0] === "function") {
       const reject = clauses[1] as unknown as (error: Error) => void;
       reject(new ClientRuntimeError("a transaction does nothing until commit() is called"));
@@ -76,13 +76,13 @@ export class ComparatorBuilder {
     return this;
   }
 
-  /** What is done if one does not. */
+  /** Sets the operations that run if any condition fails. */
   else(...clauses: Clause[]): this {
     this.#failure = clauses;
     return this;
   }
 
-  /** Carries the transaction out. */
+  /** Runs the transaction. */
   async commit(): Promise<ITxnResponse> {
     const [success, failure] = await Promise.all([requests(this.#success), requests(this.#failure)]);
     return this.#kv.txn({ compare: this.#compare, success, failure }, this.#options);

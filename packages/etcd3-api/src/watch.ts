@@ -1,6 +1,6 @@
 /**
- * A watch as an event emitter. Below it is a subscription of the client's own, which goes on on another member when one fails, and
- * never leaves out, repeats or reorders a change.
+ * A watch as an event emitter. It is built on the client's Subscription, which resumes after a member fails, and never
+ * skips, repeats or reorders a change.
  */
 import { EventEmitter } from "node:events";
 import { Event, ResponseHeader } from "@quorate/api/messages";
@@ -18,24 +18,24 @@ import {
   type IWatchResponse,
 } from "./services/watch.ts";
 
-/** A program has to listen for one of these before changes are passed on; until then they wait. */
+/** Changes are held back until the program listens for one of these events. */
 const CHANGE_EVENTS: ReadonlySet<string | symbol> = new Set(["data", "put", "delete"]);
 
 export class Watcher extends EventEmitter {
-  /** Null while no member watches for this client. */
+  /** Null while the watcher is not connected to a member. */
   id: string | null = null;
-  /** The keys, as they are in the store, and the revision to go on from. */
+  /** The full keys, and the revision from which to resume. */
   readonly request: IWatchCreateRequest;
   readonly #pool: Pool;
   readonly #space: ByteSpace;
   readonly #subscription: NotifyingSubscription;
   #header: IResponseHeader | null = null;
-  /** Events whose revision may go on, or that nobody listens for yet. */
+  /** Buffered events: their revision is incomplete, or there is no listener yet. */
   #waiting: Event[] = [];
   #hasListener = false;
   #isOver = false;
 
-  /** @internal `request`: with the keys as they are in the store. */
+  /** @internal `request` has full keys, with the namespace prefix. */
   constructor(pool: Pool, space: ByteSpace, request: IWatchCreateRequest) {
     super();
     this.#pool = pool;
@@ -57,7 +57,7 @@ export class Watcher extends EventEmitter {
       Number(from),
       { prevKv, filters: filters as number[] | undefined },
       receiver,
-      // etcd lets a watch begin with any revision that is still to come.
+      // etcd allows a watch to start at a future revision.
       { awaitsStart: true },
     );
     this.#subscription.told = {
@@ -65,43 +65,43 @@ export class Watcher extends EventEmitter {
       disconnected: () => this.#disconnected(),
     };
     pool.eventLoopRefs.begin();
-    // In a turn of its own, so that the program can listen for what comes first.
+    // Start in a later event-loop turn, so that the program can add its listeners first.
     pool.platform.timers.nextTurn(() => {
       if (this.#isOver) return;
       this.#emit("connecting", { create_request: this.request });
-      // A program's tests emit the changes themselves.
+      // With a mock, the test emits the changes itself.
       if (pool.isMocked) this.#connected({ cluster_id: "0", member_id: "0", revision: "0", raft_term: "0" });
       else this.#subscription.start();
     });
   }
 
-  /** A member is asked to watch. */
+  /** The watcher is being created on a member. */
   override on(event: "connecting", handler: (req: IWatchRequest) => void): this;
-  /** A member watches. */
+  /** A member has created the watcher. */
   override on(event: "connected", handler: (res: IWatchResponse) => void): this;
-  /** Changes, those of one revision always together. */
+  /** A batch of changes. A revision is never split. */
   override on(event: "data", handler: (res: IWatchResponse) => void): this;
   /** One key was written. `previous` needs `withPreviousKV()`. */
   override on(event: "put", handler: (kv: IKeyValue, previous?: IKeyValue) => void): this;
   /** One key was deleted. */
   override on(event: "delete", handler: (kv: IKeyValue, previous?: IKeyValue) => void): this;
-  /** The watch was cancelled, or its client closed. */
+  /** The watch was canceled, or its client closed. */
   override on(event: "end", handler: () => void): this;
-  /** The member was lost. The watch goes on on another, after the last change that was told. */
+  /** The connection to the member was lost. The watch resumes on another, after the last delivered change. */
   override on(event: "disconnected", handler: (err: Error) => void): this;
-  /** The watch is over: its user may not read the keys, or changes that it has not told yet were compacted. */
+  /** The watch has failed: permission was denied, or undelivered changes were compacted. */
   override on(event: "error", handler: (err: Error) => void): this;
   override on(event: string, handler: (...args: never[]) => void): this {
     return super.on(event, handler as () => void);
   }
 
-  /** The revision from which another watch would go on; null before the first `connected`. */
+  /** Returns the revision from which to resume; null before the first `connected`. */
   lastRevision(): number | null {
     const { start_revision: next } = this.request;
     return next === undefined ? null : Number(next);
   }
 
-  /** Ends the watch. Nothing is told after this. */
+  /** Cancels the watch. No changes are emitted afterwards. */
   async cancel(): Promise<void> {
     this.#end();
   }
@@ -123,7 +123,7 @@ export class Watcher extends EventEmitter {
   #received(events: readonly Event[], endsRevision: boolean): void {
     this.#waiting.push(...events);
     if (!endsRevision) return;
-    // The rest is read from the store's history when somebody listens.
+    // Without a listener, pause; later changes are read from the store's history once there is one.
     if (this.#hasListener) this.#pass();
     else this.#subscription.stop();
   }
@@ -154,7 +154,7 @@ export class Watcher extends EventEmitter {
     }
   }
 
-  /** The event with its keys as the namespace has them. */
+  /** Removes the namespace prefix from the event's keys. */
   #named(event: IEvent): IEvent {
     for (const kv of [event.kv, event.prev_kv]) {
       if (kv !== null) kv.key = toBuffer(this.#space.nameBytes(kv.key));
@@ -202,7 +202,7 @@ export class Watcher extends EventEmitter {
   }
 }
 
-/** A subscription that also tells when it is on a member and when it has lost it. */
+/** A Subscription that also reports when it connects to a member and when it disconnects. */
 class NotifyingSubscription extends Subscription {
   told: { connected(header: ResponseHeader): void; disconnected(): void } | null = null;
 
@@ -221,7 +221,7 @@ class NotifyingSubscription extends Subscription {
 type Operation = "put" | "delete";
 const LEFT_OUT_BY = { put: FilterType.Nodelete, delete: FilterType.Noput } as const;
 
-/** Starts watches: `client.watch().prefix("a/").create()`. */
+/** Builds watches: `client.watch().prefix("a/").create()`. */
 export class WatchBuilder {
   readonly #pool: Pool;
   readonly #space: ByteSpace;
@@ -249,37 +249,37 @@ export class WatchBuilder {
     return this;
   }
 
-  /** @deprecated It does what `only` does, whatever its name says. */
+  /** @deprecated Despite its name, it is the same as `only`. */
   ignore(...operations: Operation[]): this {
     return this.only(...operations);
   }
 
-  /** Tells of writes only, or of deletions only. */
+  /** Delivers only puts, or only deletions. */
   only(...operations: Operation[]): this {
     const wanted = new Set(operations);
-    // Whoever names both wants everything.
+    // If both operations are named, nothing is filtered.
     this.#request.filters = wanted.size === 1 ? operations.map((operation) => LEFT_OUT_BY[operation]) : [];
     return this;
   }
 
-  /** Tells with each change what the key was before. */
+  /** Includes the previous entry in each event. */
   withPreviousKV(): this {
     this.#request.prev_kv = true;
     return this;
   }
 
-  /** The first revision whose changes are told. After a read: one more than `header.revision`. */
+  /** Sets the first revision to deliver. After a read, use `header.revision` + 1. */
   startRevision(revision: string | number): this {
     this.#request.start_revision = Number(revision);
     return this;
   }
 
-  /** Begins to watch, without waiting for a member to confirm it. */
+  /** Starts the watch, without waiting for a member to confirm it. */
   watcher(): Watcher {
     return new Watcher(this.#pool, this.#space, inSpace(this.#space, this.#request));
   }
 
-  /** Begins to watch. Resolves when a member does: later changes are told for certain. */
+  /** Starts the watch. Resolves when a member has created it, so that no later change is missed. */
   create(): Promise<Watcher> {
     const watcher = this.watcher();
     return new Promise((resolve, reject) => {

@@ -1,5 +1,5 @@
 /**
- * What `import … from "quorate"` gives. The types exported here name nothing of `@quorate/*`: their declarations are
+ * The exports of the package "quorate". Their types must not refer to `@quorate/*`, because the declarations are
  * published without the rest of the repository.
  */
 import { VERSIONS } from "@quorate/membership/versions";

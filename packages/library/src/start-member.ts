@@ -1,4 +1,4 @@
-/** Starts a member of a cluster in this process. */
+/** Embeds a cluster member in the calling process. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -8,17 +8,16 @@ import type { MemberFlags } from "./member-flags.ts";
 
 export interface MemberOptions extends MemberFlags {
   /**
-   * The data lies in a directory of its own among the system's temporary files, and is removed when the member is closed. Nothing
-   * is forced to the disk then. It is removed at the end of the process, too, unless that
-   * is killed. Default: true without `dataDir`, `address` and `join`.
+   * Store the data in a temporary directory, without fsync. It is removed when the member is closed or the process
+   * exits, unless the process is killed. Default: true without `dataDir`, `address` and `join`.
    */
   readonly temporary?: boolean | undefined;
   /**
-   * Called with each line of the member's log from `logLevel` on. Without it and without `logOutputs` the member is silent:
-   * `log: ({ level, message, fields }) => console[level](message, fields)`.
+   * Called with each log line of `logLevel` or above. Without it and without `logOutputs`, the member logs nothing.
+   * Example: `log: ({ level, message, fields }) => console[level](message, fields)`.
    */
   readonly log?: ((entry: LogEntry) => void) | undefined;
-  /** Gives the start up when it aborts, for instance while the member waits for others. Afterwards it has no effect. */
+  /** Cancels the startup, for example while the member waits for its peers. It has no effect afterwards. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -30,29 +29,32 @@ export interface LogEntry {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** A member that runs. */
+/** A running member. */
 export interface Member extends AsyncDisposable {
-  /** Where clients reach it, such as `["http://127.0.0.1:40123"]`: its `advertiseClientUrls` with the real port in place of 0. */
+  /**
+   * The member's client URLs, such as `["http://127.0.0.1:40123"]`: `advertiseClientUrls`, with port 0 replaced by the
+   * real port.
+   */
   readonly clientUrls: readonly string[];
   /**
-   * Where this program reaches it: the URL on this machine that needs no certificate, or else the first of `clientUrls`. With `address`
-   * those ask for one.
+   * The URL for this program to use: a local one that needs no client certificate, or else the first of `clientUrls`.
+   * With `address`, `clientUrls` require a certificate.
    */
   readonly localUrl: string;
-  /** Where other members reach it: its `initialAdvertisePeerUrls`, likewise. */
+  /** The member's peer URLs: `initialAdvertisePeerUrls`, with port 0 replaced by the real port. */
   readonly peerUrls: readonly string[];
-  /** The directory with its data, as an absolute path. */
+  /** The absolute path of the data directory. */
   readonly dataDir: string;
   /**
-   * Resolves when the member has been closed. Rejects if it ends by itself, with an Error that says why: its disk failed, it was
-   * removed from its cluster, or it has found an error in its own state. It answers nobody from then on. Unless the program handles
-   * that rejection, Node ends the process with it, as with any other.
+   * Resolves when the member has been closed. Rejects with the reason if it stops on its own: its disk failed, it was
+   * removed from the cluster, or it found an error in its own state. If the program does not handle the rejection, Node
+   * exits, as for any unhandled rejection.
    */
   readonly closed: Promise<void>;
   /**
-   * Stops the member in order: calls under way may end, a leader hands over, and everything is where the next start finds it. The
-   * ports and the directory are free when it resolves. Further calls wait for the same end, and after the end, whatever its reason,
-   * there is nothing left to do. Rejects if the member could not stop in order.
+   * Shuts the member down gracefully: in-flight calls may finish, a leader transfers leadership, and all state is
+   * persisted. When it resolves, the ports and the data directory are released. Repeated calls wait for the same
+   * shutdown, and do nothing once the member has stopped for any reason. Rejects if the shutdown fails.
    */
   close(): Promise<void>;
   /** Calls {@link close}, for `await using`. */
@@ -60,11 +62,11 @@ export interface Member extends AsyncDisposable {
 }
 
 /**
- * Starts a member in this process, in a thread of its own. Resolves when it serves clients. For a member of a cluster of several that
- * is when a majority runs, so start those together. With `join` it is when the member has its vote.
+ * Starts a member in a worker thread of this process. Resolves when it serves clients. In a multi-member cluster that
+ * requires a quorum, so start the members concurrently. With `join`, it resolves when the member is a voter.
  *
- * Rejects with an Error of one sentence if the start is refused: an option is wrong, a port is taken, the data directory cannot be
- * used, the system is Windows. Its `cause` is the system's error, if there is one. Nothing is left open then.
+ * Rejects with a one-sentence Error if an option is invalid, a port is in use, the data directory is unusable, or the
+ * system is Windows. Its `cause` is the system error, if any. Nothing is left open then.
  *
  * ```js
  * const member = await startMember({ dataDir: "data" });
@@ -74,7 +76,7 @@ export interface Member extends AsyncDisposable {
  */
 export async function startMember(options: MemberOptions = {}): Promise<Member> {
   const callSite = new Error();
-  // Whatever goes wrong, the program's line says more than one of this package.
+  // Errors get the caller's stack, which is more useful than one inside this package.
   Error.captureStackTrace(callSite, startMember);
   if (process.platform === "win32") throw errorAt(callSite, NOT_ON_WINDOWS);
   const { settings, isTemporary, log, signal } = checked(options, callSite);
@@ -94,7 +96,7 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
         },
         ended: async (failure) => {
           signal?.removeEventListener("abort", giveUp);
-          // A folder that cannot be removed stays, and the caller hears of the end all the same.
+          // Failing to remove the directory must not keep the caller from being notified.
           if (isTemporary) await rm(dataDir!, { recursive: true, force: true }).catch(() => {});
           const error = failure === null ? null : errorAt(callSite, withFieldNames(failure.reason), causeOf(failure));
           if (member === null) refused(error ?? signal?.reason);
@@ -104,7 +106,7 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
     );
     const giveUp = (): void => thread.stop();
     signal?.addEventListener("abort", giveUp);
-    // It may have aborted while the directory was made.
+    // The signal may have aborted while the temporary directory was being created.
     if (signal?.aborted) giveUp();
   });
 }
@@ -142,7 +144,7 @@ class ThreadMember implements Member {
     });
   }
 
-  /** The thread is gone. */
+  /** Called when the member's thread has exited. */
   ended(error: Error | null): void {
     this.#isGone = true;
     this.#settle(error);
@@ -164,7 +166,7 @@ interface CheckedOptions extends Pick<MemberOptions, "log" | "signal"> {
   readonly isTemporary: boolean;
 }
 
-/** Throws an error that points to `callSite` if an option is wrong in itself. */
+/** Validates the options. Throws an error with the stack of `callSite` if one is invalid. */
 function checked(options: MemberOptions, callSite: Error): CheckedOptions {
   const refuse = (reason: string): never => {
     throw errorAt(callSite, reason);
@@ -172,7 +174,8 @@ function checked(options: MemberOptions, callSite: Error): CheckedOptions {
   if (typeof options !== "object" || options === null) refuse("startMember takes an object with options");
   const { temporary, log, signal, ...flags } = options;
   const { dataDir, logOutputs } = flags;
-  // Other machines count on this member to remember its votes and entries, so it has the command's default.
+  // Peers rely on this member to persist its votes and entries, so it gets the data directory that `quorate serve`
+  // would use.
   const isAmongOthers = flags.address !== undefined || flags.join !== undefined;
   const isTemporary = temporary ?? (dataDir === undefined && !isAmongOthers);
   if (typeof isTemporary !== "boolean") refuse("temporary has to be true or false");
@@ -189,7 +192,7 @@ function checked(options: MemberOptions, callSite: Error): CheckedOptions {
   }
 }
 
-/** Makes `callSite`, which has the stack of the program's call, the error to throw. */
+/** Turns `callSite`, which has the caller's stack, into the error to throw. */
 function errorAt(callSite: Error, message: string, cause?: Error): Error {
   const frames = callSite.stack?.replace(/^.*\n?/, "") ?? "";
   Object.defineProperty(callSite, "message", { value: message, configurable: true, writable: true });
@@ -199,13 +202,13 @@ function errorAt(callSite: Error, message: string, cause?: Error): Error {
   return callSite;
 }
 
-/** Undefined if it would say the same once more. */
+/** Returns the failure's cause; undefined if it would only repeat the reason. */
 function causeOf({ reason, cause: { message, stack, code } }: Failure): Error | undefined {
   if (message === reason && code === null) return undefined;
   return Object.assign(new Error(message), { stack }, code === null ? {} : { code });
 }
 
-/** `line`: in etcd's JSON. */
+/** Parses a log line in etcd's JSON format. */
 function entryOf(line: string): LogEntry {
   const { level, ts, msg, ...fields } = JSON.parse(line);
   return { level: level === "panic" || level === "fatal" ? "error" : level, time: ts, message: msg, fields };

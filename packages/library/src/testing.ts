@@ -1,12 +1,13 @@
 /**
- * What `import … from "quorate/testing"` gives: a cluster of real members for tests.
+ * The exports of "quorate/testing": a cluster of real members for tests.
  *
- *   the test's process            the keeper                     a process for each member
+ *   the test's process            the supervisor                 a process for each member
  *     TestCluster ───channel───▶ starts, pauses, kills ────────▶ quorate serve  ◀─── clients
- *                                 carries what members say to each other
+ *                                 proxies peer traffic
  *
- * The keeper (packages/local-cluster/src/test-cluster-supervisor.ts) sees the channel end when the test's process ends, however that happens, and removes everything.
- * It goes on while the test is busy: a test may wait for a program that talks to the cluster and do nothing else.
+ * The supervisor (packages/local-cluster/src/test-cluster-supervisor.ts) cleans up when the channel closes, however the
+ * test's process exits. It is a separate process, so the cluster keeps working while a test blocks, for example on a
+ * child process.
  */
 
 import { type MemberAddress, SupervisorClient } from "@quorate/local-cluster/supervisor-client";
@@ -18,16 +19,16 @@ const OBSERVERS_MAX = 16;
 const START_LIMIT_MS = 60_000;
 
 export interface TestClusterOptions {
-  /** How many members, from 1 to 7. Default: 3. */
+  /** The number of voting members, from 1 to 7. Default: 3. */
   readonly members?: number;
-  /** How many observers, which serve clients and never vote, from 0 to 16. Default: 0. */
+  /** The number of observers (read replicas), from 0 to 16. Default: 0. */
   readonly observers?: number;
   /**
-   * Flags of `quorate serve` for every member, such as `["--max-txn-ops=1000"]`. Not those for names, addresses, folders and the
-   * initial cluster.
+   * Flags of `quorate serve` for every member, such as `["--max-txn-ops=1000"]`. Flags for names, addresses,
+   * directories and the initial cluster are not allowed.
    */
   readonly flags?: readonly string[];
-  /** How long the cluster may take to be ready, in milliseconds. Default: 60,000. */
+  /** The startup timeout, in milliseconds. Default: 60,000. */
   readonly startLimitMs?: number;
 }
 
@@ -46,7 +47,10 @@ export interface TestClusterOptions {
  */
 export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
-  /** `"o1"`, `"o2"` and so on. They can be paused, killed and cut off as members can, and are not among {@link endpoints}. */
+  /**
+   * The observers, named `"o1"`, `"o2"` and so on. They can be paused, killed and partitioned like members, and are not
+   * in {@link endpoints}.
+   */
   readonly observers: readonly TestMember[];
   readonly #supervisor: SupervisorClient;
 
@@ -58,8 +62,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Starts a cluster on free ports of 127.0.0.1 and in a temporary folder. Resolves when every member serves clients. Rejects
-   * with an Error that says what is wrong and how the members' logs end; nothing is left then.
+   * Starts a cluster on free ports of 127.0.0.1, in a temporary directory. Resolves when every member serves clients.
+   * On failure, cleans up and rejects with an Error that includes the members' last log lines.
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     rejectUnknownOptions(options);
@@ -98,8 +102,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * The member that leads: the one that a majority follows. Waits until there is one, for example after the last one was
-   * killed. Rejects if too few members run, or reach each other, to have one.
+   * Returns the leader that a quorum follows, waiting for an election if necessary. Rejects if too few members are
+   * running or connected for a quorum.
    */
   async leader(): Promise<TestMember> {
     const name = await this.#supervisor.request({ kind: "leader" });
@@ -107,9 +111,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Lets only members of the same group hear each other; those that are in no group make one more. So
-   * `partition([a])` cuts `a` off from all others, and `partition([a, b], [b, c])` only `a` from `c`. Clients still reach
-   * every member. Replaces an earlier partition. Rejects if a group is not a list of this cluster's members.
+   * Partitions the network: members reach only those in the same group, and unlisted members form one more group.
+   * `partition([a])` isolates `a`, and `partition([a, b], [b, c])` separates only `a` from `c`. Clients still reach
+   * every member. Replaces any earlier partition. Rejects if a group is not a list of this cluster's members.
    */
   async partition(...groups: readonly (readonly TestMember[])[]): Promise<void> {
     const all = [...this.members, ...this.observers];
@@ -119,12 +123,15 @@ export class TestCluster implements AsyncDisposable {
     await this.#supervisor.request({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
   }
 
-  /** Ends a partition. Resolves when the running members follow one leader, or at once if too few run to have one. */
+  /**
+   * Removes the partition. Resolves when the running members follow one leader, or immediately if they are too few for
+   * a quorum.
+   */
   async heal(): Promise<void> {
     await this.#supervisor.request({ kind: "heal" });
   }
 
-  /** Kills all members and removes what they have stored. Resolves when no process and no file is left. */
+  /** Kills all members and deletes their data. Resolves when no process or file is left. */
   close(): Promise<void> {
     return this.#supervisor.close();
   }
@@ -135,7 +142,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Users of JavaScript have no compiler that tells them of a misspelt option. */
+/** Throws for a misspelled option, which JavaScript callers have no compiler to catch. */
 function rejectUnknownOptions(options: TestClusterOptions): void {
   const known: Readonly<Record<keyof TestClusterOptions, true>> = {
     members: true,
@@ -151,29 +158,31 @@ function rejectUnknownOptions(options: TestClusterOptions): void {
   throw new TypeError(`there is no option ${unknown}; a test cluster has ${Object.keys(known).join(", ")}`);
 }
 
-/** A member of a {@link TestCluster}: a process of its own. */
+/** A member of a {@link TestCluster}, which runs in its own process. */
 export interface TestMember {
   /** `"m1"`, `"m2"` and so on. */
   readonly name: string;
   /** Such as `"http://127.0.0.1:12001"`. It stays the same over restarts. */
   readonly clientUrl: string;
   /**
-   * Stops the process where it is (SIGSTOP). Its connections stay open, and nobody is answered: calls wait until they time
-   * out or {@link resume}. Rejects if the member does not run.
+   * Freezes the process (SIGSTOP). Its connections stay open, and calls hang until they time out or {@link resume} is
+   * called. Rejects if the member is not running.
    */
   pause(): Promise<void>;
-  /** Lets a paused member go on. Resolves as {@link restart} does. */
+  /** Resumes a paused member. Resolves under the same conditions as {@link restart}. */
   resume(): Promise<void>;
-  /** Ends the process at once (SIGKILL), as a crash would. Connections are reset; what was acknowledged is kept. */
+  /** Kills the process (SIGKILL), like a crash. Connections are reset; acknowledged writes are kept. */
   kill(): Promise<void>;
-  /** Ends the process in order (SIGTERM): a leader hands over first, and calls under way may finish within a second. */
+  /**
+   * Stops the process gracefully (SIGTERM): a leader transfers leadership, and in-flight calls get a second to finish.
+   */
   stop(): Promise<void>;
   /**
-   * Starts the member again with the same address and data, after killing it if it runs. Resolves when the running members
-   * follow one leader and serve clients, or at once if too few run to have one.
+   * Restarts the member with the same address and data, killing it first if it is running. Resolves when the running
+   * members follow one leader and serve clients, or immediately if they are too few for a quorum.
    */
   restart(): Promise<void>;
-  /** The last 64 KiB of what the member has logged, over all its lives. */
+  /** Returns the last 64 KiB of the member's log output, across restarts. */
   log(): Promise<string>;
 }
 

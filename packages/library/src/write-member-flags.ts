@@ -1,7 +1,7 @@
 /**
- * Writes member-flags.ts, the flags of `quorate serve` as fields, from the server's table of flags:
- * `npm run docs:flags`. It is a file of its own because the declarations that programs get cannot refer
- * to the table. A test fails while it is out of date.
+ * Generates member-flags.ts, the flags of `quorate serve` as typed options, from the server's flag table: `npm run
+ * docs:flags`. It is generated because the published declarations cannot refer to that table. A test fails while it is
+ * out of date.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -31,7 +31,7 @@ const TYPES: Readonly<Record<Flag["kind"], string>> = {
   list: "readonly string[]",
 };
 
-/** Flags that take a few words only. */
+/** The allowed values of flags that are enumerations. */
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
   "initial-cluster-state": ["new", "existing"],
   "auto-compaction-mode": ["periodic", "revision"],
@@ -42,7 +42,7 @@ const CHOICES: Readonly<Record<string, readonly string[]>> = {
   "tls-max-version": ["TLS1.2", "TLS1.3"],
 };
 
-/** What a program gets where the flag's own default would surprise it. */
+/** The defaults of an embedded member that differ from the flag's own. */
 const OTHER_DEFAULTS: Readonly<Record<string, string>> = {
   "listen-client-urls":
     'Default: `["http://127.0.0.1:0"]`, a free port, so that members never clash, neither with each other nor with an etcd on this machine. `member.clientUrls` tells it; for a fixed one say `["http://127.0.0.1:2379"]`.',
@@ -53,7 +53,7 @@ const OTHER_DEFAULTS: Readonly<Record<string, string>> = {
   "log-outputs": "Default: none, the member writes nothing.",
 };
 
-/** Texts that stand in place of the flag's own. */
+/** Descriptions that replace the flag's help text. */
 const OTHER_TEXTS: Readonly<Record<string, string>> = {
   "data-dir":
     "Directory of all data. Default: a temporary one, which is removed when the member is closed; with `address` or `join`, `<name>.etcd`.",
@@ -61,7 +61,7 @@ const OTHER_TEXTS: Readonly<Record<string, string>> = {
   "log-rotation-config-json": "When to do so and which old files to keep, as JSON; see `quorate serve --help`.",
 };
 
-/** The whole file. */
+/** Returns the contents of member-flags.ts. */
 export function memberFlags(): string {
   return `${HEADING}${[...FLAG_BY_FIELD].map(([field, flag]) => member(field, flag)).join("")}}\n`;
 }
@@ -79,7 +79,7 @@ function defaultOf({ name, kind, default: text, reason }: Flag): string {
   return `Default: \`${isWord ? JSON.stringify(text) : kind === "list" ? JSON.stringify([text]) : text}\`.`;
 }
 
-/** Breaks the text into lines as long as the formatter's. */
+/** Formats a doc comment, wrapped to the formatter's line width. */
 function comment(text: string): string {
   if (text.length <= 110) return `  /** ${text} */\n`;
   const lines = text.match(/.{1,114}(?:\s|$)/g)!;

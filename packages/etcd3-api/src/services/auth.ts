@@ -1,4 +1,4 @@
-/** The service for users, roles and permissions. How numbers and enums are written: kv.ts. */
+/** etcd's Auth service. See kv.ts for the representation of numbers and enums. */
 import type { Callable, CallOptions } from "../calls.ts";
 import type { IResponseHeader } from "./kv.ts";
 
@@ -168,22 +168,22 @@ export class AuthClient {
     this.#calls = calls;
   }
 
-  /** Requires users to log in. */
+  /** Enables authentication. */
   authEnable(options?: CallOptions): Promise<IAuthEnableResponse> {
     return this.#calls.exec("Auth", "authEnable", {}, options);
   }
 
-  /** Lets everybody in again. */
+  /** Disables authentication. */
   authDisable(options?: CallOptions): Promise<IAuthDisableResponse> {
     return this.#calls.exec("Auth", "authDisable", {}, options);
   }
 
-  /** Whether users have to log in. */
+  /** Returns whether authentication is enabled. */
   authStatus(options?: CallOptions): Promise<IAuthStatusResponse> {
     return this.#calls.exec("Auth", "authStatus", {}, options);
   }
 
-  /** A token for a user and password. */
+  /** Returns a token for a user name and password. */
   authenticate(req: IAuthenticateRequest, options?: CallOptions): Promise<IAuthenticateResponse> {
     return this.#calls.exec("Auth", "authenticate", req, options);
   }
@@ -216,12 +216,12 @@ export class AuthClient {
     return this.#calls.exec("Auth", "userChangePassword", req, options);
   }
 
-  /** Gives a user a role. */
+  /** Grants a role to a user. */
   userGrantRole(req: IAuthUserGrantRoleRequest, options?: CallOptions): Promise<IAuthUserGrantRoleResponse> {
     return this.#calls.exec("Auth", "userGrantRole", req, options);
   }
 
-  /** Takes a role from a user. */
+  /** Revokes a role from a user. */
   userRevokeRole(req: IAuthUserRevokeRoleRequest, options?: CallOptions): Promise<IAuthUserRevokeRoleResponse> {
     return this.#calls.exec("Auth", "userRevokeRole", req, options);
   }
@@ -246,7 +246,7 @@ export class AuthClient {
     return this.#calls.exec("Auth", "roleDelete", req, options);
   }
 
-  /** Gives a role a permission. */
+  /** Grants a permission to a role. */
   roleGrantPermission(
     req: IAuthRoleGrantPermissionRequest,
     options?: CallOptions,
@@ -254,7 +254,7 @@ export class AuthClient {
     return this.#calls.exec("Auth", "roleGrantPermission", req, options);
   }
 
-  /** Takes a permission from a role. */
+  /** Revokes a permission from a role. */
   roleRevokePermission(
     req: IAuthRoleRevokePermissionRequest,
     options?: CallOptions,

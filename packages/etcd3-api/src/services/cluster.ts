@@ -1,4 +1,4 @@
-/** The service for the cluster's members. How numbers and enums are written: kv.ts. */
+/** etcd's Cluster service. See kv.ts for the representation of numbers and enums. */
 import type { Callable, CallOptions } from "../calls.ts";
 import type { IResponseHeader } from "./kv.ts";
 
@@ -77,7 +77,7 @@ export class ClusterClient {
     return this.#calls.exec("Cluster", "memberRemove", req, options);
   }
 
-  /** Changes the addresses that a member has for its peers. */
+  /** Changes a member's peer URLs. */
   memberUpdate(req: IMemberUpdateRequest, options?: CallOptions): Promise<IMemberUpdateResponse> {
     return this.#calls.exec("Cluster", "memberUpdate", req, options);
   }
@@ -87,7 +87,7 @@ export class ClusterClient {
     return this.#calls.exec("Cluster", "memberList", req, options);
   }
 
-  /** Makes a learner a voting member. */
+  /** Promotes a learner to a voter. */
   memberPromote(req: IMemberPromoteRequest, options?: CallOptions): Promise<IMemberPromoteResponse> {
     return this.#calls.exec("Cluster", "memberPromote", req, options);
   }

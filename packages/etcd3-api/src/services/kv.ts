@@ -1,7 +1,7 @@
 /**
- * The KV service, and what all services have in common: etcd's messages as this API has them. Fields have their names of the .proto
- * files, 64-bit numbers are decimal text, and enums are names. In requests every field may be left out, and numbers and enums may be
- * given as numbers.
+ * etcd's KV service, and the messages that all services share. Fields have their .proto names, 64-bit integers are
+ * decimal strings, and enums are names. In requests, every field is optional, and integers and enums may also be
+ * numbers.
  */
 import type { Callable, CallOptions } from "../calls.ts";
 
@@ -129,7 +129,7 @@ export interface ICompactionResponse {
   header: IResponseHeader;
 }
 
-/** Keys. */
+/** etcd's KV service. */
 export class KVClient {
   readonly #calls: Callable;
 
@@ -153,12 +153,12 @@ export class KVClient {
     return this.#calls.exec("KV", "deleteRange", req, options);
   }
 
-  /** Compares, then carries out one of two lists of operations, all at one revision. */
+  /** Evaluates the comparisons and applies one of two lists of operations, atomically. */
   txn(req: ITxnRequest, options?: CallOptions): Promise<ITxnResponse> {
     return this.#calls.exec("KV", "txn", req, options);
   }
 
-  /** Drops the history before a revision. */
+  /** Compacts the history before a revision. */
   compact(req: ICompactionRequest, options?: CallOptions): Promise<ICompactionResponse> {
     return this.#calls.exec("KV", "compact", req, options);
   }

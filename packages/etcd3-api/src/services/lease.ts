@@ -1,4 +1,4 @@
-/** The service for leases. How numbers and enums are written: kv.ts. */
+/** etcd's Lease service. See kv.ts for the representation of numbers and enums. */
 import type { Callable, CallOptions, IDuplexStream } from "../calls.ts";
 import type { IResponseHeader } from "./kv.ts";
 
@@ -56,7 +56,7 @@ export interface ILeaseLeasesResponse {
   leases: ILeaseStatus[];
 }
 
-/** Leases. */
+/** etcd's Lease service. */
 export class LeaseClient {
   readonly #calls: Callable;
 
@@ -65,17 +65,17 @@ export class LeaseClient {
     this.#calls = calls;
   }
 
-  /** Makes a lease. */
+  /** Grants a lease. */
   leaseGrant(req: ILeaseGrantRequest, options?: CallOptions): Promise<ILeaseGrantResponse> {
     return this.#calls.exec("Lease", "leaseGrant", req, options);
   }
 
-  /** Ends a lease, and its keys with it. */
+  /** Revokes a lease, which deletes its keys. */
   leaseRevoke(req: ILeaseRevokeRequest, options?: CallOptions): Promise<ILeaseRevokeResponse> {
     return this.#calls.exec("Lease", "leaseRevoke", req, options);
   }
 
-  /** How long a lease still lives, in seconds, and which keys it has. */
+  /** Returns a lease's remaining TTL in seconds, and its keys. */
   leaseTimeToLive(req: ILeaseTimeToLiveRequest, options?: CallOptions): Promise<ILeaseTimeToLiveResponse> {
     return this.#calls.exec("Lease", "leaseTimeToLive", req, options);
   }
@@ -85,7 +85,7 @@ export class LeaseClient {
     return this.#calls.exec("Lease", "leaseLeases", {}, options);
   }
 
-  /** A stream that renews a lease for every message. `lease()` does this by itself. */
+  /** Opens a stream on which each message renews a lease. `lease()` does this automatically. */
   leaseKeepAlive(options?: CallOptions): Promise<IDuplexStream<ILeaseKeepAliveRequest, ILeaseKeepAliveResponse>> {
     return this.#calls.open("Lease", "leaseKeepAlive", options);
   }

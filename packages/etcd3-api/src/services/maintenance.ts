@@ -1,4 +1,4 @@
-/** The service for the upkeep of members. How numbers and enums are written: kv.ts. */
+/** etcd's Maintenance service. See kv.ts for the representation of numbers and enums. */
 import type { Callable, CallOptions, IResponseStream } from "../calls.ts";
 import type { IResponseHeader } from "./kv.ts";
 
@@ -101,7 +101,7 @@ export interface IDowngradeResponse {
   version: string;
 }
 
-/** The upkeep of members. Calls go to whichever member serves this client. */
+/** etcd's Maintenance service. Calls go to the client's current member. */
 export class MaintenanceClient {
   readonly #calls: Callable;
 
@@ -110,17 +110,17 @@ export class MaintenanceClient {
     this.#calls = calls;
   }
 
-  /** Reads, raises or ends alarms. */
+  /** Lists, activates or disarms alarms. */
   alarm(req: IAlarmRequest, options?: CallOptions): Promise<IAlarmResponse> {
     return this.#calls.exec("Maintenance", "alarm", req, options);
   }
 
-  /** How the member that answers is. */
+  /** Returns the status of the current member. */
   status(options?: CallOptions): Promise<IStatusResponse> {
     return this.#calls.exec("Maintenance", "status", {}, options);
   }
 
-  /** Frees the unused space in the database of the member that answers. */
+  /** Frees the unused space in the current member's database. */
   defragment(options?: CallOptions): Promise<IDefragmentResponse> {
     return this.#calls.exec("Maintenance", "defragment", {}, options);
   }
@@ -135,17 +135,17 @@ export class MaintenanceClient {
     return this.#calls.exec("Maintenance", "hashKV", req, options);
   }
 
-  /** Hands the leadership to another member. */
+  /** Transfers leadership to another member. */
   moveLeader(req: IMoveLeaderRequest, options?: CallOptions): Promise<IMoveLeaderResponse> {
     return this.#calls.exec("Maintenance", "moveLeader", req, options);
   }
 
-  /** Prepares a downgrade, or calls it off. */
+  /** Validates, enables or cancels a downgrade. */
   downgrade(req: IDowngradeRequest, options?: CallOptions): Promise<IDowngradeResponse> {
     return this.#calls.exec("Maintenance", "downgrade", req, options);
   }
 
-  /** The whole database, in pieces. */
+  /** Streams a snapshot of the database. */
   async snapshot(options?: CallOptions): Promise<IResponseStream<ISnapshotResponse>> {
     const stream = await this.#calls.open<object, ISnapshotResponse>("Maintenance", "snapshot", options);
     stream.write({});

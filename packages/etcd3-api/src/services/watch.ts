@@ -1,4 +1,4 @@
-/** The service for watches. How numbers and enums are written: kv.ts. */
+/** etcd's Watch service. See kv.ts for the representation of numbers and enums. */
 import type { Callable, CallOptions, IDuplexStream } from "../calls.ts";
 import type { IKeyValue, IResponseHeader } from "./kv.ts";
 
@@ -48,7 +48,7 @@ export interface IWatchResponse {
   events: IEvent[];
 }
 
-/** Watches. */
+/** etcd's Watch service. */
 export class WatchClient {
   readonly #calls: Callable;
 
@@ -57,7 +57,9 @@ export class WatchClient {
     this.#calls = calls;
   }
 
-  /** A stream of one member. It ends with its connection: `watch()` is what goes on. */
+  /**
+   * Opens a raw stream to one member, which closes with its connection. Use `client.watch()` for a watch that resumes.
+   */
   watch(options?: CallOptions): Promise<IDuplexStream<IWatchRequest, IWatchResponse>> {
     return this.#calls.open("Watch", "watch", options);
   }
