@@ -1,7 +1,7 @@
 import { test } from "node:test";
 import { Stage } from "./stage.ts";
 
-test("a show that fails leaves nothing waiting for Ctrl-C", async () => {
+test("a failed demo does not wait for Ctrl-C", async () => {
   const stage = new Stage(2379);
   const waiting = stage.untilInterrupted();
   await stage[Symbol.asyncDispose]();

@@ -1,6 +1,6 @@
 /**
- * Holds the resolver to coredns.txt: keys in the store, questions, and how CoreDNS' etcd plugin answers them. Where COREDNS names a
- * CoreDNS, that is asked as well.
+ * Checks the resolver against coredns.txt, which has keys, questions, and the answers of CoreDNS's etcd plugin. If
+ * COREDNS is set, that binary is tested too.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -26,7 +26,7 @@ const RCODES: Readonly<Record<number, string>> = { 2: "SERVFAIL", 3: "NXDOMAIN",
 
 const expected = readFileSync(join(import.meta.dirname, "coredns.txt"), "utf8");
 
-/** Says that long answers may come whole. */
+/** An EDNS option that allows large responses. */
 const EDNS: OptAnswer = {
   type: "OPT",
   name: ".",
@@ -92,7 +92,7 @@ function lineOf(record: Answer): string {
   return [name, ttl, type, ...parts].join(" ");
 }
 
-/** Runs CoreDNS with its etcd plugin alone, as long as `use` asks it. */
+/** Runs CoreDNS with only its etcd plugin, for the duration of `use`. */
 async function withCoreDns(program: string, storeUrl: string, use: (ask: Ask) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-coredns-"));
   const port = await freePort();
@@ -109,7 +109,7 @@ async function withCoreDns(program: string, storeUrl: string, use: (ask: Ask) =>
   }
 }
 
-/** Asks again and again: CoreDNS has to start first, and packets may be lost. */
+/** Retries a query, since CoreDNS may still be starting and packets may be lost. */
 async function askUntilAnswered(request: Buffer, port: number): Promise<Buffer> {
   const socket = createSocket("udp4");
   const ask = (): void => socket.send(request, port, "127.0.0.1");

@@ -21,7 +21,7 @@ function edns(udpPayloadSize: number, ednsVersion = 0): OptAnswer {
   };
 }
 
-/** Answers each question with so many addresses. */
+/** Returns a resolver that answers each question with `count` addresses. */
 function resolveTo(count: number): () => Resolution {
   return () => ({ rcode: 0, answers: Array<Answer>(count).fill(ADDRESS) });
 }
@@ -29,21 +29,21 @@ function resolveTo(count: number): () => Resolution {
 describe("a response", () => {
   const query = encode({ type: "query", id: 7, questions: [QUESTION] });
 
-  it("has the question as it was asked, and its id", () => {
+  it("echoes the question and the ID", () => {
     const asked = { ...QUESTION, name: "wWw.eXample.LOCAL" };
     const response = decode(respond(encode({ type: "query", id: 7, questions: [asked] }), resolveTo(1))!);
     assert.deepEqual([response.id, response.questions, response.answers!.length], [7, [asked], 1]);
     assert(response.flag_qr && response.flag_aa && !response.flag_tc);
   });
 
-  it("has at most 512 bytes over UDP, and says that records are missing", () => {
+  it("has at most 512 bytes over UDP, and is flagged as truncated", () => {
     const response = respond(query, resolveTo(100))!;
     assert(response.length <= 512);
     assert(decode(response).flag_tc);
     assert.equal(decode(response).answers!.length, 14);
   });
 
-  it("has as many bytes as the client takes by EDNS", () => {
+  it("uses the size that the client advertises by EDNS", () => {
     const response = respond(
       encode({ type: "query", questions: [QUESTION], additionals: [edns(1232)] }),
       resolveTo(100),
@@ -53,13 +53,13 @@ describe("a response", () => {
     assert.equal(decode(response).additionals![0]!.type, "OPT");
   });
 
-  it("is whole over TCP", () => {
+  it("is complete over TCP", () => {
     const response = decode(respond(query, resolveTo(100), 65_535)!);
     assert(!response.flag_tc);
     assert.equal(response.answers!.length, 100);
   });
 
-  it("says which version of EDNS is known, if it is asked in another", () => {
+  it("reports the supported EDNS version if the query has another", () => {
     const response = decode(
       respond(encode({ type: "query", questions: [QUESTION], additionals: [edns(1232, 1)] }), resolveTo(1))!,
     );
@@ -68,7 +68,7 @@ describe("a response", () => {
   });
 });
 
-describe("a packet that is no query", () => {
+describe("a packet that is not a query", () => {
   const query = encode({ type: "query", id: 7, questions: [QUESTION] });
   const withHeader = (offset: number, value: number): Buffer => {
     const packet = Buffer.from(query);
@@ -89,7 +89,7 @@ describe("a packet that is no query", () => {
     it(`gets no response: ${name}`, () => assert.equal(respond(packet, resolveTo(1)), undefined));
   }
 
-  it("never does harm, whatever it is", () => {
+  it("never crashes the server", () => {
     const noise = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes));
     const damaged = fc
       .tuple(fc.constantFrom(query, encode({ questions: [QUESTION], additionals: [edns(1232)] })), fc.nat(60), noise)

@@ -1,4 +1,4 @@
-/** What coredns.txt does not show. */
+/** Resolver cases that coredns.txt does not cover. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Replica } from "@quorate/client";
@@ -10,7 +10,7 @@ import { Resolver } from "./resolver.ts";
 import { readService, type Service } from "./service.ts";
 import { ServiceDirectory } from "./service-directory.ts";
 
-/** Answers from these names of example.local. Each ends with a lease if `lease` is none of 0. */
+/** Returns a resolver for these names in example.local, attached to `lease` unless it is 0. */
 function resolverOf(names: Readonly<Record<string, unknown>>, lease = 0n): Resolver {
   const services = new Map(
     Object.entries(names).map(([name, value]) => [keyOf(`${name}.example.local`), readService(value)]),
@@ -24,7 +24,7 @@ function resolverOf(names: Readonly<Record<string, unknown>>, lease = 0n): Resol
   return new Resolver(new ServiceDirectory(replica as unknown as Replica<Service>), ["example.local"]);
 }
 
-it("all texts below a name are answered, each in pieces that fit", () => {
+it("all TXT values below a name are returned, split into strings that fit", () => {
   const resolver = resolverOf({ "a.note": { text: "x".repeat(300) }, "b.note": { text: "short" } });
   const { answers } = resolver.resolve({ name: "note.example.local", type: "TXT" });
   const pieces = answers!.map((record) =>
@@ -33,14 +33,14 @@ it("all texts below a name are answered, each in pieces that fit", () => {
   assert.deepEqual(pieces, [[255, 45], [5]]);
 });
 
-it("what ends with a lease is remembered for 30 s at most", () => {
+it("a key with a lease has a DNS TTL of at most 30 s", () => {
   const resolver = resolverOf({ long: { host: "10.0.0.1" }, short: { host: "10.0.0.2", ttl: 5 } }, 7n);
   const ttlOf = (name: string): unknown =>
     resolver.resolve({ name, type: "A" }).answers!.map((record) => "ttl" in record && record.ttl);
   assert.deepEqual([ttlOf("long.example.local"), ttlOf("short.example.local")], [[30], [5]]);
 });
 
-it("any number of aliases that lead to each other come to an end", () => {
+it("CNAME loops and long chains terminate", () => {
   const names = Array.from({ length: 60 }, (_, i) => `n${i}`);
   const all = names.flatMap((from) => names.map((to) => [`${to}.${from}`, { host: `${to}.example.local` }]));
   const resolver = resolverOf({ ...Object.fromEntries(all), "address.n59": { host: "10.0.0.1" } });
@@ -48,7 +48,7 @@ it("any number of aliases that lead to each other come to an end", () => {
   assert(answers!.some((record) => record.type === "A"));
 });
 
-it("whatever is stored, the answer is a message", () => {
+it("any stored value yields a valid response", () => {
   const host = fc.oneof(
     fc.string(),
     fc.ipV4(),

@@ -18,14 +18,14 @@ test("a window over midnight belongs to the day on which it begins", () => {
   assert.equal(isOpen("00:00-24:00", at("24T12:00:00")), true);
 });
 
-test("several windows are written as people write them", () => {
+test("several windows are parsed in the forms that people write", () => {
   const windows = "sat 2:00 – 4:00,\n THURSDAY 12:30:15-13:00,";
   assert.equal(isOpen(windows, at("26T03:00:00")), true);
   assert.equal(isOpen(windows, at("24T12:30:15")), true);
   assert.equal(isOpen(windows, at("25T12:45:00")), false);
 });
 
-test("without a window it is always open, and what is none is named", () => {
+test("without a window rebooting is always allowed, and a malformed window is quoted in the error", () => {
   assert.equal(isOpen(undefined, at("24T12:00:00")), true);
   assert.equal(isOpen("\n", at("24T12:00:00")), true);
   for (const wrong of ["at night", "25:00-26:00", "02:60-04:00", "Xyz 02:00-04:00", "02:00"]) {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { addressesOf, backend, isAddress } from "./backend.ts";
 
-test("the same servers make the same configuration, in whatever order and however often they registered", () => {
+test("the same servers yield the same configuration, regardless of order and duplicates", () => {
   const addresses = addressesOf([
     { address: "b:80" },
     { address: "[::1]:80" },
@@ -15,7 +15,7 @@ test("the same servers make the same configuration, in whatever order and howeve
   );
 });
 
-test("what is no address does not get into the configuration", () => {
+test("an invalid address does not reach the configuration", () => {
   const texts = [
     "a:80\n  server b b:80",
     "a:80 backup",

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 import { startMember } from "@quorate/library";
 
-test("HAProxy is told which servers are registered, and never that there are none", async (t) => {
+test("HAProxy is given the registered servers, and never an empty list", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "balancer-"));
   t.after(() => rmSync(folder, { recursive: true }));
   await using member = await startMember();
@@ -17,7 +17,7 @@ test("HAProxy is told which servers are registered, and never that there are non
   const register = (...addresses: string[]): Promise<unknown> =>
     store.putAll(Object.fromEntries(addresses.map((Addr) => [`web/${Addr}`, JSON.stringify({ Addr })])));
 
-  // It accepts every configuration, and each reload notes what there was to load.
+  // The fake HAProxy accepts every configuration, and each reload records the file.
   writeFileSync(join(folder, "haproxy"), "#!/bin/sh\n", { mode: 0o755 });
   const [list, loads] = [join(folder, "web.cfg"), join(folder, "loads")];
   const balancer = spawn(
@@ -30,7 +30,7 @@ test("HAProxy is told which servers are registered, and never that there are non
   );
   t.after(() => balancer.kill());
 
-  // Listening before it can speak.
+  // Listen before the balancer can print.
   let isTold = once(balancer.stdout, "data");
   await register("a:80", "b:80", "c:80");
   await isTold;

@@ -5,7 +5,7 @@ import { Ledger, TokenTooOldError } from "./ledger.ts";
 const ADA = { payee: "Ada", amount: 1 };
 const KEN = { payee: "Ken", amount: 2 };
 
-test("a leader pays as often as it likes, until a later one was here", () => {
+test("a leader can pay repeatedly, until a later leader fences it off", () => {
   const ledger = new Ledger(":memory:");
   ledger.pay("may", 7, ADA);
   ledger.pay("may", 7, KEN);
@@ -18,7 +18,7 @@ test("a leader pays as often as it likes, until a later one was here", () => {
   );
 });
 
-test("leaders of other jobs shut nobody out", () => {
+test("leaders of other jobs fence nobody off", () => {
   const ledger = new Ledger(":memory:");
   ledger.lead("june", 8);
   ledger.pay("may", 7, ADA);

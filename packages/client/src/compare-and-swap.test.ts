@@ -9,7 +9,7 @@ import { text } from "./keys/codec.ts";
 import { KeySpace } from "./keys/key-space.ts";
 import { ContendedStore } from "./testing/fake-store.ts";
 
-/** A key in a store that answers each transaction as the test says. */
+/** Returns a key in a fake store whose transactions are handled by `transact`. */
 function keyWith(platform: ManualPlatform, transact: () => object): Key<string> {
   const revision = 5;
   const kv = {
@@ -29,7 +29,7 @@ function keyWith(platform: ManualPlatform, transact: () => object): Key<string> 
   return new Key({ cluster } as unknown as ClientCore, new KeySpace(""), "a", text);
 }
 
-test("an update whose outcome is unknown says so, and is not made again", async () => {
+test("an update with an unknown outcome reports it, and is not retried", async () => {
   let writes = 0;
   const key = keyWith(new ManualPlatform(), () => {
     writes++;
@@ -42,7 +42,7 @@ test("an update whose outcome is unknown says so, and is not made again", async 
   assert.equal(writes, 1);
 });
 
-test("an update that always loses pauses now and then, until its time is up", async () => {
+test("an update that always conflicts backs off until it times out", async () => {
   const platform = new ManualPlatform();
   let losses = 0;
   const key = keyWith(platform, () => {
@@ -67,7 +67,7 @@ test("an update that always loses pauses now and then, until its time is up", as
   assert.ok(losses > 5 && losses < 200, `${losses} attempts in a second`);
 });
 
-test("programs that change one key without pause all have their turns", async () => {
+test("no program starves when several update one key continuously", async () => {
   const store = new ContendedStore();
   const counts = [0, 0, 0, 0];
   const changeForever = async (i: number): Promise<never> => {

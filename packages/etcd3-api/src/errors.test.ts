@@ -19,7 +19,7 @@ import {
   isRecoverableError,
 } from "./errors.ts";
 
-test("an error has the class of what etcd says, or else of its status, and names its cause", () => {
+test("an error's class follows etcd's text, or else the gRPC status, and it has a cause", () => {
   const cause = new NotFoundError("etcdserver: requested lease not found", { code: "NOT_FOUND" });
   const error = castGrpcError(cause);
   assert.ok(error instanceof EtcdLeaseInvalidError);
@@ -32,12 +32,12 @@ test("an error has the class of what etcd says, or else of its status, and names
   assert.ok(castGrpcError(new ClosedError(), "KV.put") instanceof ClientClosedError);
 });
 
-test("the reason of an aborted signal stays as it is", () => {
+test("an abort reason is passed through unchanged", () => {
   const reason = new Error("enough");
   assert.equal(castGrpcError(reason), reason);
 });
 
-test("a write that may have been carried out is not one to repeat", () => {
+test("a write with an unknown outcome is not recoverable", () => {
   const details = { code: "UNAVAILABLE" } as const;
   const isRecoverable = (error: StoreError): boolean => isRecoverableError(castGrpcError(error));
   assert.ok(castGrpcError(new UnknownOutcomeError("lost", details)) instanceof GRPCUnavailableError);
@@ -45,7 +45,7 @@ test("a write that may have been carried out is not one to repeat", () => {
   assert.equal(isRecoverable(new UnknownOutcomeError("lost", details)), false);
 });
 
-test("a text has the class of what it says", () => {
+test("an error text maps to its class", () => {
   const refused = castGrpcErrorMessage("Watcher canceled: etcdserver: permission denied");
   assert.ok(refused instanceof EtcdPermissionDeniedError);
   assert.equal(castGrpcErrorMessage("something else").constructor, EtcdError);

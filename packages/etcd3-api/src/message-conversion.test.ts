@@ -14,7 +14,7 @@ test("numbers may be given as text, and enums by name or number", () => {
   });
 });
 
-test("messages inside messages are converted, and what is null or unknown is left out", () => {
+test("nested messages are converted, and null or unknown fields are dropped", () => {
   const compare = [{ key: Buffer.from("a"), result: "NotEqual", target: "Lease", lease: "7587822556486125056" }];
   const given = { compare, success: [{ request_put: { ignore_value: true, lease: null } }], unheard: 1 };
   assert.deepEqual(toWire(TxnRequest, given), {
@@ -23,7 +23,7 @@ test("messages inside messages are converted, and what is null or unknown is lef
   });
 });
 
-test("text for a number, and a name that an enum does not have, are refused by the field's name", () => {
+test("a non-numeric string or an unknown enum name is rejected, naming the field", () => {
   assert.throws(
     () => toWire(RangeRequest, { limit: "many" }),
     /^ClientRuntimeError: limit is many, not a whole number$/,
@@ -34,7 +34,7 @@ test("text for a number, and a name that an enum does not have, are refused by t
   );
 });
 
-test("answers have every field, and name the member of a union that was given", () => {
+test("responses have every field, and name the oneof case that is set", () => {
   const response = fromWire(ResponseOp, {
     ...ResponseOp.zero(),
     responsePut: { header: undefined, prevKv: undefined },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { addressesOf, tlsFor } from "./options.ts";
 
-test("hosts are spoken to by TLS if one says so, or if there are credentials", () => {
+test("hosts use TLS if their scheme is https, or if there are credentials", () => {
   assert.deepEqual(addressesOf("a:2379", false), ["http://a:2379"]);
   assert.deepEqual(addressesOf(["http://a:2379", "b:2379"], true), ["https://a:2379", "https://b:2379"]);
   assert.deepEqual(addressesOf(["https://a:2379", "https://b"], false), ["https://a:2379", "https://b"]);
@@ -13,7 +13,7 @@ test("hosts are spoken to by TLS if one says so, or if there are credentials", (
   assert.throws(() => addressesOf(["https://a:2379", "b:2379"], false), /by TLS, or to none/);
 });
 
-test("credentials and gRPC's name for the certificate become those of the client", () => {
+test("credentials and gRPC's target name override become the client's TLS options", () => {
   const [rootCertificate, privateKey, certChain] = ["ca", "key", "cert"].map((text) => Buffer.from(text));
   const options = {
     hosts: "a",

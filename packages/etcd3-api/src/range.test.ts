@@ -26,7 +26,7 @@ test("a range includes its start but not its end, and may have no end", () => {
   );
 });
 
-test("ranges are before each other, behind, or overlap", () => {
+test("compare orders ranges and detects overlap", () => {
   assert.equal(new Range("a", "b").compare(new Range("b", "c")), -1);
   assert.equal(new Range("b", "c").compare(new Range("a", "b")), 1);
   assert.equal(new Range("a", "c").compare(new Range("b", "d")), 0);
@@ -34,7 +34,7 @@ test("ranges are before each other, behind, or overlap", () => {
   assert.equal(new Range("a").compare(new Range("b")), -1);
 });
 
-test("bytes, texts and numbers can be stored, and nothing else becomes a text unasked", () => {
+test("bytes, strings and numbers can be stored, and other values are not silently stringified", () => {
   assert.deepEqual([toBuffer("é"), toBuffer(1.5), toBuffer(new Uint8Array([7]))].map(String), ["é", "1.5", "\x07"]);
   for (const input of [undefined, null, true, {}, 5n]) assert.throws(() => toBuffer(input as never), TypeError);
 });

@@ -41,7 +41,7 @@ test("all reads are of one revision, each key is read once, and own writes are s
   assert.deepEqual(store.reads, [{ key: Buffer.from("app/a") }, { key: Buffer.from("app/b"), revision: "10" }]);
 });
 
-test("the commit asks that nothing read has changed, and nothing written since the first read", async () => {
+test("the commit checks that no read key has changed, nor any written key since the first read", async () => {
   const store = new Store();
   await store.begin().transact(async (tx) => {
     await tx.get("a");
@@ -62,7 +62,7 @@ test("the commit asks that nothing read has changed, and nothing written since t
   );
 });
 
-test("a function runs again after a conflict, with nothing left of the last time, until its retries are used up", async () => {
+test("after a conflict the function runs again with fresh state, until its retries are used up", async () => {
   const store = new Store();
   store.conflicts = 2;
   let runs = 0;
@@ -73,7 +73,7 @@ test("a function runs again after a conflict, with nothing left of the last time
   await assert.rejects(store.begin({ retries: 1 }).transact(run), STMConflictError);
 });
 
-test("what a function throws is passed on, and nothing is written", async () => {
+test("an exception from the function is rethrown, and nothing is written", async () => {
   const store = new Store();
   const failure = store.begin().transact(async (tx) => {
     await tx.put("a").value("1");

@@ -8,7 +8,7 @@ import { pause } from "./abortable-wait.ts";
 import { Cluster } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
 
-test("a signal has one listener, whatever a program gives it to, and none when that has ended", async () => {
+test("a shared signal has one listener, and none after its last user finishes", async () => {
   const platform = new FakePlatform();
   const endpoints = readEndpoints("http://nobody:2379");
   const store = storeOn(new Cluster(platform, { endpoints, user: null, discovers: false, timeoutMs: 10_000 }));

@@ -21,7 +21,7 @@ interface Options {
   readonly refusedMs?: number;
 }
 
-/** A client, and members at the addresses. */
+/** Creates a client, and a fake member at each URL. */
 function setUp({ urls = [A, B, C], user, discovers = false, ...others }: Options = {}) {
   const platform = new FakePlatform();
   const members = urls.map((url) => new FakeMember(platform, url));
@@ -30,11 +30,11 @@ function setUp({ urls = [A, B, C], user, discovers = false, ...others }: Options
   return { platform, members, cluster, first: members[0]! };
 }
 
-/** How a call has ended so far. */
+/** The result of a call so far. */
 interface Outcome {
   value?: object;
   error?: unknown;
-  /** When it ended, from the moment it was made. */
+  /** The time from the call until it settled. */
   afterMs?: number;
 }
 
@@ -52,7 +52,7 @@ function call(
   return outcome;
 }
 
-/** The member that the client has chosen, after a first call. */
+/** Makes a first call, and returns the member that the client chose. */
 async function serving(setup: ReturnType<typeof setUp>): Promise<FakeMember> {
   const outcome = call(setup);
   await setup.platform.passes(2000);
@@ -60,7 +60,7 @@ async function serving(setup: ReturnType<typeof setUp>): Promise<FakeMember> {
   return setup.members.find(({ calls }) => calls.includes("Put"))!;
 }
 
-test("the member that was found serves all calls, and the others are left alone", async () => {
+test("the selected member serves all calls, and the others get none", async () => {
   const setup = setUp();
   const member = await serving(setup);
   for (let i = 0; i < 3; i++) call(setup);
@@ -69,7 +69,7 @@ test("the member that was found serves all calls, and the others are left alone"
   assert.equal(setup.platform.dials.length, 1);
 });
 
-test("a call goes on at once when the member that serves has ended", async () => {
+test("a call fails over immediately when the current member has exited", async () => {
   const setup = setUp();
   await (await serving(setup)).kill();
   const outcome = call(setup);
@@ -77,7 +77,7 @@ test("a call goes on at once when the member that serves has ended", async () =>
   assert.equal(outcome.afterMs, 0);
 });
 
-test("writes that a member no longer takes because it ends are carried out by another, and none is in doubt", async () => {
+test("writes rejected by a draining member are applied by another, and none has an unknown outcome", async () => {
   const setup = setUp();
   const member = await serving(setup);
   member.answers.set("Range", "nothing");
@@ -92,7 +92,7 @@ test("writes that a member no longer takes because it ends are carried out by an
   for (const { value, error } of [before, meanwhile, after]) assert(value !== undefined, String(error));
 });
 
-test("a dead host among the addresses holds a call up for a quarter of a second at most", async () => {
+test("a dead host among the endpoints delays a call by at most 250 ms", async () => {
   const setup = setUp({ urls: [A, B] });
   const other = await serving(setup);
   const [left] = setup.members.filter((member) => member !== other);
@@ -118,7 +118,7 @@ test("a member without a leader is not used until it has one", async () => {
   assert.ok(outcome.value !== undefined);
 });
 
-test("a member without a leader tells of itself, if the client takes any, and of more if the call may lack one", async () => {
+test("with takesAny, a member without a leader serves local calls, and those marked mayLackLeader", async () => {
   const setup = setUp({ urls: [A], takesAny: true });
   setup.first.answers.set("AuthStatus", "NoLeader").set("Put", "NoLeader");
   setup.first.answers.set("LeaseLeases", (_, needsLeader) => (needsLeader ? "NoLeader" : {}));
@@ -135,7 +135,7 @@ test("a member without a leader tells of itself, if the client takes any, and of
   assert.ok(all.value !== undefined, String(all.error));
 });
 
-test("a member that takes a connection and says nothing is not taken for one that serves, if the client takes any", async () => {
+test("with takesAny, a member that accepts the connection but never responds is not selected", async () => {
   const setup = setUp({ urls: [A], takesAny: true });
   setup.first.isPaused = true;
   const outcome = call(setup, status);
@@ -146,7 +146,7 @@ test("a member that takes a connection and says nothing is not taken for one tha
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a call that learners alone can be asked for ends at once, if the client takes any", async () => {
+test("with takesAny, a call that all endpoints reject as learners fails immediately", async () => {
   const setup = setUp({ urls: [A, B], takesAny: true });
   for (const { answers } of setup.members) answers.set("AuthStatus", "NotSupportedForLearner");
   for (const { answers } of setup.members) answers.set("Put", "NotSupportedForLearner");
@@ -156,7 +156,7 @@ test("a call that learners alone can be asked for ends at once, if the client ta
   assert.match(String(all.error), /not supported for learner/);
 });
 
-test("messages may have limits: a request that is too long is not sent, and an answer ends its call", async () => {
+test("an oversized request is not sent, and an oversized response fails its call", async () => {
   const setup = setUp({ urls: [A], requestBytesMax: 5, answerBytesMax: 10 });
   const sent = setup.cluster.call(put, { key: Buffer.from("long") });
   await assert.rejects(sent, { message: "trying to send message larger than max (6 vs. 5)" });
@@ -167,7 +167,7 @@ test("messages may have limits: a request that is too long is not sent, and an a
   assert.match(String(outcome.error), /received message larger than max \(\d\d vs\. 10\)/);
 });
 
-test("a greeting that was lost with the old leader is sent again", async () => {
+test("a readiness probe that was lost with the old leader is resent", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("AuthStatus", "nothing");
   const outcome = call(setup);
@@ -177,7 +177,7 @@ test("a greeting that was lost with the old leader is sent again", async () => {
   assert.ok(outcome.value !== undefined);
 });
 
-test("a member that loses its leader is left, and its streams are not cut off", async () => {
+test("the client fails over from a member that loses its leader, without closing its streams", async () => {
   const setup = setUp();
   const member = await serving(setup);
   member.answers.set("Put", "NoLeader").set("Range", "nothing");
@@ -193,7 +193,7 @@ test("a member that loses its leader is left, and its streams are not cut off", 
   assert.equal(member.connectionCount, 0, "its connection is closed after the last call");
 });
 
-test("a member that stops answering is noticed in seconds: reads go to another, and writes are in doubt", async () => {
+test("an unresponsive member is detected in seconds: reads fail over, and writes have an unknown outcome", async () => {
   const setup = setUp();
   const member = await serving(setup);
   member.isPaused = true;
@@ -204,7 +204,7 @@ test("a member that stops answering is noticed in seconds: reads go to another, 
   assert.match(write.error.message, /stopped answering/);
 });
 
-test("a write that was lost with the leader ends when the next leader has written something", async () => {
+test("a write that was lost with the leader fails once the next leader has committed a later request", async () => {
   const setup = setUp({ urls: [A] });
   const member = await serving(setup);
   member.answers.set("Put", "nothing").set("AuthStatus", "nothing");
@@ -216,7 +216,7 @@ test("a write that was lost with the leader ends when the next leader has writte
   assert.ok(outcome.error instanceof UnknownOutcomeError, String(outcome.error));
 });
 
-test("a slow answer is waited for, if the member is there", async () => {
+test("the client waits for a slow response if the member is alive", async () => {
   const setup = setUp({ urls: [A] });
   const member = await serving(setup);
   member.answers.set("Range", "nothing");
@@ -225,7 +225,7 @@ test("a slow answer is waited for, if the member is there", async () => {
   assert.deepEqual(outcome, {});
 });
 
-test("a client recovers however long nobody was there", async () => {
+test("a client recovers after an outage of any length", async () => {
   const setup = setUp();
   for (const member of setup.members) await member.kill();
   for (let hour = 0; hour < 3; hour++) {
@@ -241,7 +241,7 @@ test("a client recovers however long nobody was there", async () => {
   assert.ok(waiting.value !== undefined);
 });
 
-test("a call that may give up hears soon that nothing listens anywhere, with all addresses and the reason", async () => {
+test("a call without a timeout fails fast if nothing listens, and reports each endpoint's reason", async () => {
   const setup = setUp({ urls: [A, B], refusedMs: 2000 });
   for (const member of setup.members) await member.kill();
   const [first, patient] = [call(setup), call(setup, put, { timeoutMs: 9000 })];
@@ -257,7 +257,7 @@ test("a call that may give up hears soon that nothing listens anywhere, with all
   for (const { value, error } of [patient, next]) assert.ok(value !== undefined, String(error));
 });
 
-test("a call does not give up while a member is there that cannot serve yet, nor after one was there", async () => {
+test("a call does not fail fast while a member is up but not ready, nor after a member was once reached", async () => {
   const setup = setUp({ urls: [A, B], refusedMs: 2000 });
   const [up, down] = setup.members as [FakeMember, FakeMember];
   await down.kill();
@@ -277,7 +277,7 @@ test("a call does not give up while a member is there that cannot serve yet, nor
   assert.ok(late.value !== undefined, String(late.error));
 });
 
-test("a client that nobody uses tries no addresses and sets no timers", async () => {
+test("an idle client dials no endpoints and sets no timers", async () => {
   const setup = setUp();
   for (const member of setup.members) await member.kill();
   call(setup);
@@ -288,7 +288,7 @@ test("a client that nobody uses tries no addresses and sets no timers", async ()
   assert.equal(setup.platform.clientTimerCount, 0);
 });
 
-test("a member that accepts connections and refuses every call is not asked without a pause", async () => {
+test("a member that accepts connections but rejects every call is retried with backoff", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("Put", "NoLeader");
   const outcome = call(setup);
@@ -297,7 +297,7 @@ test("a member that accepts connections and refuses every call is not asked with
   assert.ok(setup.first.calls.length < 60, `${setup.first.calls.length} calls`);
 });
 
-test("an error for want of a member says of each address what is wrong", async () => {
+test("an UnavailableError reports the problem of each endpoint", async () => {
   const setup = setUp({ urls: [A, B] });
   await setup.members[0]!.kill();
   setup.members[1]!.answers.set("AuthStatus", "NoLeader");
@@ -308,7 +308,7 @@ test("an error for want of a member says of each address what is wrong", async (
   assert.match(message, /http:\/\/b:2379: etcdserver: no leader/);
 });
 
-/** What etcd answers to a write, and what must follow. */
+/** Each of etcd's responses to a write, with the expected handling. */
 const WRITES: readonly [Answer, "made again" | "in doubt" | "refused"][] = [
   ["NoLeader", "made again"],
   ["NotSupportedForLearner", "made again"],
@@ -334,7 +334,7 @@ const WRITES: readonly [Answer, "made again" | "in doubt" | "refused"][] = [
 ];
 
 for (const [answer, fate] of WRITES) {
-  test(`a write that ends with ${answer} is ${fate}`, async () => {
+  test(`a write that fails with ${answer} is ${fate}`, async () => {
     const setup = setUp({ urls: [A] });
     const { calls, answers } = setup.first;
     answers.set("Put", () => (calls.filter((name) => name === "Put").length === 1 ? (answer as ErrorKind) : {}));
@@ -346,7 +346,7 @@ for (const [answer, fate] of WRITES) {
   });
 }
 
-test("a read is made again whatever became of the connection", async () => {
+test("a read is retried after any connection failure", async () => {
   const setup = setUp({ urls: [A] });
   const { calls, answers } = setup.first;
   answers.set("Range", () => (calls.filter((name) => name === "Range").length < 4 ? "hang up" : {}));
@@ -355,7 +355,7 @@ test("a read is made again whatever became of the connection", async () => {
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a call ends in time, whatever it waits for", async () => {
+test("a call respects its timeout, whatever it is waiting for", async () => {
   const setup = setUp({ urls: [A], user: { name: "root", password: "x" } });
   for (const silent of ["AuthStatus", "Authenticate", "Put"]) {
     setup.first.answers.clear();
@@ -378,7 +378,7 @@ test("an aborted call rejects with the signal's reason and leaves no listener", 
   for (const outcome of outcomes) assert.equal(outcome.error, reason);
 });
 
-test("closing ends all calls with ClosedError and leaves neither timers nor connections", async () => {
+test("closing fails all calls with ClosedError and leaves no timers or connections", async () => {
   const setup = setUp();
   const member = await serving(setup);
   member.answers.set("Put", "nothing");
@@ -395,7 +395,7 @@ test("closing ends all calls with ClosedError and leaves neither timers nor conn
   assert.equal(setup.platform.clientTimerCount, 0);
 });
 
-test("a token is renewed when it is refused, once for all calls", async () => {
+test("a rejected token is renewed once for all calls", async () => {
   const setup = setUp({ urls: [A], user: { name: "root", password: "x" } });
   const { answers, calls } = setup.first;
   let valid = 1;
@@ -409,7 +409,7 @@ test("a token is renewed when it is refused, once for all calls", async () => {
   assert.equal(calls.filter((name) => name === "Authenticate").length, 2);
 });
 
-test("a stream whose token is refused ends with an error that invites to open the next, which has another", async () => {
+test("a stream whose token is rejected fails with a retryable error, and the next stream has a new token", async () => {
   const setup = setUp({ urls: [A], user: { name: "root", password: "x" } });
   const { answers } = setup.first;
   let valid = 1;
@@ -440,7 +440,7 @@ test("authentication may be turned on while a client runs", async () => {
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a wrong password is an AccessError at once, also for calls that wait", async () => {
+test("a wrong password fails immediately with AccessError, also for waiting calls", async () => {
   const setup = setUp({ user: { name: "root", password: "x" } });
   for (const { answers } of setup.members) answers.set("Authenticate", "AuthFailed");
   const outcomes = [call(setup), call(setup, range)];
@@ -451,7 +451,7 @@ test("a wrong password is an AccessError at once, also for calls that wait", asy
   }
 });
 
-test("a call without a user is refused as such", async () => {
+test("a call without a user is rejected with an error that says so", async () => {
   const setup = setUp({ urls: [A] });
   setup.first.answers.set("Put", "UserEmpty");
   const outcome = call(setup);
@@ -463,7 +463,7 @@ function memberList(members: readonly FakeMember[]): object {
   return { members: members.map(({ memberId, url }) => ({ ID: memberId, clientURLs: [url] })) };
 }
 
-test("members that were not given are learned, and used when the given one has gone", async () => {
+test("other members are discovered, and used when the configured one fails", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const other = new FakeMember(setup.platform, B);
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
@@ -475,7 +475,7 @@ test("members that were not given are learned, and used when the given one has g
   assert.ok(other.calls.includes("Put"));
 });
 
-test("a new member is known within five seconds, while another one serves", async () => {
+test("a new member is discovered within five seconds", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   setup.first.answers.set("MemberList", memberList([setup.first]));
   await serving(setup);
@@ -488,7 +488,7 @@ test("a new member is known within five seconds, while another one serves", asyn
   assert.ok(outcome.value !== undefined);
 });
 
-test("members are learned again after the given one has come back, has forgotten the token and has no leader yet", async () => {
+test("discovery resumes after the configured member restarts, having lost the token and without a leader", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
   const { platform, first } = setup;
   const other = new FakeMember(platform, B);
@@ -512,7 +512,7 @@ test("members are learned again after the given one has come back, has forgotten
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("who answers at a learned address without being that member gets neither password nor calls", async () => {
+test("an unexpected server at a discovered endpoint gets neither the password nor calls", async () => {
   const user = { name: "root", password: "x" };
   const setup = setUp({ urls: [A], discovers: true, user });
   const other = new FakeMember(setup.platform, B);
@@ -526,7 +526,7 @@ test("who answers at a learned address without being that member gets neither pa
   assert.deepEqual(new Set(other.calls), new Set(["AuthStatus"]));
 });
 
-test("a member of another store with the same ids gets no calls at a learned address", async () => {
+test("a member of another store with the same IDs gets no calls at a discovered endpoint", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const twin = new FakeMember(setup.platform, B);
   twin.leases = new Set();
@@ -540,7 +540,7 @@ test("a member of another store with the same ids gets no calls at a learned add
   assert.deepEqual(new Set(twin.calls), new Set(["AuthStatus", "LeaseTimeToLive"]));
 });
 
-test("nor does a store that was made from a backup while the client was connected", async () => {
+test("a store restored from a backup taken while the client was connected gets no calls at a discovered endpoint", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const { platform, first } = setup;
   const copy = new FakeMember(platform, B);
@@ -555,7 +555,7 @@ test("nor does a store that was made from a backup while the client was connecte
   assert.match(String(outcome.error), /b:2379: .* could not be verified to belong to the same cluster/);
 });
 
-test("another store's refusal of the user does not end the calls that wait for the right one", async () => {
+test("a login failure in another store does not fail the calls that wait for the right store", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
   const twin = new FakeMember(setup.platform, B);
   twin.answers.set("LeaseTimeToLive", "InvalidAuthToken").set("Authenticate", "AuthFailed");
@@ -570,7 +570,7 @@ test("another store's refusal of the user does not end the calls that wait for t
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a learned member may have forgotten the token, and gets another before it proves itself", async () => {
+test("the client logs in again to verify a discovered member that does not know its token", async () => {
   const setup = setUp({ urls: [A], discovers: true, user: { name: "root", password: "x" } });
   const other = new FakeMember(setup.platform, B);
   setup.first.answers.set("Authenticate", { token: "old" }).set("MemberList", memberList([setup.first, other]));
@@ -583,7 +583,7 @@ test("a learned member may have forgotten the token, and gets another before it 
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a given address may lead to another store later, and what was learned of the first is forgotten", async () => {
+test("when a configured endpoint leads to another store, the endpoints discovered earlier are dropped", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const other = new FakeMember(setup.platform, B);
   other.isUp = false;
@@ -601,7 +601,7 @@ test("a given address may lead to another store later, and what was learned of t
   assert.deepEqual(other.calls, []);
 });
 
-test("addresses of the loopback that a member elsewhere advertises are not even tried", async () => {
+test("loopback addresses advertised by a remote member are never dialed", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const urls = ["http://localhost:2379", "http://127.1:2379", "http://[::1]:2379", "http://0.0.0.0:2379"];
   const local = urls.map((url) => new FakeMember(setup.platform, url));
@@ -614,7 +614,7 @@ test("addresses of the loopback that a member elsewhere advertises are not even 
   assert.deepEqual(new Set(setup.platform.dials), new Set([A]));
 });
 
-test("members of this machine are found from one of them, and the lease by which they are known is kept", async () => {
+test("local members are discovered from one of them, and the marker lease is kept alive", async () => {
   const [first, second] = ["http://127.0.0.1:2379", "http://127.0.0.1:22379"] as const;
   const setup = setUp({ urls: [first], discovers: true });
   const other = new FakeMember(setup.platform, second);
@@ -629,7 +629,7 @@ test("members of this machine are found from one of them, and the lease by which
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a client that nobody uses goes on to the next member at once, as long as it can prove itself", async () => {
+test("an idle client fails over immediately, while its marker lease is still valid", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   const [second, third] = [B, C].map((url) => new FakeMember(setup.platform, url)) as [FakeMember, FakeMember];
   third.isUp = false;
@@ -645,7 +645,7 @@ test("a client that nobody uses goes on to the next member at once, as long as i
   assert.equal(third.connectionCount, 1);
 });
 
-test("an idle client that was given all members follows when all of them are exchanged", async () => {
+test("an idle client configured with all members follows when all of them are replaced", async () => {
   const setup = setUp({ urls: [A, B], discovers: true });
   for (const { answers } of setup.members) answers.set("MemberList", memberList(setup.members));
   await serving(setup);
@@ -661,14 +661,14 @@ test("an idle client that was given all members follows when all of them are exc
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("a client that was given all members leaves nothing in the store", async () => {
+test("a client configured with all members creates no marker lease", async () => {
   const setup = setUp({ urls: [A, B], discovers: true });
   for (const { answers } of setup.members) answers.set("MemberList", memberList(setup.members));
   await serving(setup);
   assert.equal(setup.platform.leases.size, 0);
 });
 
-test("a cluster that was made anew at the same address is used", async () => {
+test("a cluster recreated at the same endpoint is used", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   setup.first.answers.set("MemberList", memberList([setup.first]));
   await serving(setup);
@@ -680,7 +680,7 @@ test("a cluster that was made anew at the same address is used", async () => {
   assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
-test("an address that leads to another cluster is not used in place of the own one", async () => {
+test("an endpoint that leads to another cluster is not used for failover", async () => {
   const setup = setUp({ urls: [A, B] });
   const own = await serving(setup);
   const foreign = setup.members.find((member) => member !== own)!;
@@ -694,7 +694,7 @@ test("an address that leads to another cluster is not used in place of the own o
   assert.ok(!foreign.calls.includes("Put"));
 });
 
-test("an answer that is none of etcd's is an error of its call alone", async () => {
+test("a malformed response fails only its own call", async () => {
   const setup = setUp();
   const member = await serving(setup);
   const broken = Buffer.from([0x0a, 0xff]);
@@ -710,7 +710,7 @@ test("an answer that is none of etcd's is an error of its call alone", async () 
   assert.ok(next.value !== undefined);
 });
 
-test("a token that was issued elsewhere is sent with every call, and a refusal of it is final", async () => {
+test("an externally issued token is sent with every call, and its rejection is final", async () => {
   const setup = setUp({ urls: [A], user: { token: "signed" } });
   const tokens: (string | undefined)[] = [];
   setup.first.answers.set("Put", (token) => {

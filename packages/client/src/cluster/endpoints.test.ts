@@ -7,7 +7,7 @@ function urls(addresses: string | readonly string[]): string[] {
   return readEndpoints(addresses).map(({ url }) => url);
 }
 
-test("addresses are read as people write them", () => {
+test("endpoints are parsed in the forms that people write", () => {
   const written: [string | string[], string[]][] = [
     ["localhost", ["http://localhost:2379"]],
     ["HTTP://LocalHost:2379/", ["http://localhost:2379"]],
@@ -32,7 +32,7 @@ test("addresses are read as people write them", () => {
   for (const [addresses, expected] of written) assert.deepEqual(urls(addresses), expected, String(addresses));
 });
 
-test("what is no address is refused with the reason", () => {
+test("an invalid endpoint is rejected with the reason", () => {
   const wrong: [string | string[], RegExp][] = [
     ["", /none was given/],
     [[], /none was given/],
@@ -50,8 +50,8 @@ test("what is no address is refused with the reason", () => {
   }
 });
 
-test("what is no text is refused with an example", () => {
-  // As programs in JavaScript may call it.
+test("an endpoint that is not a string is rejected with an example", () => {
+  // Calls it without type checks, as JavaScript programs can.
   const read = (addresses: unknown) => Reflect.apply(readEndpoints, null, [addresses]);
   assert.throws(() => read(undefined), /none was given/);
   assert.throws(() => read(2380), /"2380" is not a valid endpoint: .* "http:\/\/localhost:2380"/);
@@ -59,7 +59,7 @@ test("what is no text is refused with an example", () => {
   assert.equal(read(new URL("http://a:2379"))[0].url, "http://a:2379");
 });
 
-test("the default scheme is for addresses before any that has one", () => {
+test("the default scheme applies until an endpoint has a scheme", () => {
   const endpoints = readEndpoints("a,http://b,c", "https");
   assert.deepEqual(
     endpoints.map(({ url }) => url),

@@ -10,7 +10,7 @@ function etcdError(kind: ErrorKind): RpcError {
   return new RpcError(ERRORS[kind].code, ERRORS[kind].message);
 }
 
-test("each answer becomes the error that programs decide by", () => {
+test("each RPC error maps to the right error class", () => {
   const classes: [ErrorKind, new (message: string, details: errors.StoreErrorDetails) => errors.StoreError, boolean][] =
     [
       ["NoLeader", errors.UnavailableError, true],
@@ -35,7 +35,7 @@ test("each answer becomes the error that programs decide by", () => {
   }
 });
 
-test("no write that may have reached the log is made again", () => {
+test("a write that may have reached the Raft log is never retried", () => {
   const certain = new Set<ErrorKind>();
   for (const kind of Object.keys(ERRORS) as ErrorKind[]) {
     const { isTransient, isNotApplied } = retryDecisionFor(etcdError(kind));
@@ -46,12 +46,12 @@ test("no write that may have reached the log is made again", () => {
   assert.deepEqual([...certain].sort(), [...beforeTheLog, ...byTheState, "LeaderChanged"].sort());
 });
 
-test("an error that passed through the service for locks says nothing about what was done before it", () => {
+test("an error relayed by the Lock service leaves the outcome unknown", () => {
   const error = new RpcError(StatusCode.Unknown, ERRORS.NoLeader.message);
   assert.equal(retryDecisionFor(error).isNotApplied, false);
 });
 
-test("a text that is not etcd's leaves a write in doubt, unless the member never saw it", () => {
+test("an error text that is not etcd's leaves a write's outcome unknown, unless the member never received the write", () => {
   const write = (code: number, text: string): errors.StoreError => toStoreError(new RpcError(code, text), "", true);
   assert.ok(write(StatusCode.Unavailable, "connection closed") instanceof errors.UnknownOutcomeError);
   assert.ok(write(StatusCode.Internal, "stream terminated") instanceof errors.UnknownOutcomeError);
@@ -71,13 +71,13 @@ function problem(address: string, socketError: Error | null): ConnectionProblem 
   return error;
 }
 
-/** As Node words what the server has answered to a handshake, if it finds out while it writes. */
+/** Returns Node's error for a TLS alert that it detects during a write. */
 function refusedWrite(alert: string): Error {
   const message = `write EPROTO 80FC:error:0A000460:SSL routines:ssl3_read_bytes:${alert}:../ssl/record/rec_layer_s3.c:1601:SSL alert\n`;
   return Object.assign(new Error(message), { code: "EPROTO" });
 }
 
-test("a refused handshake is explained however Node tells of it", () => {
+test("a rejected TLS handshake is explained, however Node reports it", () => {
   const { message, isPermanent } = problem("https://a", refusedWrite("tlsv1 alert no application protocol"));
   assert.equal(message, "the server there speaks no HTTP/2, so it is no member (tlsv1 alert no application protocol)");
   assert.ok(isPermanent);
@@ -86,7 +86,7 @@ test("a refused handshake is explained however Node tells of it", () => {
   assert.ok(refused.isPermanent);
 });
 
-test("a connection that ends without a word gets advice on what may be set wrong", () => {
+test("the error for a connection closed without a response suggests what may be misconfigured", () => {
   assert.match(problem("https://a", null).message, /it does not accept the one in tls\.cert/);
   assert.match(problem("http://a", null).message, /if it expects TLS, write https:\/\//);
 });

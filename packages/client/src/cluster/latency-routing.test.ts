@@ -1,4 +1,4 @@
-/** Which member a client that prefers near ones uses, and what it reads when it has changed members. These members ignore bounds. */
+/** Tests member selection and monotonic reads with latency-aware routing. The fake members ignore staleness bounds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeMember, FakePlatform } from "../testing/fake-members.ts";
@@ -6,7 +6,7 @@ import { Cluster } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
 import { put, range } from "./rpc-methods.ts";
 
-/** A client, and members with these round trips, of which it is given the first `givenCount`. */
+/** Creates members with these round-trip times, and a client configured with the first `givenCount`. */
 function setUp(tripsMs: readonly number[], { givenCount = tripsMs.length, prefersNear = true } = {}) {
   const platform = new FakePlatform();
   const members = tripsMs.map((tripMs, i) => Object.assign(new FakeMember(platform, `http://m${i}:2379`), { tripMs }));
@@ -21,7 +21,7 @@ function setUp(tripsMs: readonly number[], { givenCount = tripsMs.length, prefer
   return { platform, members, cluster, ended, used };
 }
 
-test("it moves to the nearest member, to the next when that fails, and back, with one connection at the end", async () => {
+test("the client moves to the nearest member, fails over to the next, and returns, keeping one connection", async () => {
   const { platform, members, cluster, used } = setUp([80, 40, 5, 60]);
   await used();
   assert.equal(await used(), 2);
@@ -40,7 +40,7 @@ test("it moves to the nearest member, to the next when that fails, and back, wit
   assert.equal(platform.clientTimerCount, 0);
 });
 
-test("it does not move for a small gain, nor to a member that is cut off or belongs to another cluster", async () => {
+test("the client does not move for a small gain, nor to a partitioned member or one of another cluster", async () => {
   const { platform, members, used } = setUp([40, 35, 5, 5]);
   for (const member of members.slice(1)) member.isUp = false;
   await used();
@@ -51,7 +51,7 @@ test("it does not move for a small gain, nor to a member that is cut off or belo
   assert.equal(await used(), 0);
 });
 
-test("its reads do not go back behind its own write, except in a store that was restored", async () => {
+test("reads never see a revision before the client's own write, except in a restored store", async () => {
   const { members, cluster, ended } = setUp([0]);
   const revisions = { local: 5, current: 9 };
   members[0]!.answers.set("Put", { header: { revision: 9 } });
@@ -69,7 +69,7 @@ test("its reads do not go back behind its own write, except in a store that was 
 });
 
 for (const prefersNear of [false, true]) {
-  test(`given only an observer, a client ${prefersNear ? "with" : "without"} near comes back to it past silent voters`, async () => {
+  test(`given only an observer, a client ${prefersNear ? "with" : "without"} near returns to it although voters are unresponsive`, async () => {
     const { members, used } = setUp([5, 0, 0, 0], { givenCount: 1, prefersNear });
     const [observer, ...voters] = members;
     observer!.answers.set("MemberList", {

@@ -8,7 +8,7 @@ function throughStore<Value>(codec: Codec<Value>, value: Value): Value {
   return decodeValue(codec, encodeValue(codec, value, "key"), "key");
 }
 
-test("values come back as they were", () => {
+test("values survive a round trip", () => {
   for (const value of ["", "häß 🎄", "\ufeffwith a mark", "\0", "x".repeat(1_000_000)]) {
     assert.equal(throughStore(text, value), value);
   }
@@ -18,7 +18,7 @@ test("values come back as they were", () => {
   assert.deepEqual(throughStore(bytes, Uint8Array.of(0, 255)), Uint8Array.of(0, 255));
 });
 
-test("a value that would be stored as another is refused", () => {
+test("a value that would not survive a round trip is rejected", () => {
   const refused: [unknown, RegExp][] = [
     [undefined, /the value for "key" cannot be stored: JSON has no undefined/],
     [() => 1, /JSON has no function/],
@@ -33,7 +33,7 @@ test("a value that would be stored as another is refused", () => {
   assert.throws(() => encodeValue(bytes as Codec<unknown>, "text", "key"), /expected a Uint8Array, not string/);
 });
 
-test("an error says which value is wrong, and never what it is", () => {
+test("a codec error names the key, and never quotes the value", () => {
   const secret = Buffer.from("hunter2 is the password");
   for (const stored of [secret, Buffer.concat([secret, Buffer.of(0xff)])]) {
     assert.throws(
@@ -47,7 +47,7 @@ test("an error says which value is wrong, and never what it is", () => {
   }
 });
 
-test("a schema's check gives the value its type, or refuses it", () => {
+test("a schema check types the value or rejects it", () => {
   const port = json((stored) => {
     if (typeof stored !== "number") throw new Error("a port is a number");
     return stored;

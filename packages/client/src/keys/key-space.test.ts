@@ -5,7 +5,7 @@ import { StoreError } from "../errors.ts";
 import { type ByteRange, type KeySelection, KeySpace } from "./key-space.ts";
 
 const random = new SeededRandom(14);
-/** Bytes at which prefixes end, and bytes that etcd's ranges give a meaning. */
+/** Edge-case bytes for prefixes and for etcd's range encoding. */
 const BYTES = [0x00, 0x01, 0x61, 0x62, 0xfe, 0xff];
 
 function randomName(lengthMax: number): Buffer {
@@ -25,7 +25,7 @@ function randomSelection(): KeySelection {
   }
 }
 
-/** What a selection means, said with the names alone. */
+/** The reference model: whether a selection includes a name. */
 function isSelected(selection: Exclude<KeySelection, string>, name: Buffer): boolean {
   if (name.length === 0) return false;
   if ("key" in selection) return name.equals(selection.key as Buffer);
@@ -34,7 +34,7 @@ function isSelected(selection: Exclude<KeySelection, string>, name: Buffer): boo
   return Buffer.compare(name, from as Buffer) >= 0 && (to === undefined || Buffer.compare(name, to as Buffer) < 0);
 }
 
-/** What etcd takes a range for. */
+/** Whether etcd would include a key in a byte range. */
 function isInRange({ key, rangeEnd }: ByteRange, stored: Buffer): boolean {
   if (rangeEnd.length === 0) return stored.equals(key);
   const isWithoutEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
@@ -62,7 +62,7 @@ test("a selection is exactly the keys it names, all of them inside the namespace
   }
 });
 
-test("a list goes on after a key, and only within its prefix", () => {
+test("`after` continues a listing after a key, within its prefix", () => {
   const space = new KeySpace("app/");
   const range = space.range({ prefix: "a", after: "ab" });
   assert.equal(isInRange(range, Buffer.from("app/ab")), false);
@@ -71,13 +71,13 @@ test("a list goes on after a key, and only within its prefix", () => {
   assert.throws(() => space.range({ prefix: "a", after: "b" }), /"b" does not begin with "a"/);
 });
 
-test("a namespace in a namespace adds both prefixes", () => {
+test("a nested namespace adds both prefixes", () => {
   const space = new KeySpace("a/").inner("b/");
   assert.equal(Buffer.from(space.key("c")).toString(), "a/b/c");
   assert.equal(space.name(Buffer.from("a/b/c")), "c");
 });
 
-test("a key that UTF-8 cannot write is refused instead of becoming another", () => {
+test("a key that UTF-8 cannot encode is rejected rather than altered", () => {
   assert.throws(() => new KeySpace("").key("half \ud800"), /no valid Unicode/);
   assert.throws(() => new KeySpace("").key(""), /must not be empty/);
 });

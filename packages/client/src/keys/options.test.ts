@@ -17,14 +17,14 @@ import { counter } from "../recipes/counter.ts";
 import { FakeStore } from "../testing/fake-store.ts";
 import { type CallOptions, durationMs } from "./options.ts";
 
-/** An error as a timer makes it, which knows nothing of the call. */
+/** Returns an error created in a timer, whose stack lacks the caller. */
 function lateError(): Promise<Error> {
   return new Promise((resolve) => {
     setImmediate(() => resolve(new UnavailableError("no member can serve", { code: "UNAVAILABLE" })));
   });
 }
 
-test("the stack of a failed call leads to the line that made it", async () => {
+test("the stack of a failed call includes the call site", async () => {
   const { cluster, store } = new FakeStore();
   Object.assign(cluster, { timeoutMs: 1000, call: async () => Promise.reject(await lateError()) });
   const calls: (() => Promise<unknown>)[] = [
@@ -49,7 +49,7 @@ test("the stack of a failed call leads to the line that made it", async () => {
   }
 });
 
-test("the reason of a signal keeps its own stack", async () => {
+test("an abort reason keeps its own stack", async () => {
   const { cluster, store } = new FakeStore();
   const reason = await lateError();
   const { stack } = reason;
@@ -59,7 +59,7 @@ test("the reason of a signal keeps its own stack", async () => {
   assert.equal(reason.stack, stack);
 });
 
-test("a mistake in a call rejects it and says what is expected", async () => {
+test("an invalid argument rejects the call with an error that says what is expected", async () => {
   await using store = connect("http://127.0.0.1:11400");
   const nothing = undefined as unknown as KeySelection & KeyName;
   const calls: [() => Promise<unknown>, RegExp][] = [
@@ -101,7 +101,7 @@ test("a mistake in a call rejects it and says what is expected", async () => {
   for (const [call, message] of calls) await assert.rejects(call, message);
 });
 
-test("a duration in capitals is read, with M for minutes", () => {
+test("an uppercase duration is parsed, with M as minutes", () => {
   const read = ["10S", "1H30M", "1M30S", "5MS", "5M"].map((text) => durationMs(text, "ttl"));
   assert.deepEqual(read, [10_000, 5_400_000, 90_000, 5, 300_000]);
 });

@@ -8,7 +8,7 @@ import { LeaseLostError, StoreError } from "../errors.ts";
 import { grantLease, type Lease, type LeaseState } from "./lease.ts";
 import { LeaseKeepAlive } from "./lease-keepalive.ts";
 
-/** A stream as the cluster gives it. The test answers what was sent. */
+/** A fake cluster stream. The test responds to what was sent. */
 class FakeStream {
   readonly sent: bigint[] = [];
   readonly handler: StreamHandler;
@@ -42,7 +42,7 @@ class Fixture {
   readonly streams: FakeStream[] = [];
   readonly calls: { path: string; request: { ID: bigint; TTL?: number } }[] = [];
   readonly states: LeaseState[] = [];
-  /** What a call answers with, or throws. */
+  /** Returns a call's response, or throws its error. */
   answer: (path: string, request: { ID: bigint; TTL?: number }) => object = (_path, request) => request;
   readonly core: ClientCore;
 
@@ -67,7 +67,7 @@ class Fixture {
   }
 }
 
-test("a lease is renewed when a third of its time has gone", async () => {
+test("a lease is renewed after a third of its TTL", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
   client.platform.pass(2_999);
@@ -79,7 +79,7 @@ test("a lease is renewed when a third of its time has gone", async () => {
   assert.deepEqual(client.states, []);
 });
 
-test("a lease that nobody renews is in jeopardy, then lost", async () => {
+test("a lease that is not renewed is in jeopardy, then lost", async () => {
   const client = new Fixture();
   const lease = await client.lease("10s");
   client.platform.pass(5_001);
@@ -102,7 +102,7 @@ test("a late renewal makes a lease safe again", async () => {
   assert.deepEqual(client.states, ["jeopardy", "safe"]);
 });
 
-test("a member that does not answer a renewal is left for another", async () => {
+test("the client fails over from a member that does not respond to a renewal", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
   client.platform.pass(4_600);
@@ -115,7 +115,7 @@ test("a member that does not answer a renewal is left for another", async () => 
   );
 });
 
-test("a busy member is asked for some leases at a time, and each lives from when it was asked for", async () => {
+test("in-flight renewals are limited, and each TTL counts from its request", async () => {
   const client = new Fixture();
   const leases = await Promise.all(Array.from({ length: 100 }, () => client.lease("9s")));
   client.platform.pass(3_000);
@@ -126,14 +126,14 @@ test("a busy member is asked for some leases at a time, and each lives from when
   assert.equal(leases[63]!.remainingMs, 8_000);
   assert.equal(leases[64]!.remainingMs, 9_000);
   assert.equal(stream!.sent.length, 100);
-  // One that is closed makes room for the next.
+  // Closing a lease frees a slot for the next renewal.
   client.platform.pass(3_000);
   const sent = stream!.sent.length;
   await leases[0]!.close();
   assert.equal(stream!.sent.length, sent + 1);
 });
 
-test("renewals wait where they are while there is no member", async () => {
+test("renewals stay queued on their stream while there is no member", async () => {
   const client = new Fixture();
   await client.lease("9s");
   client.platform.pass(3_000);
@@ -142,7 +142,7 @@ test("renewals wait where they are while there is no member", async () => {
   assert.equal(client.streams.length, 1);
 });
 
-test("when the stream ends, what was not answered is asked again on the next", async () => {
+test("when the stream closes, unanswered renewals are resent on the next", async () => {
   const client = new Fixture();
   const [a, b] = [await client.lease("9s"), await client.lease("9s")];
   client.platform.pass(3_000);
@@ -152,7 +152,7 @@ test("when the stream ends, what was not answered is asked again on the next", a
   assert.deepEqual(client.streams[1]!.sent, [b.id]);
 });
 
-test("a lease that the user may not renew does not keep the others from it", async () => {
+test("a lease that the user may not renew does not block the others", async () => {
   const client = new Fixture();
   const [a, b] = [await client.lease("9s"), await client.lease("9s")];
   client.platform.pass(3_000);
@@ -162,7 +162,7 @@ test("a lease that the user may not renew does not keep the others from it", asy
   assert.deepEqual(client.streams[1]!.sent, [b.id]);
 });
 
-test("there is one stream at a time, also when a lease that is refused makes room for another", async () => {
+test("there is one stream at a time, also when a rejected renewal frees a slot", async () => {
   const client = new Fixture();
   await Promise.all(Array.from({ length: 100 }, () => client.lease("9s")));
   client.platform.pass(3_000);
@@ -175,7 +175,7 @@ test("there is one stream at a time, also when a lease that is refused makes roo
   );
 });
 
-test("a lease that the store has ended is lost at once", async () => {
+test("a lease that the store reports as gone is lost immediately", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
   client.platform.pass(3_000);
@@ -184,7 +184,7 @@ test("a lease that the store has ended is lost at once", async () => {
   assert.equal(lease.signal.aborted, true);
 });
 
-test("after a pause, whoever looks at a lease sees that it is lost before any timer fires", async () => {
+test("after a process pause, an expired lease reads as lost before any timer fires", async () => {
   for (const look of [
     (lease: Lease) => lease.signal.aborted,
     (lease: Lease) => lease.state === "lost",
@@ -204,7 +204,7 @@ test("after a pause, whoever looks at a lease sees that it is lost before any ti
   }
 });
 
-test("an answer that waited through a pause does not bring a lease back", async () => {
+test("a response delayed by a process pause does not revive a lease", async () => {
   const client = new Fixture();
   const lease = await client.lease("9s");
   client.platform.pass(3_000);
@@ -213,7 +213,7 @@ test("an answer that waited through a pause does not bring a lease back", async 
   assert.equal(lease.signal.aborted, true);
 });
 
-test("a lease has the time that the store grants, whatever was asked for", async () => {
+test("a lease has the granted TTL, not the requested one", async () => {
   const client = new Fixture();
   client.answer = (_path, { ID }) => ({ ID, TTL: 3 });
   const lease = await client.lease("1s");
@@ -223,7 +223,7 @@ test("a lease has the time that the store grants, whatever was asked for", async
   assert.equal(lease.ttlMs, 6_000);
 });
 
-test("a grant whose answer was lost is the lease that a second attempt finds", async () => {
+test("a grant whose response was lost is found by the retry", async () => {
   const client = new Fixture();
   client.answer = () => {
     throw new StoreError("etcdserver: lease already exists", { code: "FAILED_PRECONDITION" });
@@ -233,7 +233,7 @@ test("a grant whose answer was lost is the lease that a second attempt finds", a
   assert.equal(lease.state, "safe");
 });
 
-test("a lease that was granted after a long search for members is replaced by a fresh one", async () => {
+test("a lease that was granted after a long failover is replaced by a fresh one", async () => {
   const client = new Fixture();
   client.answer = (path, request) => {
     if (client.calls.length === 1) client.platform.nowMs += 8_000;
@@ -257,7 +257,7 @@ test("a closed lease is revoked once, aborts its signal and leaves no timer", as
   assert.equal(client.platform.timerCount, 0);
 });
 
-test("closing a lease is no error if no member can be asked, or if the lease is gone", async () => {
+test("closing a lease succeeds if no member is reachable, or if the lease is gone", async () => {
   for (const code of ["UNAVAILABLE", "DEADLINE_EXCEEDED"] as const) {
     const client = new Fixture();
     const lease = await client.lease("9s");
@@ -268,7 +268,7 @@ test("closing a lease is no error if no member can be asked, or if the lease is 
   }
 });
 
-test("the client believes in a lease for less time than the store keeps it, if told so", async () => {
+test("with delayMs, the client relies on a lease for less time than the store keeps it", async () => {
   const client = new Fixture();
   const lease = await client.lease("10s", { delayMs: 5_000 });
   assert.equal(client.calls[0]!.request.TTL, 15);

@@ -12,13 +12,13 @@ const ALL = Array.from({ length: 1000 }, (_, i) => String(i).padStart(4, "0"));
 const REVISION = 9;
 const HEADER = { revision: REVISION, clusterId: 7n, raftTerm: 2 };
 
-/** A member with the keys 0000 to 0999, whose streams send what the test lets them. */
+/** A member with the keys 0000 to 0999, whose streams the test controls. */
 class FakeMember {
   readonly platform = new ManualPlatform();
   readonly streams: FakeStream[] = [];
   readonly reads: number[] = [];
   raftTerm = 2;
-  /** What the next plain read fails with. */
+  /** The error of the next unary read. */
   refusal: StoreError | null = null;
 
   get cluster(): Cluster {
@@ -100,7 +100,7 @@ function select(member: FakeMember, serializable = false): RangeReader {
   return new RangeReader(member.cluster, prefixRange(Buffer.alloc(0)), { revision: 0, keysOnly: false, serializable });
 }
 
-/** Lets promises go on, and the fake's time with them. */
+/** Runs pending promises and advances the fake clock. */
 async function settle(member: FakeMember): Promise<void> {
   for (let i = 0; i < 20; i++) await null;
   member.platform.pass(100);
@@ -111,7 +111,7 @@ function names(kvs: readonly KeyValue[]): string[] {
   return kvs.map((kv) => kv.key.toString());
 }
 
-test("a list goes on after the last key when its stream breaks", async () => {
+test("a listing resumes after the last key when its stream breaks", async () => {
   const member = new FakeMember();
   const reader = select(member);
   const seen = names(await reader.next());
@@ -130,7 +130,7 @@ test("a list goes on after the last key when its stream breaks", async () => {
   assert.equal(reader.isAtEnd, true);
 });
 
-test("a member that cannot stream is asked for portion after portion", async () => {
+test("a member that cannot stream is paginated with unary calls", async () => {
   const member = new FakeMember();
   const reader = select(member);
   const seen = names(await reader.next());
@@ -144,7 +144,7 @@ test("a member that cannot stream is asked for portion after portion", async () 
   assert.equal(member.streams.length, 1);
 });
 
-test("a serializable list waits for a member that is behind the first", async () => {
+test("a serializable listing waits for a member that lags behind the first", async () => {
   const member = new FakeMember();
   const reader = select(member, true);
   await reader.next();
@@ -155,7 +155,7 @@ test("a serializable list waits for a member that is behind the first", async ()
   assert.equal(member.streams.length, 0);
 });
 
-test("a list does not go on in a store that has taken the place of the first", async () => {
+test("a listing fails if the store is replaced", async () => {
   for (const isStreamed of [false, true]) {
     const member = new FakeMember();
     member.raftTerm = 3;
@@ -170,7 +170,7 @@ test("a list does not go on in a store that has taken the place of the first", a
   }
 });
 
-test("a slow reader makes the member pause", async () => {
+test("a slow reader pauses the stream", async () => {
   const member = new FakeMember();
   const reader = select(member);
   await reader.next();
@@ -189,7 +189,7 @@ test("a slow reader makes the member pause", async () => {
   assert.equal(stream.isCancelled, true);
 });
 
-test("a stream that falls silent ends the list when its time is up", async () => {
+test("a silent stream fails the listing on timeout", async () => {
   const member = new FakeMember();
   const reader = select(member);
   await reader.next();

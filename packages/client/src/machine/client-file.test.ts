@@ -24,7 +24,7 @@ function plain(file: ClientFile): object {
 }
 
 const BLOCK = /-----BEGIN[^-]*-----[^-]*-----END[^-]*-----\n/g;
-/** In the order in which they can happen to a file. */
+/** Ways in which a file gets mangled, in the order in which they can happen. */
 const HABITS: readonly ((text: string) => string)[] = [
   (text) => text.replace(BLOCK, "") + text.match(BLOCK)!.reverse().join(""),
   (text) => text.replace(/^([\w+/]{64})\n(?!-)/gm, "$1"),
@@ -58,11 +58,11 @@ property("a client file is read as it was written, however it was saved on the w
   }
 });
 
-test("a file that is cut off, or has lost a line, is refused in words that have nothing of its key", () => {
+test("a file that is truncated or lacks a line is rejected without revealing its key", () => {
   const text = encodeClientFile(fileOf("app")).trimEnd();
   const lines = text.split("\n");
   const cut = Array.from({ length: text.length }, (_, length) => text.slice(0, length));
-  // The first line is a remark.
+  // The first line is a comment.
   const thinned = lines.slice(1).map((_, i) => lines.toSpliced(i + 1, 1).join("\n"));
   for (const damaged of [...cut, ...thinned]) {
     assert.throws(
@@ -73,7 +73,7 @@ test("a file that is cut off, or has lost a line, is refused in words that have 
   }
 });
 
-test("each mistake is named", () => {
+test("each kind of invalid file has its own error message", () => {
   const [file, other] = [fileOf("app"), fileOf("other")];
   const text = encodeClientFile(file);
   const locked = file.key.export({ type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "x" }) as string;
@@ -93,7 +93,7 @@ test("each mistake is named", () => {
   }
 });
 
-test("each connection takes the file as it is then, and the one before while it is being replaced", () => {
+test("each connection rereads the file, and uses the previous contents while it is being replaced", () => {
   const path = join(directory, "app.pem");
   const [ended, renewed] = [fileOf("app", undefined, new Date("2021-02-03")), fileOf("app")];
   writeFileSync(path, encodeClientFile(ended));
@@ -106,7 +106,7 @@ test("each connection takes the file as it is then, and the one before while it 
   assert.deepEqual(source.tls(), pemsOf(renewed));
 });
 
-test("the variable names the file only for a program that gives no addresses, not for one that gives them wrongly", (t) => {
+test("QUORATE_CLIENT_FILE applies only without endpoints, not with invalid ones", (t) => {
   const untyped = connect as (...given: unknown[]) => unknown;
   t.after(() => delete process.env.QUORATE_CLIENT_FILE);
   delete process.env.QUORATE_CLIENT_FILE;

@@ -3,7 +3,7 @@ import { after, before, test } from "node:test";
 import timers from "node:timers";
 import { nodePlatform } from "./node-platform.ts";
 
-/** What tools for tests replace, and their own functions in its place: nothing fires, and time stands still. */
+/** The functions that fake-timer libraries replace with ones that never fire. */
 const REPLACED = ["setTimeout", "clearTimeout", "setInterval", "setImmediate"] as const;
 const own = { ...timers };
 const { hrtime } = process;
@@ -23,7 +23,7 @@ after(() => {
   process.hrtime = hrtime;
 });
 
-test("a client's time passes while a test's stands still, whether the client was loaded before or after that", async () => {
+test("the client's timers run under fake timers, whether it was loaded before or after they were installed", async () => {
   const later = (await import(`${import.meta.resolve("./real-timers.ts")}?later`)) as typeof import("./real-timers.ts");
   await new Promise<void>((resolve) => later.REAL_TIMERS.setImmediate(resolve));
   const { clock, timers } = nodePlatform();

@@ -40,7 +40,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     rmSync(directory, { recursive: true });
   });
 
-  /** A member that accepts puts, and its port. */
+  /** Starts a member that accepts puts, and returns its port. */
   async function member(certificate: string, options: ServerOptions = {}): Promise<number> {
     const { clock, timers } = nodePlatform();
     const answer = put.response.encode({ header: { revision: 2 } });
@@ -61,7 +61,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     await store.put("a", "b");
   }
 
-  test("certificates are taken as people save them", async () => {
+  test("certificates are accepted in the forms in which people save them", async () => {
     const port = await member("member");
     const ca = file("ca.crt").toString();
     const saved: [string, TlsOptions["ca"]][] = [
@@ -77,7 +77,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     }
   });
 
-  test("an error names what is wrong with a certificate, at once", async () => {
+  test("a certificate problem fails the call immediately, with the reason", async () => {
     const ca = file("ca.crt");
     const wrong: [certificate: string, tls: TlsOptions, message: RegExp][] = [
       ["member", {}, /unknown authority; pass it as tls\.ca/],
@@ -92,7 +92,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     await write(await member("old"), { tls: { insecureSkipVerify: true } });
   });
 
-  test("whoever has no good certificate hears neither password nor request", async () => {
+  test("a server without a valid certificate receives neither password nor request", async () => {
     const heard: string[] = [];
     for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
       const own = { cert: file("member.crt"), key: file("member.key"), ALPNProtocols: ["h2"], maxVersion };
@@ -111,7 +111,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     assert.deepEqual(heard, []);
   });
 
-  test("members are judged as etcdctl judges them", async () => {
+  test("members' certificates are verified as etcdctl verifies them", async () => {
     const build = (name: string, parts: Partial<CertificateParts> = {}): BuiltCertificate =>
       buildCertificate({ name, extensions: [alternativeNames("IP:7f000001", "DNS:*.internal")], ...parts });
     const root = buildCertificate({ name: "root", extensions: [basicConstraints(true)] });
@@ -133,7 +133,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     }
   });
 
-  test("a client shows its certificate to a member that asks for one", async () => {
+  test("a client presents its certificate to a member that requests one", async () => {
     const ca = file("ca.crt");
     const port = await member("member", { ca, requestCert: true, rejectUnauthorized: true });
     await write(port, { tls: { ca, cert: join(directory, "app.crt"), key: join(directory, "app.key") } });
@@ -154,7 +154,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     assert.match(missing.message, /tls\.ca cannot be read/);
   });
 
-  test("options that cannot be used are refused before anything is called", () => {
+  test("unusable options are rejected before any call", () => {
     const wrong: [TlsOptions, RegExp][] = [
       [{ ca: "" }, /tls\.ca has no "-----BEGIN CERTIFICATE-----"/],
       [{ ca: join(directory, "none.crt") }, /tls\.ca cannot be read: ENOENT/],

@@ -5,7 +5,7 @@ import { AccessError } from "../errors.ts";
 import { ContendedStore } from "../testing/fake-store.ts";
 import { counter } from "./counter.ts";
 
-test("processes that add to one counter without pause all have their turns", async () => {
+test("no process starves when several add to one counter continuously", async () => {
   const store = new ContendedStore();
   const counts = [0, 0, 0, 0];
   const sums = new Set<number>();
@@ -26,7 +26,7 @@ test("processes that add to one counter without pause all have their turns", asy
   );
 });
 
-test("a user who may write the counter and what is below it needs no more", async () => {
+test("write permission on the counter and the keys below it suffices", async () => {
   const contended = new ContendedStore();
   const store = contended.connected();
   const { cluster } = store.core;

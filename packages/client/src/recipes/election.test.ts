@@ -4,7 +4,7 @@ import { json } from "../keys/codec.ts";
 import { FakeWaitQueue } from "../testing/fake-store.ts";
 import { election, whileLeader } from "./election.ts";
 
-test("what candidates say of themselves has the type of the election's codec, and their lease is its own unless they say so", async () => {
+test("candidates' values use the election's codec, and each candidate has its own lease by default", async () => {
   const waitQueue = new FakeWaitQueue();
   const codec = json<{ readonly cores: number }>();
   const workers = election(waitQueue.store, "jobs", { codec, lease: waitQueue.lease(1n) });
@@ -27,7 +27,7 @@ test("what candidates say of themselves has the type of the election's codec, an
   await assert.rejects(workers.campaign(Number as never), { name: "CodecError" });
 });
 
-test("a candidate that leaves an option undefined has that of its election", async () => {
+test("an undefined campaign option falls back to the election's", async () => {
   const waitQueue = new FakeWaitQueue();
   const leadership = await election(waitQueue.store, "jobs", { lease: waitQueue.lease(7n) }).campaign("a", {
     lease: undefined,
@@ -35,7 +35,7 @@ test("a candidate that leaves an option undefined has that of its election", asy
   assert.equal(leadership.key, "jobs/7");
 });
 
-test("a candidate that was cut off for longer than its lease lives stands again", async () => {
+test("a candidate that was partitioned for longer than its TTL campaigns again", async () => {
   const waitQueue = new FakeWaitQueue();
   const leader = await waitQueue.join(waitQueue.lease(1n));
   let id = 2n;

@@ -20,7 +20,7 @@ test("a flag has its default unless the store has a value of its type", async ()
   flags.close();
 });
 
-test("flags keep their values while the store is away, and loops hear of each change once", async () => {
+test("flags keep their values while the store is unavailable, and each change is yielded once", async () => {
   const fake = new FakeStore();
   const { cluster } = fake;
   const flags = featureFlags(fake.store, "flags", DEFAULTS);
@@ -44,8 +44,8 @@ test("flags keep their values while the store is away, and loops hear of each ch
   assert.deepEqual(heard, ["dark", "size"]);
 });
 
-describe("a process that is handed the revision of another one's flags", () => {
-  /** Two processes: `flags` have followed the store from the beginning, `late` ones have listed it after the changes. */
+describe("a process that is given another process's flag revisions", () => {
+  /** Starts two processes: `flags` has watched from the start, and `late` has listed the flags after the changes. */
   async function start(...changes: Record<string, string | null>[]) {
     const fake = new FakeStore();
     const flags = featureFlags(fake.store, "flags", DEFAULTS);
@@ -64,7 +64,7 @@ describe("a process that is handed the revision of another one's flags", () => {
     return result;
   }
 
-  test("decides alike when it has seen a later change, and when it has yet to see one", async () => {
+  test("sees the same values whether it is ahead or lagging", async () => {
     const { fake, flags, late } = await start({ "flags/theme": '"dark"', "flags/size": "30" });
     const { revisions } = flags;
     fake.cluster.write({ "flags/theme": '"blue"', "flags/size": null });
@@ -78,7 +78,7 @@ describe("a process that is handed the revision of another one's flags", () => {
     assert.deepEqual([flags.get("theme"), after.get("theme")], ["red", "blue"]);
   });
 
-  test("decides alike when it has started after a flag went back to its default", async () => {
+  test("sees the same values if it started after a flag was reset", async () => {
     const { fake, flags } = await start({ "flags/size": "30" });
     const { revisions } = flags;
     fake.cluster.write({ "flags/size": null });
@@ -87,9 +87,9 @@ describe("a process that is handed the revision of another one's flags", () => {
     assert.deepEqual([late.get("size"), (await settled(fake, late.at(revisions))).get("size")], [20, 30]);
   });
 
-  test("decides alike when the history before the last change is gone", async () => {
+  test("sees the same values if the history before the last change is compacted", async () => {
     const { fake, flags } = await start({ "flags/size": "30" }, { other: "1" }, { other: "2" });
-    // It has found out by now that it is up to date.
+    // Let the replica confirm that it is up to date.
     await fake.settle(2000);
     const { revisions } = flags;
     fake.cluster.compact(fake.cluster.revision);
@@ -98,13 +98,13 @@ describe("a process that is handed the revision of another one's flags", () => {
     assert.deepEqual([flags.get("size"), (await settled(fake, flags.at(revisions))).get("size")], [40, 30]);
   });
 
-  test("needs no store unless a flag has changed, whoever of them started first", async () => {
+  test("needs no request unless a flag has changed, whichever process started first", async () => {
     const { fake, flags, late } = await start(
       { "flags/theme": '"dark"', "flags/size": "30" },
       { "flags/size": null },
       { other: "1" },
     );
-    // Each has found out by now that it is up to date, and after another write only one of them has.
+    // Let both replicas confirm that they are up to date; after the next write, only one does.
     await fake.settle(2000);
     const { revisions } = late;
     fake.cluster.write({ other: "2" });
@@ -115,7 +115,7 @@ describe("a process that is handed the revision of another one's flags", () => {
     }
   });
 
-  test("decides alike again after the store was restored from a backup", async () => {
+  test("sees the same values again after the store is restored from a backup", async () => {
     const { fake, flags, late } = await start({ "flags/size": "30" }, { "flags/size": "40" }, { "flags/size": "50" });
     const { revisions } = flags;
     fake.cluster.restore(fake.cluster.revision - 1);
@@ -129,7 +129,7 @@ describe("a process that is handed the revision of another one's flags", () => {
     assert.deepEqual([late.get("size"), (await settled(fake, late.at(before))).get("size")], [60, 40]);
   });
 
-  test("gives the defaults if the other one has no more, and the present flags if the history is gone", async () => {
+  test("gets the defaults if the other process had only those, and the current flags after a compaction", async () => {
     const { fake, flags } = await start({ "flags/size": "30" });
     const { revisions } = flags;
     assert.equal((await flags.at("0-0")).get("size"), 20);
@@ -143,7 +143,7 @@ describe("a process that is handed the revision of another one's flags", () => {
   });
 });
 
-test("a part of the users has a value, and who has it keeps it while the part grows", async () => {
+test("a rollout gives the value to a percentage of users, who keep it as the percentage grows", async () => {
   const fake = new FakeStore();
   const flags = featureFlags(fake.store, "flags", DEFAULTS);
   const users = Array.from({ length: 1000 }, (_, i) => `user-${i}`);
@@ -160,6 +160,6 @@ test("a part of the users has a value, and who has it keeps it while the part gr
   flags.close();
 });
 
-test("a user's place is the same in every version", () => {
+test("a user's rollout bucket is the same in every version", () => {
   assert.deepEqual(["theme/user-1", "theme/user-2", "größe/ü"].map(shareOf), [52.7, 15.69, 64.34]);
 });

@@ -5,22 +5,22 @@ import { FakeWaitQueue } from "../testing/fake-store.ts";
 import { lock, tryLock } from "./lock.ts";
 import type { Ahead } from "./wait-queue.ts";
 
-test("a lock without a name is refused, and not shared by all who forgot theirs", async () => {
+test("a lock without a name is rejected, rather than shared by all callers that omit the name", async () => {
   for (const name of ["", undefined, null, 7]) {
     await assert.rejects(lock(new FakeWaitQueue().store, name as string), /needs a name/);
   }
 });
 
-test("who fails to learn whether a lock is free leaves the line, also with a shared lease", async () => {
+test("a caller that fails to read the lock leaves the wait queue, also with a shared lease", async () => {
   const waitQueue = new FakeWaitQueue();
-  // The place was taken, and then no member could be asked who else is there.
+  // The key is created, and then the read of the other waiters fails.
   waitQueue.faults = ["answer lost", null, new UnavailableError("down", { code: "UNAVAILABLE", retryable: true })];
   await assert.rejects(tryLock(waitQueue.store, "jobs", { lease: waitQueue.lease(1n) }), UnavailableError);
   await waitQueue.settle();
   assert.deepEqual(waitQueue.keys, []);
 });
 
-test("who waits for ordinary data hears that it never goes, and so does who gives up", async () => {
+test("onWait and the timeout error report that a blocking key has no lease", async () => {
   const waitQueue = new FakeWaitQueue();
   waitQueue.cluster.write({ "jobs/leader": "a secret" });
   const heard: string[] = [];
@@ -40,7 +40,7 @@ test("who waits for ordinary data hears that it never goes, and so does who give
   assert.deepEqual(heard, [text, "jobs/leader"]);
 });
 
-test("who waits for long hears what the holder says of itself, and of the next one", async () => {
+test("onWait reports the holder's value, and then the next holder", async () => {
   const waitQueue = new FakeWaitQueue();
   const held = await lock(waitQueue.store, "jobs", { lease: waitQueue.lease(1n), value: "host a" });
   const next = lock(waitQueue.store, "jobs", { lease: waitQueue.lease(2n), value: "host b" });
@@ -65,7 +65,7 @@ test("who waits for long hears what the holder says of itself, and of the next o
   assert.deepEqual([held.state, waitQueue.keys], ["lost", []]);
 });
 
-test("who is to stand again takes a new place when the old one is lost, also while no member answers", async () => {
+test("with standsAgain, a waiter requeues when its lease is lost, also while no member responds", async () => {
   const waitQueue = new FakeWaitQueue();
   const leader = await waitQueue.join(waitQueue.lease(1n));
   let id = 2n;

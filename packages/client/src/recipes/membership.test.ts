@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { FakeStore } from "../testing/fake-store.ts";
 import { watchGroup } from "./membership.ts";
 
-test("a roster tells who comes, changes and goes, and nothing of those who register again in time", async () => {
+test("a roster reports joins, updates and departures, but not members that register again in time", async () => {
   const fake = new FakeStore();
   const { cluster } = fake;
   cluster.write({ "workers/b": "1", "workers/broken": "{" });

@@ -5,7 +5,7 @@ import { oncePer, periodAt } from "./once-per-period.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** The starts at which the work is due, of one a day or more, each so many hours after the first. */
+/** Returns the starts at which the work is due. `starts` are hours after the first. */
 function dueAt(starts: readonly number[], periodHours = 24): number[] {
   let last: { readonly periodMs: number; readonly startedMs: number } | null = null;
   return starts.filter((hours) => {
@@ -16,7 +16,7 @@ function dueAt(starts: readonly number[], periodHours = 24): number[] {
   });
 }
 
-test("work of each night is done each night, and once, whenever exactly it is begun", () => {
+test("a nightly job runs exactly once each night, despite jitter in its start time", () => {
   const second = 1 / 3600;
   const nights: readonly (readonly [why: string, starts: readonly number[], skipped: readonly number[]])[] = [
     ["a little earlier each day", [0, 24 - 3 * second, 48 - 6 * second, 72 - 9 * second], []],
@@ -37,12 +37,12 @@ test("work of each night is done each night, and once, whenever exactly it is be
   }
 });
 
-test("who asks all the time has the work done once in each period", () => {
+test("a caller that polls constantly runs the work once per period", () => {
   const minutes = Array.from({ length: 100 * 60 }, (_, i) => i / 60);
   assert.equal(dueAt(minutes, 1).length, 101);
 });
 
-test("what is done is done, what fails is for the next, and what was never stored says so", async () => {
+test("completed work is skipped, failed work is left to the next caller, and a failure to record it is reported", async () => {
   const waitQueue = new FakeWaitQueue();
   const [first, second, third] = [waitQueue.lease(1n), waitQueue.lease(2n), waitQueue.lease(3n)];
   const order: string[] = [];
@@ -82,7 +82,7 @@ test("what is done is done, what fails is for the next, and what was never store
   );
 });
 
-test("work that takes longer than its period is done again once, for all who came meanwhile", async () => {
+test("work that takes longer than its period is repeated once for all callers that waited", async () => {
   const waitQueue = new FakeWaitQueue();
   const done: bigint[] = [];
   let finish = (): void => {};
@@ -105,7 +105,7 @@ test("work that takes longer than its period is done again once, for all who cam
   assert.deepEqual(done, [1n, 2n]);
 });
 
-test("a period that is none, or that others take for a month, is refused", async () => {
+test("an invalid period, or one that looks like months, is rejected", async () => {
   for (const period of ["", "1M", "1w", "0", "-1d", 999]) {
     const { store } = new FakeWaitQueue();
     await assert.rejects(

@@ -3,14 +3,14 @@ import { test } from "node:test";
 import { FakeStore } from "../testing/fake-store.ts";
 import { QueueHeadCache } from "./queue-maintenance.ts";
 
-test("the front of a queue is that of the store, however much is added, taken, compacted or cut off", async () => {
+test("the cached head of a queue matches the store, despite additions, removals, compactions and disconnects", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const fake = new FakeStore(seed);
     const { cluster, store } = fake;
     const { random } = cluster;
     const front = new QueueHeadCache(store, "key");
     for (let round = 0; round < 60; round++) {
-      // At first the queue grows beyond a page, then it is used up.
+      // The queue first grows beyond a page, and is then drained.
       const isGrowing = round < 30;
       const names = Array.from({ length: isGrowing ? 12 : 1 }, () => String(random.below(1000)).padStart(3, "0"));
       const taken = [...cluster.state().keys()].sort().slice(0, isGrowing ? 3 : 25);
@@ -34,7 +34,7 @@ test("the front of a queue is that of the store, however much is added, taken, c
   }
 });
 
-test("the items of a queue below another one are not taken for those of the other", async () => {
+test("the items of a nested queue are not mistaken for those of its parent", async () => {
   const fake = new FakeStore();
   fake.cluster.write({ "urgent/1": "x" });
   const front = new QueueHeadCache(fake.store, "created");

@@ -7,7 +7,7 @@ import { counter } from "./counter.ts";
 import { election } from "./election.ts";
 import { lock } from "./lock.ts";
 
-test("whoever says how long to wait waits so long for a first member, too", async () => {
+test("an explicit timeout also applies to the wait for a first member", async () => {
   const { cluster, store } = new FakeStore();
   const timeouts: number[] = [];
   const call = async (_method: object, _request: object, { timeoutMs = 0 }: { timeoutMs?: number }): Promise<never> => {

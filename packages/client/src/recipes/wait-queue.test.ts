@@ -5,13 +5,13 @@ import { carryOut } from "../testing/fake-cluster.ts";
 import { FakeWaitQueue } from "../testing/fake-store.ts";
 import { joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
-test("places have their turn in the order in which they came, and each watches only the one before", async () => {
+test("waiters acquire in FIFO order, and each watches only its predecessor", async () => {
   const waitQueue = new FakeWaitQueue();
   const places: QueuePosition[] = [];
   for (const id of [0x3c01n, 0x3c07n, 0x3c04n]) places.push(await waitQueue.join(waitQueue.lease(id)));
   const turns = await waitQueue.turns(places);
   assert.equal(await turns(), "T..");
-  // The holder watches its own key, and the second that of the holder.
+  // The holder watches its own key, and the second waiter watches the holder's.
   assert.deepEqual(waitQueue.watched, ["jobs/3c01", "jobs/3c01", "jobs/3c07"]);
   assert.ok(places[0]!.revision < places[1]!.revision && places[1]!.revision < places[2]!.revision);
   await places[1]!.leave();
@@ -23,7 +23,7 @@ test("places have their turn in the order in which they came, and each watches o
   assert.deepEqual([waitQueue.keys, waitQueue.watched], [[], []]);
 });
 
-test("where two have their turn at once, each that is given back goes to the next", async () => {
+test("with two concurrent holders, each release admits the next waiter", async () => {
   const waitQueue = new FakeWaitQueue();
   const places: QueuePosition[] = [];
   for (const id of [1n, 2n, 3n, 4n, 5n]) places.push(await waitQueue.join(waitQueue.lease(id), { width: 2 }));
@@ -35,7 +35,7 @@ test("where two have their turn at once, each that is given back goes to the nex
   assert.equal(await turns(), "TTTTT");
 });
 
-test("a history that was compacted, or members that are down, only make a place wait longer", async () => {
+test("compaction and member outages only delay a waiter", async () => {
   const waitQueue = new FakeWaitQueue();
   const places = [await waitQueue.join(waitQueue.lease(1n)), await waitQueue.join(waitQueue.lease(2n))];
   const turns = await waitQueue.turns(places);
@@ -51,7 +51,7 @@ test("a history that was compacted, or members that are down, only make a place 
   assert.ok(places[0]!.signal.reason instanceof LeaseLostError, "its key was deleted");
 });
 
-test("a place whose answer was lost is taken once", async () => {
+test("a join whose response was lost creates one key", async () => {
   const waitQueue = new FakeWaitQueue();
   waitQueue.faults = ["answer lost"];
   const position = await waitQueue.join(waitQueue.lease(1n));
@@ -60,7 +60,7 @@ test("a place whose answer was lost is taken once", async () => {
   assert.equal(await (await waitQueue.turns([position]))(), "T");
 });
 
-test("an attempt that is carried out after its place was given up leaves no key", async () => {
+test("a join that is applied after the waiter has left leaves no key", async () => {
   for (const when of ["before anything is watched", "later"]) {
     const waitQueue = new FakeWaitQueue();
     const lease = waitQueue.lease(1n);
@@ -71,7 +71,7 @@ test("an attempt that is carried out after its place was given up leaves no key"
     if (when === "later") await waitQueue.settle();
     carryOut(waitQueue.cluster, late!);
     assert.deepEqual(waitQueue.keys, ["jobs/1"]);
-    // Meanwhile the lease has another key for another place.
+    // Meanwhile, another waiter with the same lease gets a different key.
     assert.equal((await waitQueue.join(lease)).key, "jobs/1-2");
     await waitQueue.settle();
     assert.deepEqual(waitQueue.keys, ["jobs/1-2"], when);
@@ -82,7 +82,7 @@ test("an attempt that is carried out after its place was given up leaves no key"
   }
 });
 
-test("an attempt to give a place up that is carried out late does not take away the next place of the same lease", async () => {
+test("a delayed delete does not remove the next key of the same lease", async () => {
   const waitQueue = new FakeWaitQueue();
   const lease = waitQueue.lease(1n);
   for (const fault of [null, new LeaseLostError("refused", { code: "NOT_FOUND" })]) {
@@ -123,7 +123,7 @@ test("a value that arrives late does not replace a later one", async () => {
   assert.deepEqual(waitQueue.keys, []);
 });
 
-test("a place is lost when its key is deleted, and when its time is up, whatever was written meanwhile", async () => {
+test("a position is lost when its key is deleted or its lease expires, whatever was written meanwhile", async () => {
   const waitQueue = new FakeWaitQueue();
   const [deleted, late] = [await waitQueue.join(waitQueue.lease(1n)), await waitQueue.join(waitQueue.lease(2n, 10))];
   const turns = await waitQueue.turns([deleted, late]);
@@ -141,7 +141,7 @@ test("a place is lost when its key is deleted, and when its time is up, whatever
   assert.ok(late.signal.reason instanceof LeaseLostError);
 });
 
-test("a turn that comes after the key was deleted is none", async () => {
+test("a waiter whose key was deleted does not acquire", async () => {
   const waitQueue = new FakeWaitQueue();
   const places = [await waitQueue.join(waitQueue.lease(1n)), await waitQueue.join(waitQueue.lease(2n))];
   const turns = await waitQueue.turns(places);
@@ -151,7 +151,7 @@ test("a turn that comes after the key was deleted is none", async () => {
   assert.equal(await turns(), "Tx");
 });
 
-test("who finds that the store does not know a lease tells all who share it", async () => {
+test("a waiter that finds its lease gone notifies all users of the lease", async () => {
   const waitQueue = new FakeWaitQueue();
   const lease = waitQueue.lease(1n);
   const held = await waitQueue.join(lease);
@@ -166,7 +166,7 @@ test("who finds that the store does not know a lease tells all who share it", as
   assert.equal(held.signal.aborted, true);
 });
 
-test("a lease is lost as soon as a holder finds that it has ended with its key", async () => {
+test("a lease is lost as soon as a holder finds that it has expired with its key", async () => {
   const waitQueue = new FakeWaitQueue();
   const lease = waitQueue.lease(1n);
   const turns = await waitQueue.turns([await waitQueue.join(lease)]);
@@ -177,7 +177,7 @@ test("a lease is lost as soon as a holder finds that it has ended with its key",
   assert.equal(lease.state, "lost");
 });
 
-test("who gives up waiting leaves the line, and frees the name", async () => {
+test("a waiter that cancels leaves the queue and frees its key name", async () => {
   const waitQueue = new FakeWaitQueue();
   const lease = waitQueue.lease(1n);
   const places = [await waitQueue.join(lease), await waitQueue.join(lease)];

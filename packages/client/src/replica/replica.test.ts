@@ -12,13 +12,13 @@ class Scene extends FakeStore {
     return opening;
   }
 
-  /** What the store holds at a revision. */
+  /** Returns the store's contents at a revision. */
   stored(revision: number): [string, string][] {
     return [...this.cluster.state(revision)].map(([key, { value }]): [string, string] => [key, String(value)]).sort();
   }
 }
 
-test("a replica shows the store as it was at its revision, at any time, and in the end as it is", async () => {
+test("a replica always matches the store at its revision, and eventually catches up", async () => {
   for (let seed = 1; seed <= 15; seed++) {
     const scene = new Scene(seed);
     const { cluster } = scene;
@@ -53,7 +53,7 @@ test("a replica shows the store as it was at its revision, at any time, and in t
   }
 });
 
-test("a replica grows old while the cluster cannot be asked", async () => {
+test("a replica's staleness grows while the cluster is unreachable", async () => {
   const scene = new Scene();
   const replica = await scene.replica({ checkEvery: 100 });
   await scene.settle();
@@ -63,7 +63,7 @@ test("a replica grows old while the cluster cannot be asked", async () => {
   assert(replica.staleness >= 5000);
 });
 
-test("sync waits for what was written before it", async () => {
+test("sync waits for all earlier writes", async () => {
   const scene = new Scene();
   const replica = await scene.replica();
   scene.cluster.write({ a: "1" });
@@ -72,7 +72,7 @@ test("sync waits for what was written before it", async () => {
   assert.equal(await synced, "1");
 });
 
-test("neither sync nor staleness takes the revision of a restored store for that of the one that is shown", async () => {
+test("sync and staleness do not confuse a restored store's revision with the replica's", async () => {
   for (const hasOldTerm of [false, true]) {
     const scene = new Scene();
     const { cluster } = scene;
@@ -95,7 +95,7 @@ test("neither sync nor staleness takes the revision of a restored store for that
   }
 });
 
-test("a replica that is closed while it lists its keys anew keeps those it has not come to", async () => {
+test("a replica that is closed during a resync keeps the keys that were not listed yet", async () => {
   const scene = new Scene();
   const { cluster } = scene;
   cluster.write(Object.fromEntries(Array.from({ length: 1200 }, (_, i) => [`key ${i}`, "here"])));
@@ -114,7 +114,7 @@ test("a replica that is closed while it lists its keys anew keeps those it has n
   assert.equal(replica.size, 1200);
 });
 
-test("sync ends when its time is up, its signal is aborted or the replica is closed", async () => {
+test("sync rejects on timeout, on abort, and when the replica is closed", async () => {
   const scene = new Scene();
   const replica = await scene.replica();
   scene.cluster.streams[0]!.isSilent = true;
@@ -137,7 +137,7 @@ test("sync ends when its time is up, its signal is aborted or the replica is clo
   assert.equal(scene.platform.timerCount, 0);
 });
 
-test("a replica that cannot be filled says why", async () => {
+test("a replica whose initial listing fails reports the error", async () => {
   const scene = new Scene();
   scene.cluster.isDown = true;
   await assert.rejects(scene.replica(), UnavailableError);

@@ -1,4 +1,6 @@
-/** What the compiler knows of transactions: a wrong line that compiles fails the check of types, as "@ts-expect-error" is unused. */
+/**
+ * Type-level tests of transactions: if an invalid line compiles, the type check fails on its unused "@ts-expect-error".
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect, type Entry, json, type Store, type Watch, type WatchEvent } from "../index.ts";
@@ -81,7 +83,7 @@ async function types(store: Store): Promise<void> {
   store.put("a", 1, { codec });
   // @ts-expect-error: without a codec, values are text.
   store.put("a", 1);
-  // Without a type for the value, the names of types mean text.
+  // Without a type argument, the value type defaults to string.
   let read: Entry = await store.get("a");
   [read = read] = await store.getAll("a");
   const watch: Watch = store.watch("a");

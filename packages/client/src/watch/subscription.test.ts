@@ -5,7 +5,7 @@ import { FakeStore } from "../testing/fake-store.ts";
 import { Subscription } from "./subscription.ts";
 import { ASK_MS } from "./watch-streams.ts";
 
-/** All changes from `from` on, a revision that the store may have yet to reach. */
+/** A subscription to all changes from `from` on, which may be a future revision. */
 class Scene extends FakeStore {
   readonly revisions: number[] = [];
   error: unknown;
@@ -26,7 +26,7 @@ class Scene extends FakeStore {
   }
 }
 
-test("what comes from a future revision on is told, and nothing before, whenever the store gets there", async () => {
+test("a subscription from a future revision delivers exactly the changes from that revision on", async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const scene = new Scene(seed, 12);
     const { cluster } = scene;
@@ -43,7 +43,7 @@ test("what comes from a future revision on is told, and nothing before, whenever
   }
 });
 
-test("while the revision is still to come, members tell the others of the stream their progress", async () => {
+test("a subscription from a future revision does not block progress notifications on its stream", async () => {
   const scene = new Scene(1, 99);
   await scene.settle();
   scene.platform.pass(ASK_MS);
@@ -51,7 +51,7 @@ test("while the revision is still to come, members tell the others of the stream
   assert.notEqual(scene.cluster.streams[0]!.progressCount, 0);
 });
 
-test("once the revision was reached, a store that has not reached it is another one", async () => {
+test("once the start revision was reached, a store with a lower revision counts as replaced", async () => {
   const scene = new Scene(1, 4);
   for (let i = 0; i < 5; i++) scene.cluster.write({ a: `${i}` });
   await scene.settle();

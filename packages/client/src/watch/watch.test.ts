@@ -36,7 +36,7 @@ function told(events: readonly Event<string>[]): string[] {
   return events.map(({ type, key, value, revision }) => `${revision} ${type} ${key} ${value ?? ""}`);
 }
 
-/** What a watch from `from` on has to tell. */
+/** Returns the events that a watch from `from` on must deliver. */
 function expected(cluster: FakeCluster, prefix: string, from: number): string[] {
   return cluster.history
     .slice(from)
@@ -45,7 +45,7 @@ function expected(cluster: FakeCluster, prefix: string, from: number): string[] 
     .map(({ type, kv }) => `${kv!.modRevision} ${type === 0 ? "put" : "delete"} ${kv!.key} ${kv!.value}`);
 }
 
-test("every watch tells every change once and in order, whatever streams and members do", async () => {
+test("every watch delivers every change once and in order, despite stream and member failures", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const scene = new Scene(seed, { repeats: seed % 3 === 0, choosesIds: seed % 5 === 0 });
     const { cluster } = scene;
@@ -85,7 +85,7 @@ test("every watch tells every change once and in order, whatever streams and mem
   }
 });
 
-test("a watch that resyncs leads to what is stored, whatever is compacted or restored", async () => {
+test("a resyncing watch converges to the store's contents, despite compactions and restores", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const scene = new Scene(seed);
     const { cluster } = scene;
@@ -117,7 +117,7 @@ test("a watch that resyncs leads to what is stored, whatever is compacted or res
   }
 });
 
-test("a watch that resyncs from a revision that is gone tells all keys, and says that these are all", async () => {
+test("a resyncing watch from a compacted revision delivers all keys, marked isWhole", async () => {
   for (const isEmpty of [false, true]) {
     const scene = new Scene();
     const { cluster } = scene;
@@ -126,7 +126,7 @@ test("a watch that resyncs from a revision that is gone tells all keys, and says
     const from = cluster.revision + 1;
     cluster.write(Object.fromEntries(names.slice(isEmpty ? 0 : 2).map((name) => [name, null])));
     const { call } = cluster;
-    // The history goes while the watch learns which keys there were.
+    // Compact during the watch's initial listing.
     const compacting: typeof call = async (method, request) => {
       const page = await call(method, request);
       cluster.compact(from);
@@ -147,7 +147,7 @@ test("a watch that resyncs from a revision that is gone tells all keys, and says
   }
 });
 
-test("a watch whose history was compacted says so", async () => {
+test("a watch whose history was compacted fails with CompactedError", async () => {
   const scene = new Scene();
   for (let i = 0; i < 9; i++) scene.cluster.write({ a: `${i}` });
   scene.cluster.compact(8);
@@ -158,7 +158,7 @@ test("a watch whose history was compacted says so", async () => {
   assert.equal(scene.cluster.streams.length, 0);
 });
 
-test("a watch says so when the store was restored to before its position", async () => {
+test("a watch fails when the store is restored to before its position", async () => {
   const scene = new Scene();
   for (let i = 0; i < 9; i++) scene.cluster.write({ a: `${i}` });
   const reading = new Reading(scene.watch("", { from: 3 }));
@@ -169,7 +169,7 @@ test("a watch says so when the store was restored to before its position", async
   assert(reading.error instanceof CompactedError);
 });
 
-test("a member that is behind is no restored store", async () => {
+test("a lagging member is not mistaken for a restored store", async () => {
   const scene = new Scene();
   const reading = new Reading(scene.watch(""));
   await scene.settle();
@@ -184,7 +184,7 @@ test("a member that is behind is no restored store", async () => {
   assert.equal(reading.error, undefined);
 });
 
-test("all watches share a stream, which ends with the last of them", async () => {
+test("all watches share a stream, which closes with the last of them", async () => {
   const scene = new Scene();
   const watches = ["a", "b", "c"].map((prefix) => scene.watch(prefix));
   await scene.settle();
@@ -202,7 +202,7 @@ test("all watches share a stream, which ends with the last of them", async () =>
 test("an idle watch does not fall behind a compaction", async () => {
   const scene = new Scene();
   const idle = new Reading(scene.watch("idle", { from: 1 }));
-  // While this one waits for a revision that has not come, members tell no progress.
+  // A watcher with a future start revision blocks progress notifications.
   new Reading(scene.watch("", { from: scene.cluster.revision + 1 }));
   for (let i = 0; i < 9; i++) scene.cluster.write({ a: `${i}` });
   await scene.settle();
@@ -220,7 +220,7 @@ test("an idle watch does not fall behind a compaction", async () => {
   assert.deepEqual(told(idle.items), ["11 put idle no more"]);
 });
 
-test("progress that a member tells before it has sent all events moves no watch on", async () => {
+test("a progress response that overtakes events does not advance a watch", async () => {
   const scene = new Scene();
   scene.cluster.version = "3.5.7";
   new Reading(scene.watch("idle", { from: 1 }));
@@ -235,7 +235,7 @@ test("progress that a member tells before it has sent all events moves no watch 
   assert.equal([...scene.cluster.streams[0]!.watchers.values()][0]!.startRevision, 1);
 });
 
-test("progress that was told before a watch was created does not move it past events that are under way", async () => {
+test("a progress response from before a watch was created does not advance it past events in flight", async () => {
   const scene = new Scene();
   const { cluster } = scene;
   let handler!: StreamHandler;
@@ -253,7 +253,7 @@ test("progress that was told before a watch was created does not move it past ev
   for (let i = 0; i < 9; i++) cluster.write({ a: `${i}` });
   scene.watch("");
   await scene.settle();
-  // The first answer makes the client ask for the member's version.
+  // The first progress response makes the client request the member's version.
   scene.platform.pass(ASK_MS);
   await scene.settle();
   scene.platform.pass(ASK_MS);
@@ -280,7 +280,7 @@ test("a stream that falls silent is replaced", async () => {
   assert.equal(scene.cluster.streams.length, 1);
 });
 
-test("a stream whose watchers lag is not taken for silent", async () => {
+test("a stream whose watchers lag is not mistaken for a dead one", async () => {
   const scene = new Scene();
   const reading = new Reading(scene.watch("", { from: 5 }));
   scene.cluster.write({ a: "1" });
@@ -296,7 +296,7 @@ test("a stream whose watchers lag is not taken for silent", async () => {
   assert.equal(reading.error, undefined);
 });
 
-test("a loop that does not read holds no more than its limit, and misses nothing", async () => {
+test("a watch that is not consumed stays within its buffer limit, and misses nothing", async () => {
   const scene = new Scene();
   const slow = scene.watch("", { from: 1, bufferBytes: 5000 });
   const other = new Reading(scene.watch("", { from: 1 }));
@@ -309,7 +309,7 @@ test("a loop that does not read holds no more than its limit, and misses nothing
   assert.deepEqual(told(reading.items), expected(scene.cluster, "", 1));
 });
 
-test("changes that come while the member still answers are told", async () => {
+test("changes committed before the created response are delivered", async () => {
   const scene = new Scene();
   for (let i = 0; i < 5; i++) scene.cluster.write({ a: `${i}` });
   scene.cluster.beforeAnswer = 2;
@@ -318,7 +318,7 @@ test("changes that come while the member still answers are told", async () => {
   assert.deepEqual(told(reading.items), ["5 put a 3", "6 put a 4"]);
 });
 
-test("started resolves when a member watches, and rejects if that takes too long or the watch ends", async () => {
+test("started resolves when the watcher is created, and rejects on timeout or if the watch closes", async () => {
   const scene = new Scene();
   scene.cluster.isDown = true;
   const watch = scene.watch("");
@@ -341,7 +341,7 @@ test("started resolves when a member watches, and rejects if that takes too long
   assert.equal(scene.platform.timerCount, 0);
 });
 
-test("a watch that the member ends without a reason goes on", async () => {
+test("a watch that the member cancels without a reason resumes", async () => {
   const scene = new Scene();
   const reading = new Reading(scene.watch(""));
   await scene.settle();
@@ -367,7 +367,7 @@ test("several calls of next() get one change each, in order", async () => {
   );
 });
 
-test("a signal ends the loop with its reason, also if the loop is behind", async () => {
+test("an abort throws the signal's reason, even with events buffered", async () => {
   const scene = new Scene();
   const controller = new AbortController();
   const watch = scene.watch("", { signal: controller.signal, from: 1 });
@@ -378,7 +378,7 @@ test("a signal ends the loop with its reason, also if the loop is behind", async
   assert.equal(scene.cluster.streams.length, 0);
 });
 
-test("an error that no member will mend ends the watch", async () => {
+test("a permanent error fails the watch", async () => {
   const scene = new Scene();
   const reading = new Reading(scene.watch(""));
   await scene.settle();
@@ -387,7 +387,7 @@ test("an error that no member will mend ends the watch", async () => {
   assert(reading.error instanceof AccessError);
 });
 
-test("a watch whose token was refused goes on with another, and others are not disturbed", async () => {
+test("a watch whose token was rejected resumes with a new one, without disturbing other watches", async () => {
   const scene = new Scene();
   const old = new Reading(scene.watch(""));
   await scene.settle();
@@ -402,7 +402,7 @@ test("a watch whose token was refused goes on with another, and others are not d
   assert.deepEqual([old.items.length, reading.items.length], [1, 1]);
 });
 
-test("a watch that is not permitted says so, and so does one whose tokens are refused for ever", async () => {
+test("a watch fails if permission is denied, or if its tokens are always rejected", async () => {
   const scene = new Scene();
   for (const reason of [watchCancelReasons.PermissionDenied, watchCancelReasons.InvalidAuthToken]) {
     scene.cluster.refusals = Array(10).fill(reason);
@@ -413,7 +413,7 @@ test("a watch that is not permitted says so, and so does one whose tokens are re
   }
 });
 
-test("only writes, or only deletions, are told if that is asked for", async () => {
+test("`only` delivers only puts, or only deletions", async () => {
   for (const resync of [false, true]) {
     const scene = new Scene();
     const puts = new Reading(scene.watch("", { from: 1, only: "put", resync }));
