@@ -1,6 +1,6 @@
 /**
- * Auth in one cluster of two of our members and a real etcd: what one of them writes into the log all of them take for the
- * same, tokens included. Needs an etcd that may be such a member (ETCD names it; 3.6 or newer).
+ * Auth in a mixed cluster of two Quorate members and one etcd: all must interpret each other's Raft entries
+ * identically, including tokens. Needs etcd 3.6 or newer (set ETCD to its path).
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
@@ -68,7 +68,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
     return (await ask(member, "Auth/Authenticate", AuthenticateRequest, AuthenticateResponse, request, null)).token;
   }
 
-  it("changes made on any member are known on all, and so is what they come to", async () => {
+  it("auth changes made on any member take effect on all members", async () => {
     const [one, two, etcd] = ctls as [Etcdctl, Etcdctl, Etcdctl];
     await one.ok(["user", "add", "root:root"]);
     await etcd.ok(["user", "grant-role", "root", "root"]);
@@ -85,7 +85,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
     }
   });
 
-  it("a token of any member is good on all of them, and every request is decided alike", async () => {
+  it("a token from any member is valid on all members, and all authorize requests identically", async () => {
     const key = (text: string): Buffer => Buffer.from(text);
     const attempts: ((member: number, token: string) => Promise<unknown>)[] = [
       (m, t) => ask(m, "KV/Range", RangeRequest, RangeResponse, { key: key("a"), rangeEnd: key("e") }, t),
@@ -132,7 +132,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
     assert.equal(hashes.size, 1, "nobody applied what another refused");
   });
 
-  it("stamps leave the hashes equal, and of a write through etcd only the user and the request are known", async () => {
+  it("revision metadata does not affect the hashes, and for a write through etcd has only the user and the request", async () => {
     const token = await logIn(0, "u");
     const key = Buffer.from("a/stamped");
     await ask(0, "KV/Put", PutRequest, PutResponse, { key, value: Buffer.from("v") }, token);
@@ -153,7 +153,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
       ours,
       /\n\d+ +unknown +u +unknown +delete +deleted\n\d+ +[\d-]+ [\d:]+ +u +127.0.0.1 +put +created +v\n$/,
     );
-    // etcd's own member has no stamps, and serves the rest.
+    // The etcd member has no revision metadata, but serves everything else.
     assert.match(
       await quorate([2], "history a/stamped"),
       /\n\d+( +unknown){4} +deleted\n\d+( +unknown){4} +created +v\n$/,
@@ -171,7 +171,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
     assert.equal(hashes.size, 1);
   });
 
-  it("a password changed on etcd ends the user's tokens here", async () => {
+  it("a password change on etcd invalidates the user's tokens on Quorate", async () => {
     const token = await logIn(0, "u");
     const request = { key: Buffer.from("a") };
     await ask(1, "KV/Range", RangeRequest, RangeResponse, request, token);

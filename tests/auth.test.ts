@@ -1,6 +1,6 @@
 /**
- * Users, roles and permissions as a user of etcdctl meets them, on one member and on a cluster of three. With
- * QUORATE_TEST_SUBJECT=etcd the expectations about one member are checked on etcd itself (3.7), which prints the same.
+ * Tests users, roles and permissions through etcdctl, on one member and on a cluster of three. With
+ * QUORATE_TEST_SUBJECT=etcd, the single-member tests run against etcd 3.7, which prints the same.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -48,7 +48,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     await server.dispose();
   });
 
-  /** What is printed: by a command that succeeds all of it, else the last line of its complaint. */
+  /** Returns a command's whole output on success, or the last line of its error. */
   async function said(args: readonly string[], stdin = ""): Promise<string> {
     const end = await ctl.run(args, stdin);
     return end.code === 0 ? end.stdout : end.stderr.trimEnd().split("\n").at(-1)!;
@@ -62,7 +62,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     return as("root", args, stdin);
   }
 
-  it("users and roles are made, shown, granted and taken away", async () => {
+  it("users and roles can be created, shown, granted and revoked", async () => {
     for (const [args, expected] of [
       [["user", "add", "root:root"], "User root created\n"],
       [["user", "add", "u:u"], "User u created\n"],
@@ -97,9 +97,9 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     }
   });
 
-  it("auth is enabled once there is a root, and then nothing goes without a name", async () => {
+  it("auth can be enabled once root exists, and then anonymous requests are rejected", async () => {
     assert.equal(await asRoot(["get", "a"]), "", "while it is off a name does not matter");
-    // etcdctl gives root its role when it hears that it is missing.
+    // etcdctl grants root its role when the server reports that it is missing.
     assert.equal(await said(["auth", "enable"]), "Authentication Enabled\n");
     for (const args of [
       ["put", "a", "1"],
@@ -119,7 +119,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
   });
 
   // covers: AU-05
-  it("a user reads and writes what its roles say and nothing else, root everything", async () => {
+  it("a user can read and write only what its roles allow, and root can access everything", async () => {
     for (const [user, args, expected] of [
       ["u", ["put", "a", "1"], "OK\n"],
       ["u", ["put", "c", "1"], DENIED],
@@ -144,7 +144,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
   });
 
   // covers: MV-01
-  it("a txn needs what its compares and both its branches need", async () => {
+  it("a txn needs the permissions for its compares and both branches", async () => {
     assert.equal(await as("u", ["txn"], 'value("a") = "1"\n\nput a 2\n\nput b 2\n\n'), "FAILURE\n\nOK\n");
     assert.equal(await as("u", ["txn"], 'value("c") = "1"\n\nput a 2\n\n\n'), DENIED);
     assert.equal(await as("u", ["txn"], 'value("a") = "1"\n\nput a 2\n\nput c 2\n\n'), DENIED);
@@ -153,7 +153,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
   });
 
   // covers: SA-25
-  it("a watch needs to read all it watches", async () => {
+  it("a watch needs read permission for its whole range", async () => {
     const watch = ctl.start(["--user=u:u", "watch", "a", "c"]);
     const refused = ctl.start(["--user=u:u", "watch", "a", "d"]);
     const prefix = ctl.start(["--user=u:u", "watch", "x", "--prefix"]);
@@ -162,7 +162,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
       assert.notEqual(code, 0);
       assert.match(stderr, /permission denied/);
     }
-    // Whether the watch has begun cannot be seen: put until it sees one.
+    // There is no sign that the watch has started, so keep putting until it reports an event.
     const seen = watch.lines(3);
     let isSeen = false;
     void seen.then(() => {
@@ -173,7 +173,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     await watch.stop();
   });
 
-  it("a lease is granted to anybody with a name, and is renewed and revoked by who may write its keys", async () => {
+  it("any user can grant a lease, but renewing and revoking it need write permission for its keys", async () => {
     const granted = await asRoot(["lease", "grant", "600"]);
     const id = /^lease (\w+) granted with TTL\(600s\)\n$/.exec(granted)![1]!;
     assert.match(await as("u", ["lease", "keep-alive", "--once", id]), new RegExp(`^lease ${id} keepalived`));
@@ -191,7 +191,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
   });
 
   // covers: AU-11
-  it("what concerns the cluster is root's, what a client needs to work is everybody's", async () => {
+  it("cluster administration needs root, while basic client calls are open to every user", async () => {
     assert.match(await as("u", ["member", "list"]), /, started, /);
     assert.match(await as("u", ["endpoint", "status"]), /^127\.0\.0\.1/);
     assert.equal(await as("u", ["alarm", "list"]), "");
@@ -215,7 +215,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     assert.equal(await asRoot(["user", "revoke-role", "root", "root"]), MANAGEMENT);
   });
 
-  it("a changed password counts at once", async () => {
+  it("a password change takes effect immediately", async () => {
     assert.equal(await asRoot(["user", "passwd", "u", "--interactive=false"], "new\n"), "Password updated\n");
     assert.equal(await as("u", ["get", "a"]), FAILED);
     assert.equal(await said(["--user=u:new", "put", "a", "new"]), "OK\n");
@@ -235,7 +235,7 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     assert.equal(await asRoot(["user", "get", "u"]), "User: u\nRoles: r\n");
   });
 
-  it("root disables auth, and nobody needs a name any more", async () => {
+  it("after root disables auth, anonymous requests succeed again", async () => {
     assert.equal(await asRoot(["auth", "disable"]), "Authentication Disabled\n");
     assert.equal(await said(["put", "c", "free"]), "OK\n");
     assert.equal(await said(["user", "delete", "root"]), "User root deleted\n");
@@ -246,7 +246,7 @@ describe("auth with signed tokens", { timeout: 300_000, skip: isEtcd || without(
   const key = Buffer.from("k");
 
   // covers: AU-02, AU-01
-  it("a token outlives a restart, and is too old for keys once a user or role has changed", async () => {
+  it("a token survives a restart, but is too old for key access once a user or role has changed", async () => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-jwt-"));
     writeFileSync(join(directory, "secret"), "as long a secret as anybody could wish for\n");
     const flags = [`--auth-token=jwt,sign-method=HS256,priv-key=${join(directory, "secret")},ttl=10m`];
@@ -316,7 +316,7 @@ describe("auth in a cluster", { timeout: 300_000, skip: isEtcd || without("etcdc
     calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, { key }, { metadata: [["token", token]] });
 
   // covers: AU-02, AU-03
-  it("a token of one member is good on all of them, at once, until its user's password changes", () =>
+  it("a token from one member is immediately valid on all members, until its user's password changes", () =>
     withCluster({ size: 3 }, async (cluster) => {
       const leader = await cluster.leader();
       const followers = cluster.members.filter((member) => member !== leader);
@@ -342,12 +342,12 @@ describe("auth in a cluster", { timeout: 300_000, skip: isEtcd || without("etcdc
     }));
 
   // covers: MB-14, SN-13
-  it("a follower passes a promotion on with the user's token; who came by a snapshot knows the users", () =>
+  it("a follower forwards a promotion with the user's token, and a member that joined by snapshot knows the users", () =>
     withCluster({ size: 2, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
       const leader = await cluster.leader();
       const follower = cluster.members.find((member) => member !== leader)!;
       const ctl = await addUsers(leader);
-      // More than the log keeps, and time to let go of it.
+      // Write more entries than the Raft log keeps, and allow time for its compaction.
       for (let round = 0; round < 4; round++) {
         const puts = Array.from({ length: 200 }, () =>
           leader.calls.unary("etcdserverpb.KV/Put", PutRequest, PutResponse, { key, value: key }),

@@ -1,4 +1,7 @@
-/** Clients that send far more on one stream than a member can answer at once are slowed down, and get every answer in order. */
+/**
+ * Clients that send on one stream faster than a member can respond get backpressure, and receive every response in
+ * order.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import {

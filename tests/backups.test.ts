@@ -1,4 +1,4 @@
-/** Backups that members make by themselves, from the flag to a restore: in folders, and at a real server that speaks S3. */
+/** Tests scheduled backups end to end, from the flag to a restore, in directories and on a real S3 server. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -31,7 +31,7 @@ const KEYS = {
 };
 const PATIENT = `--command-timeout=${WAIT_TIMEOUT_MS}ms`;
 
-/** A folder and members, which are gone after the test. */
+/** Provides a temporary directory and a way to start members, all cleaned up after the test. */
 function bench(t: TestContext): { root: string; start(options: StartOptions): Promise<ServerProcess> } {
   const root = mkdtempSync(join(tmpdir(), "quorate-backups-"));
   const members: ServerProcess[] = [];
@@ -56,7 +56,7 @@ function run(member: ServerProcess, ...words: string[]): Promise<CommandResult> 
   return runQuorate([...words, `--endpoints=${member.endpoint}`]);
 }
 
-/** On a busy machine the member may miss the time that the command gives it. */
+/** Runs `cluster status`. On a busy machine the member may exceed the command's timeout. */
 function status(member: ServerProcess): Promise<CommandResult> {
   return until("cluster status hears of backups", async () => {
     const end = await run(member, "cluster", "status");
@@ -85,9 +85,9 @@ async function untilValue(member: ServerProcess, value: string): Promise<void> {
 
 const madeBy = (member: ServerProcess): string[] => member.logged("made a backup").map(({ name }) => String(name));
 
-// They mostly wait for intervals and pauses.
+// These tests run concurrently, because they mostly wait for intervals and backoffs.
 describe("members with --backup-to", { concurrency: true }, () => {
-  test("backups that fail are named with their cause, go on when it is mended, and bring the data back", async (t) => {
+  test("failed backups are reported with their cause, resume once it is fixed, and restore the data", async (t) => {
     const { root, start } = bench(t);
     const place = join(root, "backups");
     writeFileSync(place, "in the way");
@@ -121,7 +121,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     });
 
     await t.test(
-      "its trial fails for another hash or a changed byte, and has no verdict after a compaction",
+      "its verification fails on a wrong hash or a changed byte, and is inconclusive after a compaction",
       async () => {
         const copy = join(root, "copy.db");
         const bytes = readFileSync(join(place, name));
@@ -134,7 +134,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
       },
     );
 
-    await t.test("a restart brings no backup about, and removes what a crash has left", async () => {
+    await t.test("a restart triggers no backup, and removes the leftovers of a crash", async () => {
       await member.kill("SIGKILL");
       const left = join(member.directory, "data/backing-up/attempt-0");
       mkdirSync(left, { recursive: true });
@@ -164,14 +164,14 @@ describe("members with --backup-to", { concurrency: true }, () => {
     );
   });
 
-  test("one member makes the backups and removes expired ones, and another does when it is gone", async (t) => {
+  test("one member takes the backups and removes expired ones, and another takes over when it is gone", async (t) => {
     const { root, start } = bench(t);
     const cluster = await allocateMembers(3);
     const backingUp = [`--backup-to=${root}/shared`, "--backup-every=2s", "--backup-keep=1s"];
     const members = await Promise.all(
       cluster.map((seat, i) => start({ ...seat, cluster, flags: i === 0 ? [] : backingUp })),
     );
-    // The first backup is made by whoever has started first.
+    // The member that starts first takes the first backup.
     const maker = await until("a member has made two", () => members.find((member) => madeBy(member).length >= 2));
     const other = members.findLast((member) => member !== maker)!;
     const { stdout, stderr } = await run(members[0]!, "backup", "list", "-w", "json", PATIENT);
@@ -218,7 +218,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     assert.match(restoring.stdout, /Warning: the member here has no record that its cluster wrote this backup/);
   });
 
-  test("a place that hangs holds up neither writes nor a stop, and its worker ends with the member", async (t) => {
+  test("a hanging destination blocks neither writes nor shutdown, and its worker exits with the member", async (t) => {
     const silent = createServer((socket) => socket.on("error", () => {}).resume());
     t.after(() => silent.close());
     await once(silent.listen(0, "127.0.0.1"), "listening");
@@ -233,7 +233,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     await closed;
   });
 
-  test("a server that speaks S3 takes backups, small and in parts, and gives them back", {
+  test("an S3 server stores and returns backups, both small and multipart", {
     skip: without("rclone 1.65"),
   }, async (t) => {
     const { root, start } = bench(t);

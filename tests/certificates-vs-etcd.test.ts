@@ -1,6 +1,6 @@
 /**
- * Which certificates a member accepts is a table in packages/server/src/tls/go-compatibility.test.ts. Here etcd itself is asked about each
- * of them, because a new etcd, or the Go it is built with, may decide otherwise.
+ * Checks the table of accepted certificates in packages/server/src/tls/go-compatibility.test.ts against a real etcd,
+ * because a new version of etcd or Go may decide differently.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -52,7 +52,7 @@ describe("certificates as etcd sees them", { skip: without("etcd 3.7"), timeout:
     return server;
   }
 
-  it("lets in the same clients", async () => {
+  it("accepts the same client certificates", async () => {
     const { ports } = await startEtcd([]);
     while ((await requestWithCertificate(ports.client, own)) === null) await sleep(50);
     const good: string[] = [];
@@ -61,7 +61,7 @@ describe("certificates as etcd sees them", { skip: without("etcd 3.7"), timeout:
     assert.deepEqual(good, acceptedAs("client"));
   });
 
-  it("speaks to the same members", async () => {
+  it("accepts the same peer certificates", async () => {
     const heardFrom = new Set<string>();
     const others: number[] = [];
     for (const [what, , shown] of rows) {

@@ -1,7 +1,6 @@
 /**
- * `quorate cluster up` and `quorate cluster status` as a user runs them: real processes, looked at through what they print
- * and how they end. What takes several members runs on etcd too, which shows that the commands know no more of a member
- * than its flags, its log and its API.
+ * Tests `quorate cluster up` and `quorate cluster status` as real processes, through their output and exit codes.
+ * Multi-member tests also run on etcd, which shows that the commands rely only on a member's flags, log output and API.
  */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
@@ -14,7 +13,7 @@ import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
-test("a cluster stops with its command and comes back with its data and its ports", async (t) => {
+test("a cluster stops with its command, and restarts with the same data and ports", async (t) => {
   const directory = freshDirectory(t);
   const first = new ClusterUpProcess(directory, ["--members=1", "--base-port=0"]);
   await first.untilReady();
@@ -34,7 +33,7 @@ test("a cluster stops with its command and comes back with its data and its port
   assert.equal((await second.stop("SIGTERM")).code, 0);
 });
 
-test("observers come with the cluster, again at its next start, and end with its last member", async (t) => {
+test("observers start with the cluster, also on a restart, and exit with its last member", async (t) => {
   const directory = freshDirectory(t);
   const first = new ClusterUpProcess(directory, ["--members=1", "--observers=1", "--base-port=0"]);
   await first.prints(/1 member and 1 observer ready/);
@@ -46,7 +45,7 @@ test("observers come with the cluster, again at its next start, and end with its
   assert.match(second.output, /no member is left.*\no1 +\| stopped/s);
 });
 
-test("one Ctrl-C under npm stops the members in order, though the terminal and npm both send it", async (t) => {
+test("one Ctrl-C under npm stops the members gracefully, although both the terminal and npm send it", async (t) => {
   const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0"]);
   await up.untilReady();
   up.child.kill("SIGINT");
@@ -60,11 +59,11 @@ test("no member outlives a command that was killed", async (t) => {
   await up.untilReady();
   const port = up.firstPort;
   await up.stop("SIGKILL");
-  // Not its process id, which stays in use until the parent that inherited the process has collected it.
+  // Check the port, because the process ID stays in use until the adoptive parent has reaped the process.
   await until("its port is free", async () => (await portProblem(port)) === null);
 });
 
-test("a member that was killed is reported, and the command ends with the last of them", async (t) => {
+test("a killed member is reported, and the command exits with the last member", async (t) => {
   const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0"]);
   await up.untilReady();
   process.kill(up.pids()[0]!, "SIGKILL");
@@ -83,7 +82,7 @@ test("with --restart a member that was killed comes back", async (t) => {
   assert.equal((await up.stop("SIGTERM")).code, 0);
 });
 
-test("members that were killed come back by a command, and the cluster is not started twice", async (t) => {
+test("a command restarts killed members, and the cluster is not started twice", async (t) => {
   const directory = freshDirectory(t);
   const inDirectory = (command: string, ...args: string[]) =>
     runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
@@ -105,7 +104,7 @@ test("members that were killed come back by a command, and the cluster is not st
   assert.match((await inDirectory("start")).stderr, /is not running; start it with node .* cluster up --data-dir=/);
 });
 
-test("members are stopped by name, restarted one after the other, and stopped all", async (t) => {
+test("members can be stopped by name, restarted one at a time, and stopped together", async (t) => {
   const directory = freshDirectory(t);
   const inDirectory = (command: string, ...args: string[]) =>
     runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
@@ -120,7 +119,8 @@ test("members are stopped by name, restarted one after the other, and stopped al
   const own = (command: string): string => `'${NODE}' '${MAIN}' cluster ${command} {name} --data-dir='${directory}'`;
   const roll = (...args: string[]) =>
     runQuorate(["cluster", "roll", `--endpoints=${up.endpoints}`, `--run=${own("stop")} && ${own("start")}`, ...args]);
-  // The member that is down comes first. It does not come back, so no other is touched, and the way back starts it.
+  // The member that is down is rolled first. It does not come back, so no other member is touched, and --undo starts
+  // it.
   const failing = ["--run=true", `--undo=${own("start")}`, "--wait=1s", "--yes", "--no-snapshot"];
   const undone = await roll(...failing);
   assert.match(
@@ -153,14 +153,14 @@ test("members are stopped by name, restarted one after the other, and stopped al
   assert.equal((await up.end()).code, 0);
 });
 
-test("a member that cannot start ends the command, and what it said is shown", async (t) => {
+test("a member that cannot start fails the command, which shows the member's error", async (t) => {
   const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0", "--", "--frobnicate"]);
   assert.equal((await up.end()).code, 1);
   assert.match(up.output, /m1 +\| flag provided but not defined: -frobnicate/);
   assert.match(up.output, /m1 +\| EXITED before the cluster was ready: exit code 2/);
 });
 
-test("a program that cannot be started is named, and nobody else is stopped for it", async (t) => {
+test("a program that cannot be spawned is named, and no other process is signaled", async (t) => {
   const up = new ClusterUpProcess(freshDirectory(t), ["--base-port=0", "--server=/nonexistent/server"]);
   assert.equal((await up.end()).code, 1);
   assert.match(up.output, /m1 +\| EXITED before the cluster was ready: spawn \/nonexistent\/server ENOENT/);
@@ -168,7 +168,7 @@ test("a program that cannot be started is named, and nobody else is stopped for 
   assert.doesNotMatch(up.output, /SIGTERM/);
 });
 
-test("a taken port is named with the flag that changes it, and nothing is left behind", async (t) => {
+test("a port in use is reported with the flag that changes it, and nothing is left behind", async (t) => {
   const directory = freshDirectory(t);
   const taken = createServer();
   const port = await new Promise<number>((resolve) => {
@@ -182,7 +182,7 @@ test("a taken port is named with the flag that changes it, and nothing is left b
   assert.equal(existsSync(directory), false);
 });
 
-test("arguments that make no sense end with 2 and name what is wrong", async () => {
+test("invalid arguments exit with 2 and name the problem", async () => {
   for (const [args, complaint] of [
     [["frob"], /unknown command "frob"/],
     [["up", "--members=8"], /--members must be a whole number from 1 to 7, not "8"/],
@@ -208,7 +208,7 @@ test("arguments that make no sense end with 2 and name what is wrong", async () 
   }
 });
 
-test("a cluster where nobody answers is down", async () => {
+test("a cluster in which no member responds is reported as down", async () => {
   const end = await runQuorate(["cluster", "status", `--endpoints=127.0.0.1:${await freePort()}`]);
   assert.equal(end.code, 2);
   assert.match(end.stdout, /DOWN: No endpoint answers: .*ECONNREFUSED/);
@@ -218,7 +218,7 @@ for (const [server, flags] of [
   ["quorate", []],
   ["etcd", [`--server=${pathOf("etcd")}`]],
 ] as const) {
-  test(`three members of ${server} are told healthy, degraded and down as they die`, {
+  test(`three members of ${server} are reported as healthy, degraded and down as they die`, {
     skip: server === "etcd" && without("etcd"),
   }, async (t) => {
     const up = new ClusterUpProcess(freshDirectory(t), ["--base-port=0", ...flags]);
@@ -236,7 +236,7 @@ for (const [server, flags] of [
     );
     const leading = members.find((member: { id: string }) => member.id === leader);
     assert.equal(leading.role, "leader");
-    // Found through one of them as well.
+    // One endpoint is enough to discover the other members.
     const one = await runQuorate(["cluster", "status", `--endpoints=${up.endpoints.split(",")[0]}`]);
     assert.match(one.stdout, new RegExp(`Everything is well: ${leading.name} leads 3 voting members; .*1 failure`));
     const release = server === "quorate" ? `Quorate ${VERSIONS.own}` : `etcd ${members[0].version}`;

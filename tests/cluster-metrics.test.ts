@@ -1,5 +1,6 @@
 /**
- * What a cluster's members tell Prometheus of each other. FAULTS_PROGRAM=etcd shows that etcd tells the same.
+ * Tests the Prometheus metrics that members report about their peers. FAULTS_PROGRAM=etcd shows that etcd reports the
+ * same.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +16,7 @@ async function scrape(member: ClusterMember): Promise<ReadonlyMap<string, number
   );
 }
 
-test("a member counts what goes to and comes from each other member, and tells when one is gone", async () => {
+test("a member counts its traffic to and from each peer, and reports when a peer is gone", async () => {
   await withCluster({ size: 3 }, async (cluster) => {
     const leader = await cluster.leader();
     const [one, other] = cluster.members.filter((member) => member !== leader) as [ClusterMember, ClusterMember];
@@ -38,7 +39,7 @@ test("a member counts what goes to and comes from each other member, and tells w
       assert.equal(after.get(`etcd_network_known_peers{Local="${local}",Remote="${id}"}`), 1);
     }
     const roundTrips = `etcd_network_peer_round_trip_time_seconds_count{To="${oneId}"}`;
-    // etcd looks every half minute.
+    // etcd probes its peers every 30 seconds.
     await until("the way is measured", async () => (await scrape(leader)).get(roundTrips)! > 0, 40_000);
     await other.end("SIGKILL");
     await until("one is gone", async () => {

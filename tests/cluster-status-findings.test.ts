@@ -1,6 +1,7 @@
 /**
- * `quorate cluster status` on real members with real troubles: certificates that end in twenty hours, a leader whose log takes 1.5 s
- * for each write, and a wrong clock. Also holds the rules and the dashboard in packaging/monitoring to what members serve.
+ * Tests `quorate cluster status` on real members with real problems: certificates that expire in twenty hours, a leader
+ * whose WAL writes take 1.5 s, and a wrong clock. Also checks the alert rules and dashboard in packaging/monitoring
+ * against the metrics that members serve.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -31,7 +32,10 @@ import { HEALTHY } from "./monitoring/series.ts";
 const HOUR_MS = 3_600_000;
 const MONITORING = join(import.meta.dirname, "../packaging/monitoring");
 
-/** Is loaded before a member. While the file $TROUBLES.disk is there its durable writes end late, and with $TROUBLES.clock its clock is ahead. */
+/**
+ * A preload script for fault injection. While the file $TROUBLES.disk exists, the member's durable writes are slow.
+ * While $TROUBLES.clock exists, its clock is ahead.
+ */
 const TROUBLES = `
 const fs = require("node:fs");
 const has = (trouble) => fs.existsSync(process.env.TROUBLES + "." + trouble);
@@ -61,7 +65,7 @@ describe("three members", () => {
   };
   const status = (...flags: string[]): Promise<CommandResult> =>
     runQuorate(["cluster", "status", `--endpoints=${members[0]!.endpoint}`, ...flags]);
-  /** The titles of the findings that the console shows. It costs no process. */
+  /** Returns the titles of the findings that the console shows, without spawning a command. */
   const found = async (): Promise<string> => {
     const report = (await (await fetch(`http://${members[0]!.endpoint}/ui/cluster.json`)).json()) as ClusterReport;
     return diagnose(report, Date.now())
@@ -78,7 +82,7 @@ describe("three members", () => {
     const flags = [
       ...["cert-file", "key-file"].map((flag) => `--peer-${flag}=${fileOf("own.pem")}`),
       `--peer-trusted-ca-file=${fileOf("ca.pem")}`,
-      // A leader whose log takes longer than this gives way by itself.
+      // A leader whose WAL write takes longer than this steps down.
       "--election-timeout=3000",
     ];
     for (const { name, ports } of cluster) {
@@ -105,7 +109,7 @@ describe("three members", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("certificates that end in twenty hours are named, and a watch sees new files mend that", async () => {
+  it("certificates that expire in twenty hours are reported, and a watch sees new files resolve the finding", async () => {
     const { code, stdout } = await status();
     assert.equal(code, 1, stdout);
     assert.match(
@@ -131,7 +135,7 @@ describe("three members", () => {
     }
   });
 
-  it("a leader with a slow log and a wrong clock are named, and the advised command takes the lead away", async (t) => {
+  it("a leader with a slow WAL and a wrong clock are reported, and the suggested command transfers leadership", async (t) => {
     const leaderNow = (): Promise<ServerProcess> =>
       until("one leads", async () => {
         const seen: { name: string; role: string }[] = JSON.parse((await status("-w", "json")).stdout).members;

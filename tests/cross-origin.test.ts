@@ -1,4 +1,4 @@
-/** What web pages can do to a member, tried by pages in Chromium. */
+/** Tests in Chromium what web pages from other origins can do to a member. */
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
@@ -7,7 +7,9 @@ import { type Page, withPage } from "./console/browser.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
-/** Stores a key from within a page: by its URL and, if that fails, as forms do, without asking for the answer. Then reads it. */
+/**
+ * Runs in a page: writes a key by its URL or, failing that, like a form that ignores the response. Then reads the key.
+ */
 async function storeAndRead(base: string, name: string): Promise<string> {
   const url = `${base}/kv/${name}`;
   const failed = (): string => "no answer";
@@ -38,7 +40,7 @@ test("only pages of the member and those that --cors names can store and read", 
   const base = `http://${member.endpoint}`;
   await fetch(`${base}/kv/page.html`, { method: "PUT", body: "<!doctype html><p>a value</p>" });
 
-  // To the browser these are servers of their own, and what comes from there are their own pages.
+  // The browser treats this host name as a separate server, whose pages are same-origin with it.
   const hostName = "rebound.example";
   const [tunnelled, rebound] = ["app.localhost", hostName].map((name) => `http://${name}:${member.ports.client}`);
 

@@ -1,4 +1,4 @@
-/** `quorate ctl` in a script, whose log is all that somebody sees, while its member is dead or falls silent. */
+/** Tests the errors that `quorate ctl` prints in a script when its member is dead or stops responding. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -19,7 +19,7 @@ function ctl(ports: number | readonly number[], ...args: string[]): Promise<{ co
 }
 
 describe("without a terminal", { concurrency: true }, () => {
-  test("errors that say only that time is up are followed by the cause", async () => {
+  test("timeout errors are followed by their cause", async () => {
     const port = await freePort();
     const cause = `no member can serve: http://127.0.0.1:${port}: nothing listens there`;
     const tries = ["get a", "endpoint health", "endpoint status", "lease grant 10", "defrag"].map(async (words) => {
@@ -30,16 +30,16 @@ describe("without a terminal", { concurrency: true }, () => {
     await Promise.all(tries);
   });
 
-  test("whoever follows an election at a dead member can be told to stop", { timeout: 60_000 }, async () => {
+  test("listening to an election on a dead member can be interrupted", { timeout: 60_000 }, async () => {
     const words = [MAIN, "ctl", `--endpoints=127.0.0.1:${await freePort()}`, "elect", "--listen", "e"];
     const child = execFile(NODE, words);
-    // It tells that it waits.
+    // The command reports that it is waiting.
     await once(child.stderr!, "data");
     child.kill();
     assert.deepEqual(await once(child, "exit"), [1, null]);
   });
 
-  test("a snapshot of a member that is not there ends, and says why", async (t) => {
+  test("a snapshot of an unreachable member fails with the reason", async (t) => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-"));
     t.after(() => rmSync(directory, { recursive: true }));
     const { code, stderr } = await ctl(await freePort(), "snapshot", "save", join(directory, "a.db"));
@@ -48,7 +48,7 @@ describe("without a terminal", { concurrency: true }, () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  test("a snapshot of a member that falls silent in the middle ends", async (t) => {
+  test("a snapshot fails if the member stops responding midway", async (t) => {
     const server = await ServerProcess.quorate();
     t.after(() => server.dispose());
     const value = "v".repeat(1_000_000);
@@ -80,7 +80,7 @@ describe("without a terminal", { concurrency: true }, () => {
     assert.ok(statSync(path).size > 1_000_000);
   });
 
-  test("a snapshot that takes longer than --command-timeout ends, and says so", async (t) => {
+  test("a snapshot that exceeds --command-timeout fails with that reason", async (t) => {
     const server = await ServerProcess.quorate();
     t.after(() => server.dispose());
     await fetch(`http://${server.endpoint}/kv/a`, { method: "PUT", body: "v".repeat(1_000_000) });
@@ -97,12 +97,15 @@ describe("without a terminal", { concurrency: true }, () => {
   });
 });
 
-/** A port that leads to another, until it has brought so many bytes: then nothing comes through, as if the machine were gone. */
+/** Starts a TCP relay to `port` that silently stops forwarding after `bytes` bytes, as if the machine had died. */
 function silentAfter(t: TestContext, port: number, bytes: number): Promise<number> {
   return gate(t, port, (brought) => brought < bytes);
 }
 
-/** A port that leads to another while it is open. `isOpen` gets the number of bytes that have come back so far. */
+/**
+ * Starts a TCP relay to `port` that forwards while `isOpen` is true. `isOpen` receives the number of response bytes so
+ * far.
+ */
 async function gate(t: TestContext, port: number, isOpen: (bytes: number) => boolean): Promise<number> {
   let bytes = 0;
   const sockets = new Set<Socket>();

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { MAIN, NODE, ServerProcess } from "./harness/processes.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
 
-test("a lease that no member renews in time is told to have ended", async (t) => {
+test("a lease that cannot be renewed in time is reported as expired", async (t) => {
   const server = await ServerProcess.quorate();
   t.after(() => server.dispose());
   const ctl = new Etcdctl(server.endpoint, [], [NODE, MAIN, "ctl"]);

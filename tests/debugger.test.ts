@@ -77,7 +77,7 @@ function isHealthy(port: number): Promise<boolean> {
   return isServing(`http://127.0.0.1:${port}`);
 }
 
-/** Node would open the port before it answers again. */
+/** Sends SIGUSR1 and asserts that no port opens. Node would open the debugger port before serving the next request. */
 async function signalInVain(pid: number, port: number, expected: readonly number[]): Promise<void> {
   process.kill(pid, "SIGUSR1");
   for (let i = 0; i < 3; i++) assert.ok(await isHealthy(port));
@@ -93,7 +93,7 @@ function listeningPorts(pid: number): number[] {
     try {
       sockets.add(/^socket:\[(\d+)\]$/.exec(readlinkSync(`/proc/${pid}/fd/${descriptor}`))?.[1] ?? "");
     } catch {
-      // Closed since.
+      // The file descriptor was closed in the meantime.
     }
   }
   return ["tcp", "tcp6"]

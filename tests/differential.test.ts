@@ -1,9 +1,9 @@
 /**
- * The same random requests go to etcd and to Quorate, and every answer must be the same, field by field. differential-runner.ts in
- * differential/ says how, known-differences.ts there where etcds before 3.7 answer otherwise than 3.7.
+ * Sends the same random requests to etcd and Quorate, and requires identical responses, field by field. See
+ * differential/differential-runner.ts for the method, and differential/known-differences.ts for older etcd versions.
  *
- * DIFFERENTIAL_SEED chooses the seed, or several (1,2,3), DIFFERENTIAL_OPS the number of steps, ETCD the etcd; default: the one on
- * PATH.
+ * DIFFERENTIAL_SEED sets one or more seeds (1,2,3), DIFFERENTIAL_OPS the number of steps, and ETCD the etcd binary
+ * (default: from PATH).
  */
 import test, { describe } from "node:test";
 import { AuthDifferentialRunner } from "./differential/auth-runner.ts";
@@ -13,7 +13,7 @@ import { without } from "./harness/programs.ts";
 const SEEDS = process.env.DIFFERENTIAL_SEED?.split(",").map(Number);
 const STEPS = Number(process.env.DIFFERENTIAL_OPS ?? 1500);
 
-describe("Quorate answers as etcd does", { skip: without("etcd") }, () => {
+describe("Quorate responds as etcd does", { skip: without("etcd") }, () => {
   // As JSON the requests of seed 2 are sent by json-api-vs-etcd.test.ts.
   for (const seed of SEEDS ?? [1]) {
     test(`to the random requests of seed ${seed}`, () => DifferentialRunner.run({ seed, steps: STEPS }));

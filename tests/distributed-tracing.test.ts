@@ -49,7 +49,7 @@ function ofTrace(flags: string): CallOptions {
   return { metadata: [["traceparent", `00-${TRACE}-${SPAN}-${flags}`]] };
 }
 
-/** Makes calls, stops the member, which sends its last spans then, and returns all that the collector got. */
+/** Makes calls, stops the member so that it flushes its spans, and returns all collected spans. */
 async function spansOf(
   start: (options: StartOptions) => Promise<ServerProcess>,
   samplesPerMillion: number,
@@ -69,7 +69,7 @@ async function spansOf(
   }
 }
 
-/** Opens a stream, sends one message, and ends it when the answer has come. */
+/** Opens a stream, sends one message, and closes the stream after the first response. */
 function firstAnswer<Request extends object, Response extends object>(
   calls: Calls,
   method: string,
@@ -92,7 +92,7 @@ function outline(spans: readonly CollectedSpan[]): unknown[] {
   return (
     spans
       .toSorted((a, b) => Number(a.startNs - b.startNs))
-      // etcd's own question of whether it is healthy.
+      // Ignore etcd's internal health check.
       .filter(({ name, parentSpanId }) => name !== "range" || parentSpanId !== "")
       .map(({ name, parentSpanId, attributes, events, status, kind, flags, scope, resource }) => {
         const { "server.port": _port, ...rest } = attributes;
@@ -108,7 +108,7 @@ const members: readonly [string, (options: StartOptions) => Promise<ServerProces
 ];
 
 for (const [program, start, skip] of members) {
-  test(`${program} sends a span of each call and one of what the store was asked for`, { skip }, async () => {
+  test(`${program} sends a span for each call and one for the store operation`, { skip }, async () => {
     let granted = 0n;
     const spans = await spansOf(start, 1_000_000, async (calls) => {
       await calls.unary("etcdserverpb.Auth/AuthStatus", AuthStatusRequest, AuthStatusResponse, {});
@@ -173,7 +173,7 @@ for (const [program, start, skip] of members) {
     ]);
   });
 
-  test(`${program} sends a span of each watch and of each renewal of a lease, and none of what it refuses to ask`, {
+  test(`${program} sends a span for each watch and lease renewal, and no store span for a rejected request`, {
     skip,
   }, async () => {
     const spans = await spansOf(start, 1_000_000, async (calls) => {
@@ -199,7 +199,7 @@ for (const [program, start, skip] of members) {
     assert.deepEqual(spans.find(({ name }) => name === "lease_renew")!.attributes, { id: 7n });
   });
 
-  test(`${program} traces a call that belongs to a trace if that is traced, whatever the sampling rate`, {
+  test(`${program} traces a call whose parent trace is sampled, whatever the sampling rate`, {
     skip,
   }, async () => {
     const read = (calls: Calls, key: string, options: CallOptions): Promise<unknown> =>
@@ -221,7 +221,7 @@ for (const [program, start, skip] of members) {
   });
 }
 
-test("a member serves without its collector, which gets the spans when it comes", async () => {
+test("a member serves while its collector is down, and delivers the spans once it is up", async () => {
   const port = await freePort();
   const server = await ServerProcess.quorate({ flags: tracingTo(port, 1_000_000) });
   const calls = new Calls(server.ports.client);
@@ -238,12 +238,12 @@ test("a member serves without its collector, which gets the spans when it comes"
   }
 });
 
-test("spans that nobody takes wait up to a limit, and the others are dropped", async () => {
+test("undelivered spans are queued up to a limit, and the rest are dropped", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-test-"));
   const path = join(directory, "collector");
   const log = { info: () => {}, warn: () => {}, debug: () => {}, error: () => {}, isEnabled: () => false };
   const exporter = new SpanExporter({ path }, {}, { clock: machineClock, timers: machineTimers, log });
-  // Its name.
+  // A span with only a name field.
   const bytes = Buffer.from([0x2a, 1, 0x78]);
   for (let i = 0; i < 5000; i++) exporter.add({ scope: "calls", bytes });
   await new Promise((resolve) => setTimeout(resolve, 100));

@@ -1,4 +1,4 @@
-/** A member that is still starting ends at the first signal, whatever it waits for, and the next start is not hindered. */
+/** A starting member exits on the first signal, whatever it is waiting for, and can be started again. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
@@ -10,7 +10,7 @@ import { freePorts, ServerProcess, until, withoutPidNamespaces } from "./harness
 
 describe("a signal during the start", () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-early-"));
-  /** Takes connections and never answers. */
+  /** A server that accepts connections and never responds. */
   let silent: Server;
   let silentPort: number;
 
@@ -34,13 +34,13 @@ describe("a signal during the start", () => {
         ports = await freePorts();
       });
 
-      /** Ends it as soon as its log says `moment`; returns the log. */
+      /** Signals the member as soon as it logs `moment`, and returns its log output. */
       async function endAt(moment: string, flags: readonly string[]): Promise<string> {
         const server = await ServerProcess.quorate({ directory, ports, flags, isProcess1, waitUntilReady: false });
         try {
           await until(`the log says ${moment}`, () => server.log.includes(moment));
           const ended = server.kill("SIGTERM");
-          // Said here, because one that ignores the signal would never end.
+          // Wait with a timeout, because a member that ignores the signal would never exit.
           await until("it has ended", () => server.hasExited);
           assert.equal(await ended, isProcess1 ? 0 : "SIGTERM", server.log);
           return server.log;
@@ -51,16 +51,16 @@ describe("a signal during the start", () => {
       const withSilent = (): string =>
         `--initial-cluster=default=http://127.0.0.1:${ports.peer},b=http://127.0.0.1:${silentPort}`;
 
-      it("ends one that waits for discovery", async () => {
+      it("stops a member that waits for discovery", async () => {
         const discovery = [`--discovery-endpoints=http://127.0.0.1:${silentPort}`, "--discovery-token=t"];
         await endAt("Bootstrapping cluster using v3 discovery", ["--initial-cluster=", ...discovery]);
       });
 
-      it("ends one that waits for its quorum, in order", async () => {
+      it("gracefully stops a member that waits for a quorum", async () => {
         assert.match(await endAt("is starting a new election", [withSilent()]), /"msg":"closed etcd server"/);
       });
 
-      it("ends one that compares its keys with the others', in order", async () => {
+      it("gracefully stops a member during the initial corruption check", async () => {
         const flags = [withSilent(), "--feature-gates=InitialCorruptCheck=true"];
         const log = await endAt("starting initial corruption check", flags);
         assert.match(log, /"msg":"closed etcd server"/);

@@ -1,4 +1,6 @@
-/** Members in the process of another program, which here is this test: `import { startMember } from "quorate"`. */
+/**
+ * Tests members embedded in another program's process, here the test's own: `import { startMember } from "quorate"`.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -36,7 +38,7 @@ describe("a member in a program's process", { timeout: 120_000 }, () => {
     }
   }
 
-  it("keeps its data, and its folder and port from others, until it is closed", async () => {
+  it("keeps its data, and holds its directory and port exclusively until it is closed", async () => {
     const dataDir = join(root, "a");
     await using first = await startMember({ dataDir });
     await withClient(first, (client) => client.put("greeting").value("hello"));
@@ -62,7 +64,7 @@ describe("a member in a program's process", { timeout: 120_000 }, () => {
     assert.equal(await withClient(second, (client) => client.get("greeting").string()), "hello");
   });
 
-  it("keeps its folder from other processes, also after the program has copied it", async () => {
+  it("keeps its directory locked against other processes, even after the program has copied it", async () => {
     const directory = join(root, "copied");
     await using member = await startMember({ dataDir: join(directory, "data") });
     cpSync(member.dataDir, join(root, "copy"), { recursive: true });
@@ -74,7 +76,7 @@ describe("a member in a program's process", { timeout: 120_000 }, () => {
     }
   });
 
-  it("says why it cannot go on, and answers nobody", async () => {
+  it("reports a fatal error and stops serving", async () => {
     const lines: LogEntry[] = [];
     await using member = await startMember({ dataDir: join(root, "lost"), log: (entry) => lines.push(entry) });
     assert.ok(lines.some(({ level, message }) => level === "info" && message === "ready to serve client requests"));
@@ -113,7 +115,7 @@ describe("a member in a program's process", { timeout: 120_000 }, () => {
     assert.equal(existsSync(three.dataDir), false);
   });
 
-  it("is given up while it waits for others", async () => {
+  it("can be aborted while it waits for other members", async () => {
     const peer = `http://127.0.0.1:${await freePort()}`;
     const initialCluster = `a=${peer},b=http://127.0.0.1:${await freePort()}`;
     const giveUp = new AbortController();
@@ -141,14 +143,14 @@ describe("a program that has the package", { timeout: 120_000 }, () => {
   symlinkSync(checkout.directory, join(folder, "node_modules/quorate"));
   symlinkSync(join(ROOT, "node_modules/etcd3"), join(folder, "node_modules/etcd3"));
 
-  /** Returns what the program prints. Throws if it fails, or does not end by itself. */
+  /** Runs a program and returns its output. Throws if it fails or does not exit. */
   function run(program: string): string {
     writeFileSync(join(folder, "program.mjs"), program);
 
     return execFileSync(NODE, ["program.mjs"], { cwd: folder, encoding: "utf8", timeout: 60_000, stdio: "pipe" });
   }
 
-  it("ends by itself after closing its member, with the handlers that it had", () => {
+  it("exits after closing its member, with its original handlers intact", () => {
     const printed = run(`
       import { existsSync } from "node:fs";
       import { startMember } from "quorate";
@@ -160,7 +162,7 @@ describe("a program that has the package", { timeout: 120_000 }, () => {
     assert.equal(printed, "true false\n");
   });
 
-  it("that does not close its member ends as it wants, and leaves no temporary folder", () => {
+  it("can exit without closing its member, and leaves no temporary directory", () => {
     const printed = run(`
       import { startMember } from "quorate";
       const { dataDir } = await startMember();
@@ -169,7 +171,7 @@ describe("a program that has the package", { timeout: 120_000 }, () => {
     assert.equal(existsSync(printed.trim()), false);
   });
 
-  it("is shown its own line when a start is refused", () => {
+  it("sees its own source line in the error when startup is rejected", () => {
     const program = `import { startMember } from "quorate";\nawait startMember({ dataDir: "/dev/null" });`;
     assert.throws(
       () => run(program),
@@ -178,7 +180,7 @@ describe("a program that has the package", { timeout: 120_000 }, () => {
     );
   });
 
-  it("is told what to do if there is no place for a temporary folder", () => {
+  it("gets advice if no temporary directory can be created", () => {
     const program = `import { startMember } from "quorate";\nprocess.env.TMPDIR = "/dev/null";\nawait startMember();`;
     assert.throws(() => run(program), /Error: without dataDir, a member needs a temporary folder; set TMPDIR/);
   });

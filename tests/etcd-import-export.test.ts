@@ -109,7 +109,7 @@ class Place {
     this.calls = new Calls(this.ports.client);
   }
 
-  /** A member with alarms never calls itself healthy. */
+  /** Waits until the member responds. A member with alarms never reports itself healthy. */
   async untilListening(): Promise<void> {
     const { client } = this.ports;
     const deadline = Date.now() + WAIT_TIMEOUT_MS;
@@ -148,7 +148,7 @@ function hashOf(calls: Calls): Promise<HashKVResponse> {
   return calls.unary("etcdserverpb.Maintenance/HashKV", HashKVRequest, HashKVResponse, {});
 }
 
-/** Everything that has to come over, as a client sees it. */
+/** Returns all client-visible state that must survive the migration. */
 async function seen(calls: Calls, leaseId: bigint, oldRevision: number): Promise<object> {
   const [now, past, hash, lease, { members }] = await Promise.all([
     range(calls),
@@ -176,7 +176,7 @@ async function seen(calls: Calls, leaseId: bigint, oldRevision: number): Promise
   };
 }
 
-describe("a member that changes programs", { skip: without("etcd") }, () => {
+describe("a member that migrates between etcd and Quorate", { skip: without("etcd") }, () => {
   test("keeps its identity, every revision, its leases and its hash, from etcd and back", async () => {
     const place = await Place.make();
     try {
@@ -208,7 +208,8 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
       await place.stop();
       if (TOO_OLD) return;
 
-      // Started on our directory by mistake, etcd ends, and leaves an empty database that keeps nobody from our data.
+      // If started on a Quorate directory by mistake, etcd exits, and leaves an empty database that does not block
+      // Quorate.
       await place.start("etcd", "ours");
       assert.equal((await place.server.ended()).code, 1);
       assert.ok(existsSync(join(place.path("ours"), "member/snap/db")));
@@ -223,7 +224,7 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
     }
   });
 
-  test("keeps its users with their passwords, its alarms, and is as closed as before", async () => {
+  test("keeps its users, passwords and alarms, and auth stays enabled", async () => {
     const place = await Place.make();
     const log = async (password: string): Promise<CallOptions> => {
       const request = { name: "root", password };
@@ -275,7 +276,7 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
     }
   });
 
-  test("loses nothing that it acknowledged, whichever of the two was killed before its database had it", async () => {
+  test("loses no acknowledged write if either program was killed before committing it to its database", async () => {
     const place = await Place.make();
     const written = new Map<string, string>();
     const writeMany = async (name: string): Promise<void> => {
@@ -292,7 +293,7 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
       assert.deepEqual(new Map([...found].sort()), new Map([...written].sort()));
     };
     try {
-      // So it puts into its database what comes first, and no more.
+      // With these flags, etcd commits only the first writes to its database.
       await place.start("etcd", "etcd", ["--backend-batch-interval=1h", "--backend-batch-limit=1000000"]);
       await place.server.untilReady();
       await writeMany("etcd");
@@ -319,7 +320,7 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
     }
   });
 
-  test("takes its seat in a running cluster again, both ways, while clients write", { skip: TOO_OLD }, async () => {
+  test("rejoins a running cluster in both directions while clients write", { skip: TOO_OLD }, async () => {
     const places = await Promise.all([0, 1, 2].map(() => Place.make()));
     const urls = places.map(({ ports }, i) => `m${i}=http://127.0.0.1:${ports.peer}`).join(",");
     const flagsOf = (i: number): string[] => [
@@ -340,10 +341,10 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
           try {
             await calls.put(`${name}/${i}`, "value");
             acknowledged.push(`${name}/${i}`);
-            // Without a pause, three members would do nothing else all the while.
+            // Without a pause, the writes would saturate the three members.
             await sleep(10);
           } catch {
-            await sleep(20); // While another leader is elected.
+            await sleep(20); // Retry while a new leader is elected.
           }
         }
       };
@@ -398,7 +399,7 @@ function fingerprint(directory: string): string[] {
   });
 }
 
-/** Asks until there is an answer, because a follower may not have the revision yet. */
+/** Retries until the request succeeds, because a follower may not have the revision yet. */
 async function untilAnswered<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
   const deadline = Date.now() + WAIT_TIMEOUT_MS;
   for (;;) {
@@ -411,7 +412,7 @@ async function untilAnswered<Answer>(ask: () => Promise<Answer>): Promise<Answer
   }
 }
 
-describe("what cannot be carried over", { skip: without("etcd") }, () => {
+describe("data that cannot be migrated", { skip: without("etcd") }, () => {
   /** The directory of a stopped etcd that has taken snapshots. */
   let stopped: Promise<string> | null = null;
   const etcdDirectory = (): Promise<string> => {
@@ -430,7 +431,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     return stopped;
   };
 
-  /** A copy of the stopped etcd's directory, and what a path in it leads to. */
+  /** Returns a copy of the stopped etcd's directory, and a function that finds files in it. */
   const copied = async (): Promise<{ directory: string; find: (parent: string, end: string) => string }> => {
     const directory = join(newDirectory(), "etcd");
     cpSync(await etcdDirectory(), directory, { recursive: true });
@@ -471,21 +472,21 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
   });
 
   // covers: WA-02
-  test("a log with a damaged record is refused by file and offset", async () => {
+  test("a WAL with a corrupt record is rejected with file and offset", async () => {
     const { directory, find } = await copied();
     alter(find("wal", ".wal"), 600);
     await refused(directory, /\.wal is damaged at offset \d+: /);
   });
 
-  test("a log that ends before what the database has applied is refused", async () => {
+  test("a WAL that ends before the database's applied index is rejected", async () => {
     const { directory, find } = await copied();
     const path = find("wal", ".wal");
-    // Before the last mark, so that the database is of no use either.
+    // Truncate before the last snapshot marker, so that the database is unusable too.
     truncateSync(path, 4000);
     await refused(directory, /damaged|the WAL in .* ends at/);
   });
 
-  test("a snapshot file that is cut short or altered is refused", async () => {
+  test("a truncated or altered snapshot file is rejected", async () => {
     for (const change of [(path: string) => truncateSync(path, 40), (path: string) => alter(path, 60)]) {
       const { directory, find } = await copied();
       change(find("snap", ".snap"));
@@ -494,7 +495,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
   });
 
   // covers: SN-09 (etcd#8815, etcd#21768)
-  test("a database that is cut short, altered or missing is refused and not touched", async () => {
+  test("a truncated, altered or missing database is rejected and left untouched", async () => {
     const changes: readonly (readonly [RegExp, (path: string) => void])[] = [
       [/db is corrupt at page \d+/, (path) => truncateSync(path, 9000)],
       [/db is corrupt at page 0/, (path) => writeFileSync(path, Buffer.alloc(40_000))],
@@ -514,7 +515,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     }
   });
 
-  test("what is no data directory of the other program is refused", async () => {
+  test("a directory that is not the other program's data directory is rejected", async () => {
     const directory = newDirectory();
     await refused(directory, /is not the data directory of an etcd member/);
     const { code, stderr } = await exchange("export", await etcdDirectory(), join(directory, "back"));
@@ -523,7 +524,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  test("a directory with something in it is not written to", async () => {
+  test("a non-empty target directory is not written to", async () => {
     const target = newDirectory();
     writeFileSync(join(target, "something"), "precious");
     const { code, stderr } = await exchange("import", await etcdDirectory(), target);
@@ -532,7 +533,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     assert.deepEqual(readdirSync(target), ["something"]);
   });
 
-  test("an empty directory is taken, what a killed attempt left is cleared away, and etcd's is only read", async () => {
+  test("an empty target is accepted, leftovers of a killed attempt are removed, and etcd's directory is only read", async () => {
     const source = await etcdDirectory();
     const before = fingerprint(source);
     const target = newDirectory();
@@ -548,7 +549,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
   });
 
   // covers: WA-07
-  test("an import that is killed leaves nothing that could be taken for a member, and is made again", async () => {
+  test("a killed import leaves nothing that looks like a member, and can be repeated", async () => {
     const source = await etcdDirectory();
     const parent = newDirectory();
     const target = join(parent, "ours");
@@ -572,7 +573,9 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     assert.equal(code, 0, stderr);
   });
 
-  test("a member that runs is refused, etcd's and ours", { skip: process.platform !== "linux" }, async () => {
+  test("the directory of a running etcd or Quorate member is rejected", {
+    skip: process.platform !== "linux",
+  }, async () => {
     const place = await Place.make();
     try {
       await place.start("etcd", "etcd");

@@ -64,7 +64,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       assert.ok((await client.getAll().all().count()) >= 5);
     });
 
-    it("reads in the past and by bounds on revisions", async () => {
+    it("reads at a past revision, and filters by revision", async () => {
       const first = Number((await client.put("past/a").value("1")).header.revision);
       await client.put("past/b").value("2");
       await client.put("past/a").value("3");
@@ -82,7 +82,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       assert.deepEqual(await fresh.keys(), ["past/b"]);
     });
 
-    it("deletes one key, a prefix and a range, and hands back what was there", async () => {
+    it("deletes a key, a prefix and a range, and returns the previous values", async () => {
       for (const key of ["del/a", "del/b", "del/c", "del/d"]) await client.put(key).value(key);
       assert.equal((await client.delete().key("del/a")).deleted, "1");
       assert.equal((await client.delete().key("del/a")).deleted, "0");
@@ -101,14 +101,14 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       assert.deepEqual(await space.getAll().keys(), ["a"]);
     });
 
-    it("many requests at once are all answered", async () => {
+    it("many concurrent requests all succeed", async () => {
       await Promise.all(Array.from({ length: 500 }, (_, i) => client.put(`many/${i}`).value(`${i}`)));
       const all = await client.getAll().prefix("many/").strings();
       assert.equal(Object.keys(all).length, 500);
       for (let i = 0; i < 500; i++) assert.equal(all[`many/${i}`], `${i}`);
     });
 
-    it("a large value and a large range come whole", async () => {
+    it("a large value and a large range arrive intact", async () => {
       const large = Buffer.alloc(1_500_000, "v");
       await client.put("large/a").value(large);
       assert.deepEqual(await client.get("large/a").buffer(), large);
@@ -167,7 +167,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
   });
 
   describe("watches", () => {
-    it("a prefix watcher hears of puts and deletes in order, with what was there before", async () => {
+    it("a prefix watcher receives puts and deletes in order, with the previous values", async () => {
       await client.put("watch/p/b").value("old");
       const watcher = await client.watch().prefix("watch/p/").withPreviousKV().create();
       const heard = record(watcher);
@@ -180,7 +180,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       await watcher.cancel();
     });
 
-    it("a watcher from a revision hears history exactly once, then the present", async () => {
+    it("a watcher from a past revision receives the history exactly once, then new events", async () => {
       const from = (await client.put("watch/h").value("0")).header.revision;
       for (let i = 1; i < 10; i++) await client.put("watch/h").value(`${i}`);
       const watcher = await client.watch().key("watch/h").startRevision(from).create();
@@ -208,7 +208,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       await puts.cancel();
     });
 
-    it("a cancelled watcher hears no more, its neighbours on the stream do", async () => {
+    it("a canceled watcher receives no more events, while others on the stream do", async () => {
       const gone = await client.watch().key("watch/c").create();
       const stays = await client.watch().key("watch/c").create();
       const heardByGone = record(gone);
@@ -222,7 +222,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       await stays.cancel();
     });
 
-    it("many watchers on one stream each hear their own key", async () => {
+    it("many watchers on one stream each receive the events of their own key", async () => {
       const watchers = await Promise.all(
         Array.from({ length: 100 }, (_, i) => client.watch().key(`watch/m/${i}`).create()),
       );
@@ -236,7 +236,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       await Promise.all(watchers.map((watcher) => watcher.cancel()));
     });
 
-    it("a watch from before a compaction ends with an error", async () => {
+    it("a watch from a compacted revision fails", async () => {
       const { header } = await client.put("watch/old").value("1");
       await client.kv.compact({ revision: header.revision, physical: true });
       const watcher = client.watch().key("watch/old").startRevision("1").watcher();
@@ -258,7 +258,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
   });
 
   describe("leases", () => {
-    it("keys put with a lease go when it is revoked", async () => {
+    it("keys attached to a lease are deleted when it is revoked", async () => {
       const lease = client.lease(30);
       await lease.put("lease/a").value("1");
       assert.equal(await client.get("lease/a").string(), "1");
@@ -283,7 +283,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       await watcher.cancel();
     });
 
-    it("a renewal asked for by hand says how long the lease lives", async () => {
+    it("a manual renewal returns the lease's TTL", async () => {
       const lease = client.lease(30, { autoKeepAlive: false });
       await lease.grant();
       const answer = await lease.keepaliveOnce();
@@ -294,7 +294,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
       await lease.revoke();
     });
 
-    it("a lease that was lost says so", async () => {
+    it("a lost lease is reported", async () => {
       const lease = client.lease(2);
       const id = await lease.grant();
       const lost = once(lease, "lost");

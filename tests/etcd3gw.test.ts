@@ -63,7 +63,7 @@ describe("python3-etcd3gw", { skip: without("python3-etcd3gw"), timeout: 300_000
     });
 
     for (const scheme of ["http", "https"]) {
-      it(`does all that it offers over ${scheme}`, async () => {
+      it(`all client features work over ${scheme}`, async () => {
         const environment = { REQUESTS_CA_BUNDLE: made.path("ca") };
         const calls = startPython(PYTHON, program, [`${scheme}://${server.endpoint}`], environment);
         const { stdout, stderr } = await calls.end();
@@ -72,7 +72,7 @@ describe("python3-etcd3gw", { skip: without("python3-etcd3gw"), timeout: 300_000
     }
   });
 
-  it("does all that it offers with a follower of three, as a user", () =>
+  it("all client features work as an authenticated user on a follower of a three-member cluster", () =>
     withCluster({ size: 3 }, async (cluster) => {
       const { clientUrl } = await cluster.follower();
       const login = await enableUsers(clientUrl);

@@ -1,4 +1,4 @@
-/** etcd's own etcdctl is given an observer's address, for what takes more than a read or a write there. */
+/** Runs etcd's etcdctl against an observer, for commands that involve more than one read or write. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -47,7 +47,7 @@ describe("etcdctl at an observer", { skip: without("etcdctl 3.6") }, () => {
     });
   }
 
-  it("lease keep-alive keeps a key for longer than its time, and no longer than it runs", async () => {
+  it("lease keep-alive keeps a key beyond its TTL, but only while the command runs", async () => {
     const lease = (await atObserver.ok(["lease", "grant", "2"])).split(" ")[1]!;
     const keeper = atObserver.start(["lease", "keep-alive", lease]);
     await atObserver.ok(["put", "leased", "x", `--lease=${lease}`]);
@@ -77,7 +77,7 @@ describe("etcdctl at an observer", { skip: without("etcdctl 3.6") }, () => {
     assert.equal(await cluster.leader(), follower);
   });
 
-  it("users are made and log in, with simple tokens and with signed ones", async () => {
+  it("users can be created and log in, with simple and with signed tokens", async () => {
     for (const command of [
       "user add root:secret",
       "user grant-role root root",

@@ -1,9 +1,10 @@
 /**
- * Every command of etcdctl, typed three times: by etcdctl at an etcd, by etcdctl at a Quorate, and by `quorate ctl` in its place at
- * another Quorate. Exit code, output and complaints must be the same, but for ids, addresses, sizes and durations (etcdctl-parity/transcript-terminal.ts).
- * The commands are those of etcdctl-parity/command-lines.ts.
+ * Runs every etcdctl command three ways: etcdctl against etcd, etcdctl against Quorate, and `quorate ctl` against
+ * another Quorate. Exit codes, stdout and stderr must match, except for IDs, addresses, sizes and durations
+ * (etcdctl-parity/transcript-terminal.ts). The commands are in etcdctl-parity/command-lines.ts.
  *
- * ETCD and ETCDCTL name the programs; default: those on PATH. `quorate ctl` joins in if they are of the version that it is like.
+ * ETCD and ETCDCTL name the programs (default: from PATH). `quorate ctl` is included only if they have the version that
+ * it emulates.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -17,7 +18,7 @@ import { NODE, ServerProcess } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
-/** As it is installed: compiled, it starts in a third of the time. */
+/** The compiled command, as installed. It starts in a third of the time. */
 const QUORATE = join(ROOT, "dist/quorate.js");
 const hasOwnCtl = without("etcd 3.7", "etcdctl 3.7") === false;
 

@@ -1,7 +1,6 @@
 /**
- * etcd's etcdctl, a program nobody here wrote, against a real member: every command that a single member serves,
- * with what it prints and how it ends. All expectations but the version are also true of etcd itself; with
- * QUORATE_TEST_SUBJECT=etcd they are checked on it.
+ * Runs etcd's own etcdctl against a real member, and checks the output and exit code of every single-member command.
+ * All expectations except the version also hold for etcd, and QUORATE_TEST_SUBJECT=etcd checks them against it.
  *
  * covers: MV-03, MV-05, MV-08, WT-05, WT-08
  */
@@ -47,7 +46,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
     await server.dispose();
   });
 
-  /** Exit code and the last line of the complaint. */
+  /** Runs a command that must fail, and returns its exit code and the last line of stderr. */
   async function refused(args: readonly string[], stdin = ""): Promise<[number | string, string]> {
     const end = await ctl.run(args, stdin);
     return [end.code, end.stderr.trimEnd().split("\n").at(-1)!];
@@ -77,7 +76,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.equal(await ctl.ok(["get", "get/none"]), "");
     });
 
-    it("put says OK, with --prev-kv also what was there before", async () => {
+    it("put prints OK, and with --prev-kv the previous value", async () => {
       assert.equal(await ctl.ok(["put", "put/a", "1"]), "OK\n");
       assert.equal(await ctl.ok(["put", "put/a", "2", "--prev-kv"]), "OK\nput/a\n1\n");
       assert.equal(await ctl.ok(["put", "put/new", "2", "--prev-kv"]), "OK\n");
@@ -88,7 +87,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.equal(await ctl.ok(["get", "put/stdin", "--print-value-only"]), "line 1\nline 2\n\n");
     });
 
-    it("put keeps the value or the lease where it is told to", async () => {
+    it("put keeps the existing value or lease on request", async () => {
       const granted = await ctl.ok(["lease", "grant", "100"]);
       const id = /lease ([0-9a-f]{16})/.exec(granted)![1]!;
       await ctl.ok(["put", "put/kept", "v", `--lease=${id}`]);
@@ -101,7 +100,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       await ctl.ok(["lease", "revoke", id]);
     });
 
-    it("a range ends before its end, --prefix and --from-key reach further", async () => {
+    it("a range excludes its end, and --prefix and --from-key extend it", async () => {
       assert.equal(await ctl.ok(["get", "get/b", "get/d"]), "get/b\n0\nget/c\n3\n");
       assert.equal(
         await ctl.ok(["get", "get/", "--prefix", "--keys-only"]),
@@ -113,7 +112,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.ok(all.count! >= 8);
     });
 
-    it("--limit cuts the answer but not the count", async () => {
+    it("--limit truncates the result but not the count", async () => {
       const answer = await ctl.json<JsonRange>(["get", "get/", "--prefix", "--limit=2"]);
       assert.deepEqual(
         answer.kvs!.map((kv) => text(kv.key)),
@@ -183,7 +182,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.ok(fields.endsWith(expected), fields);
     });
 
-    it("bytes that are no text survive", async () => {
+    it("binary data is preserved", async () => {
       await ctl.ok(["put", "bytes", "--"], "ÿ\u0001\0\u0002");
       const { kvs } = await ctl.json<JsonRange>(["get", "bytes"]);
       assert.equal(kvs![0]!.value, base64("ÿ\u0001\0\u0002"));
@@ -193,7 +192,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.deepEqual(await refused(["put", "", "x"]), [1, "Error: etcdserver: key is not provided"]);
     });
 
-    it("a request over the limit is refused, one below is taken", async () => {
+    it("a request over the size limit is rejected, and one below it is accepted", async () => {
       assert.equal(await ctl.ok(["put", "large"], "x".repeat(1_500_000)), "OK\n");
       assert.deepEqual(await refused(["put", "large"], "x".repeat(1_600_000)), [
         1,
@@ -208,7 +207,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
   });
 
   describe("del", () => {
-    it("counts what it deleted and uses no revision for nothing", async () => {
+    it("counts the deleted keys, and uses no revision if there are none", async () => {
       await ctl.ok(["put", "del/one", "1"]);
       const before = await revision();
       assert.equal(await ctl.ok(["del", "del/one"]), "1\n");
@@ -216,7 +215,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.equal(await revision(), before + 1);
     });
 
-    it("--prev-kv shows what went, --prefix and ranges take all of theirs in one revision", async () => {
+    it("--prev-kv shows the deleted values, and --prefix and ranges delete in one revision", async () => {
       for (const key of ["del/a", "del/b", "del/c", "del/x/1", "del/x/2"]) await ctl.ok(["put", key, `of ${key}`]);
       const before = await revision();
       assert.equal(await ctl.ok(["del", "del/a", "del/c", "--prev-kv"]), "2\ndel/a\nof del/a\ndel/b\nof del/b\n");
@@ -320,7 +319,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
   });
 
   describe("watch", () => {
-    it("tells of puts and deletes of its key only", async () => {
+    it("reports puts and deletes of its key only", async () => {
       const watch = ctl.start(["watch", "watch/a"]);
       await watching(watch, "watch/a");
       await ctl.ok(["put", "watch/b", "not this one"]);
@@ -341,7 +340,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       await watch.stop();
     });
 
-    it("--rev delivers history in order, then what happens", async () => {
+    it("--rev delivers the history in order, then new events", async () => {
       const from = (await revision()) + 1;
       for (const value of ["1", "2", "3"]) await ctl.ok(["put", "watch/h", value]);
       const watch = ctl.start(["watch", "watch/h", `--rev=${from}`]);
@@ -391,7 +390,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.equal((await watch.end()).code, 3);
     });
 
-    /** Puts a key until the watch has told of it: only then is it known to be in place. */
+    /** Puts a key until the watch reports it, which proves that the watch is established. */
     async function watching(watch: ReturnType<Etcdctl["start"]>, key: string): Promise<void> {
       const first = watch.line();
       let isThere = false;
@@ -404,7 +403,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
         await sleep(50);
       }
       const isJson = (await first).startsWith("{");
-      // The rest of what those puts brought: every event up to the last put.
+      // Consume the remaining events of those puts.
       let last = await first;
       while (!last.includes(isJson ? base64(`try ${puts}`) : `try ${puts}`)) last = await watch.line();
     }
@@ -431,7 +430,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.equal(await ctl.ok(["lease", "timetolive", id]), `lease ${id} already expired\n`);
     });
 
-    it("a lease that nobody renews expires and takes its keys; one kept alive does not", async () => {
+    it("an unrenewed lease expires and deletes its keys, while a renewed one does not", async () => {
       // A busy machine may need seconds from one command to the next.
       const kept = idOf(await ctl.ok(["lease", "grant", "4"]));
       const grantedMs = Date.now();
@@ -452,7 +451,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       await watch.stop();
     });
 
-    it("unknown leases and impossible TTLs are refused with etcd's words", async () => {
+    it("unknown leases and invalid TTLs are rejected with etcd's messages", async () => {
       assert.deepEqual(await refused(["lease", "revoke", "1234"]), [
         1,
         "Error: failed to revoke lease (etcdserver: requested lease not found)",
@@ -469,13 +468,13 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
         1,
         "Error: failed to grant lease (etcdserver: too large lease TTL)",
       ]);
-      // The least TTL there is.
+      // The TTL is raised to the minimum.
       assert.match(await ctl.ok(["lease", "grant", "0"]), /granted with TTL\(2s\)\n$/);
     });
   });
 
   describe("compaction", () => {
-    it("forgets the past up to its revision and no further", async () => {
+    it("discards history up to its revision and no further", async () => {
       await ctl.ok(["put", "compact/a", "1"]);
       await ctl.ok(["put", "compact/a", "2"]);
       const at = await revision();
@@ -496,7 +495,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       assert.equal(hash[0]!.HashKV.compact_revision, at);
     });
 
-    it("a revision twice, or one that is not there yet, is refused", async () => {
+    it("an already compacted or future revision is rejected", async () => {
       const at = await revision();
       await ctl.ok(["put", "compact/a", "4"]);
       await ctl.ok(["compaction", `${at + 1}`]);
@@ -576,7 +575,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
 
   describe("check perf", () => {
     it("passes at the small load", { skip: !isSlow && "takes a minute; QUORATE_SLOW_TESTS=1 runs it" }, async () => {
-      // It judges the slowest of 9000 writes, and on a machine busy with other tests that need not be the member's doing.
+      // The check judges the slowest of 9000 writes, which other tests on a busy machine may delay.
       let output = "";
       for (let attempt = 0; attempt < 3 && !output.endsWith("\nPASS\n"); attempt++) {
         output = (await ctl.run(["check", "perf", "--load=s"])).stdout;

@@ -1,7 +1,4 @@
-/**
- * Each example does what its page says: the page's commands are typed in a checkout as a reader has it, and what the page shows has to
- * be seen.
- */
+/** Runs the commands of each example's README in a fresh checkout, and checks the output that the README shows. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
@@ -15,7 +12,7 @@ const names = readdirSync(EXAMPLES, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name);
 
-/** By example, why what its own code starts is not here. */
+/** The reason to skip each example whose code needs a program that is not installed. */
 const MISSING: Readonly<Record<string, string | false>> = {
   kubernetes: process.env.KUBE_APISERVER === undefined ? "KUBE_APISERVER names no program" : without("openssl"),
   "load-balancer": without("haproxy"),

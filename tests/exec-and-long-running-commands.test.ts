@@ -1,4 +1,4 @@
-/** `quorate exec`, and those commands of `quorate ctl` that go on until they are stopped or take long. */
+/** Tests `quorate exec`, and the long-running commands of `quorate ctl`. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
@@ -12,7 +12,7 @@ describe("commands that hold a lock", () => {
   let server: ServerProcess;
   let store: Store;
   const running: RunningCommand[] = [];
-  // Checks take a minute otherwise.
+  // Shorten the `check` commands, which take a minute by default.
   const env = { ...process.env, QUORATE_CHECK_SHARE: "0.002" };
 
   before(async () => {
@@ -38,7 +38,7 @@ describe("commands that hold a lock", () => {
     return command.end();
   }
 
-  test("exec gives the command its key and token, and has its exit code", async () => {
+  test("exec passes the lock's key and token to the command, and exits with its exit code", async () => {
     const script = 'echo "$QUORATE_LOCK_KEY $QUORATE_LOCK_TOKEN"; exit 7';
     const { code, stdout } = await run("exec", "--lock=a", "--", "sh", "-c", script);
     assert.equal(code, 7);
@@ -46,7 +46,7 @@ describe("commands that hold a lock", () => {
     assert.equal(await store.count("a/"), 0);
   });
 
-  test("exec ends the command when its lock is lost, also one that does not want to", async () => {
+  test("exec stops the command when the lock is lost, even if the command resists", async () => {
     const script = 'trap "echo told" TERM; echo started; while :; do sleep 0.1; done';
     const command = start("exec", "--lock=b", "--kill-after=300ms", "--", "sh", "-c", script);
     assert.equal(await command.line(), "started");
@@ -56,7 +56,7 @@ describe("commands that hold a lock", () => {
     assert.match(stderr, /the lock is lost/);
   });
 
-  test("exec passes signals on to all that the command has started", async () => {
+  test("exec forwards signals to all of the command's descendants", async () => {
     const command = start("exec", "--lock=c", "--", "sh", "-c", "echo started; sleep 1000; echo no");
     await command.line();
     command.child.kill("SIGTERM");
@@ -64,12 +64,12 @@ describe("commands that hold a lock", () => {
     assert.equal(await store.count("c/"), 0);
   });
 
-  test("exec's command is ended even if exec is killed", async () => {
+  test("exec's command is stopped even if exec is killed", async () => {
     const traps = 'trap "echo heard" USR1; trap "echo told; exit" TERM';
     const script = `${traps}; echo started; for i in 1 2 3 4 5 6 7 8 9; do sleep 1 & wait; done`;
     const command = start("exec", "--lock=killed", "--", "sh", "-c", script);
     await command.line();
-    // It passes signals on once all is in place.
+    // exec forwards signals only after its setup is complete.
     command.child.kill("SIGUSR1");
     assert.equal(await command.line(), "heard");
     command.child.kill("SIGKILL");
@@ -84,7 +84,8 @@ describe("commands that hold a lock", () => {
     const aloneArgs = [MAIN, "exec", nowhere, "--lock=d", "--wait=1ms", "--", "echo", "ran"];
     const alone = await new RunningCommand(NODE, aloneArgs).end();
     assert.deepEqual([alone.code, alone.stdout], [2, ""]);
-    // In the second, as by `--lock $NAME` without a name, the dashes are the name, and the third's command is an empty word.
+    // The second case is `--lock $NAME` with an empty variable, so "--" becomes the name. The third has an empty
+    // command.
     for (const words of [["--lock=free"], ["--lock", "--"], ["--lock=free", "--", ""]]) {
       const unclear = await run("exec", ...words, "echo", "ran");
       assert.deepEqual([unclear.code, unclear.stdout], [128, ""]);
@@ -96,7 +97,7 @@ describe("commands that hold a lock", () => {
     const script = 'mkdir "$0" 2>/dev/null && exit 7; echo ran';
     const job = ["exec", "--once-per=1d", "--lock=job", "--", "sh", "-c", script, join(server.directory, "tried")];
     const machines = Promise.all([run(...job), run(...job), run(...job)]);
-    // All of them wait when the work begins.
+    // Wait until all commands are queued before the work starts.
     while ((await store.count("job/")) < 4);
     await before.close();
     const ends = (await machines).map(({ code, stdout, stderr }) => [code, stdout, stderr]);
@@ -114,7 +115,7 @@ describe("commands that hold a lock", () => {
     assert.equal((await run("exec", "--once-per=1x", "--lock=job", "--", "echo", "ran")).code, 128);
   });
 
-  test("who waits for ordinary data is told once on standard error, and the output stays that of etcdctl", async () => {
+  test("a waiter blocked by ordinary keys gets one warning on stderr, and stdout still matches etcdctl's", async () => {
     for (const args of [
       ["ctl", "lock", "reports"],
       ["ctl", "elect", "reports", "me"],
@@ -133,7 +134,7 @@ describe("commands that hold a lock", () => {
     assert.match(late.stderr, /not free in time: .*"reports\/leader"/);
   });
 
-  test("a lock is held until SIGINT, and given back then", async () => {
+  test("a lock is held until SIGINT, and then released", async () => {
     const command = start("ctl", "lock", "e");
     const key = await command.line();
     assert.equal((await store.get(key)).version, 1);
@@ -142,7 +143,7 @@ describe("commands that hold a lock", () => {
     assert.equal((await store.get(key)).version, 0);
   });
 
-  test("elect -l prints the leader and what it proclaims, also what is no text", async () => {
+  test("elect -l prints the leader and its proclamations, including binary ones", async () => {
     const observer = start("ctl", "elect", "-l", "f");
     const candidate = start("ctl", "elect", "f", "me");
     const lines = await candidate.lines(2);
@@ -152,7 +153,7 @@ describe("commands that hold a lock", () => {
     assert.deepEqual(await observer.lines(2), [lines[0], "\ufffd"]);
   });
 
-  test("make-mirror copies keys that are there, and follows a transaction and what is no text", async () => {
+  test("make-mirror copies existing keys, then follows transactions and binary data", async () => {
     await store.put("from/old", "1");
     const mirror = start("ctl", "make-mirror", "--prefix=from/", "--dest-prefix=to/", server.endpoint);
     const copies = store.watch("to/", { codec: bytes }).batches()[Symbol.asyncIterator]() as AsyncIterator<
@@ -168,13 +169,13 @@ describe("commands that hold a lock", () => {
     await store.deleteAll("from/");
     assert.deepEqual((await next()).sort(), ["delete to/new ", "delete to/old "]);
     await mirror.stop();
-    // Its copies would be copied again.
+    // A destination inside the source prefix would be mirrored endlessly.
     const refused = await run("ctl", "make-mirror", "--prefix=from/", "--dest-prefix=from/copy/", server.endpoint);
     assert.deepEqual([refused.code, await store.count("from/")], [128, 0]);
     assert.match(refused.stderr, /the destination is the source itself/);
   });
 
-  test("checks write their load, delete it, and refuse to run over keys of others", async () => {
+  test("check commands write their load, delete it, and refuse to overwrite existing keys", async () => {
     const checked = start("ctl", "check", "datascale");
     const { code, stdout, stderr } = await checked.end();
     assert.equal(code, 0, stderr);
@@ -189,7 +190,7 @@ describe("commands that hold a lock", () => {
     assert.deepEqual([refused.code, await store.count("/etcdctl-check-perf/")], [3, 1]);
   });
 
-  test("a snapshot is saved whole, and no part of it stays behind", async () => {
+  test("a snapshot is saved completely, and no partial file is left", async () => {
     const path = join(server.directory, "saved.db");
     const { code, stdout } = await run("ctl", "snapshot", "save", path);
     assert.deepEqual([code, stdout.split("\n")[0]], [0, `Snapshot saved at ${path}`]);

@@ -20,7 +20,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
   let calls: Calls;
 
   before(async () => {
-    // The commands have to find the limit by themselves.
+    // The commands must discover this limit themselves.
     server = await ServerProcess.quorate({ flags: [CHEAP_PASSWORDS, "--max-txn-ops=100"] });
     calls = new Calls(server.ports.client);
   });
@@ -75,7 +75,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     await calls.unary(`etcdserverpb.${method}`, asked!, answered!, request as never);
   }
 
-  test("ten thousand deleted keys: the command says when and from where, and puts them back in order", async () => {
+  test("for ten thousand deleted keys, the command shows when and from where, and restores them in order", async () => {
     for (let at = 0; at < 10_000; at += 500) {
       await Promise.all(Array.from({ length: 500 }, (_, i) => calls.put(`app/${((at + i) * 7919) % 10_000}`, `v${i}`)));
     }
@@ -128,7 +128,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     );
   });
 
-  test("a period includes the day of --until, and takes times as other commands print and take them", async () => {
+  test("a period includes the day of --until, and accepts the time formats of other commands", async () => {
     await calls.put("p/a", "1");
     const timeMs = Date.parse((await jsonLines("history p/a"))[0]!.time as string);
     const day = `${new Date(timeMs).toISOString().slice(0, 10)}Z`;
@@ -141,7 +141,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(month.stderr, /M may mean months or minutes/);
   });
 
-  test("only a key's last deletion is taken back, and none that was not chosen", async () => {
+  test("only a key's last deletion is undone, and only if it was selected", async () => {
     await calls.put("t/twice", "first");
     await txn([{ requestPut: { key: Buffer.from("t/\xff\0", "latin1"), value: Buffer.of(0xfe) } }]);
     const revision = await remove("t/");
@@ -153,7 +153,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.deepEqual(await pairsOf("t/"), ["t/\xff\0=\xfe", "t/twice=second"]);
   });
 
-  test("a key comes back with its lease; one whose lease has ended, and a lock, only when asked for", async () => {
+  test("a key is restored with its lease, but locks and keys with an expired lease only on request", async () => {
     for (const ID of [0xa1n, 0xa2n]) await call("Lease/LeaseGrant", "LeaseGrant", { ID, TTL: 3600 });
     await calls.put("l/service", "", { lease: 0xa1n });
     await calls.put("l/lock/a1", "", { lease: 0xa1n });
@@ -169,7 +169,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.deepEqual(await leases(), ["l/service 161", "l/lock/a1 161", "l/dead 0"]);
   });
 
-  test("over a compaction it says what is gone, and goes on from a backup", async () => {
+  test("across a compaction it reports what is gone, and continues from a backup", async () => {
     for (const name of ["b", "a", "early", "kept", "late"]) await calls.put(`c/${name}`, "saved");
     const since = (await remove("c/early")) + 1;
     const file = join(server.directory, "saved.db");
@@ -211,7 +211,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(await ok("history c/kept"), /127.0.0.1 +put +created +saved\n$/);
   });
 
-  test("root is told who deleted and takes back one user's deletions; who may only read changes nothing", async () => {
+  test("root sees who deleted and can undo one user's deletions, and a read-only user changes nothing", async () => {
     for (const name of ["u/a", "u/b"]) await calls.put(name);
     for (const name of ["root", "deploy", "reader"]) {
       await call("Auth/UserAdd", "AuthUserAdd", { name, password: "p" });

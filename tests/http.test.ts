@@ -1,6 +1,6 @@
 /**
- * The client port as everything but a well-behaved gRPC client meets it: HTTP/1.1 endpoints, TLS beside plain on one
- * port, and bytes that are nonsense. After each piece of nonsense the member must serve as before.
+ * Tests the client port with everything other than well-behaved gRPC: HTTP/1.1 endpoints, TLS and plaintext on one
+ * port, and malformed input. The member must keep serving after each malformed input.
  *
  * covers: H2-17
  */
@@ -45,7 +45,7 @@ describe("HTTP/1.1 on the client port", () => {
     assert.match(quorate!, /^\d+\.\d+\.\d+$/);
   });
 
-  it("/health, /livez and /readyz say that all is well, with etcd's bodies", async () => {
+  it("/health, /livez and /readyz report healthy, with etcd's bodies", async () => {
     assert.deepEqual((await get("/health")).body, '{"health":"true","reason":""}');
     assert.equal((await get("/health?serializable=true")).status, 200);
     assert.equal((await get("/livez")).body, "ok\n");
@@ -82,7 +82,7 @@ describe("HTTP/1.1 on the client port", () => {
     calls.close();
   });
 
-  it("/metrics counts calls by the API version their client tells", async () => {
+  it("/metrics counts calls by the API version that the client reports", async () => {
     const calls = new Calls(server.ports.client);
     const request = { key: Buffer.from("v"), serializable: true };
     for (const metadata of [[["client-api-version", "3.99.1"]], [["client-api-version", "3.99.1"]], []] as const) {
@@ -95,31 +95,31 @@ describe("HTTP/1.1 on the client port", () => {
     calls.close();
   });
 
-  it("/debug/vars has etcd's variables, and profiles are there for who asked for them", async () => {
+  it("/debug/vars has etcd's variables, and profiles are served when enabled", async () => {
     const variables = JSON.parse((await get("/debug/vars")).body) as Record<string, Record<string, unknown>>;
     assert.deepEqual(Object.keys(variables).sort(), ["cmdline", "file_descriptor_limit", "memstats", "raft.status"]);
     assert.equal(variables["raft.status"]!.raftState, "StateLeader");
     assert.equal((await get("/debug/pprof/")).status, 404);
   });
 
-  it("whatever can be asked for can be asked for its head, and a scrape is compressed for who asks", async () => {
+  it("every GET endpoint supports HEAD, and a scrape is compressed on request", async () => {
     for (const path of ["/health", "/livez", "/readyz", "/version", "/metrics"]) {
       const { status, body } = await get(path, { method: "HEAD" });
       assert.deepEqual([status, body], [200, ""], path);
     }
-    // fetch asks for gzip by itself, and undoes it.
+    // fetch requests and decompresses gzip automatically.
     assert.equal((await get("/metrics")).headers.get("content-encoding"), "gzip");
     assert.equal((await get("/version")).headers.get("content-encoding"), null);
   });
 
-  it("what is not there is 404, what may not be done is 405", async () => {
+  it("an unknown path is 404, and a disallowed method is 405", async () => {
     assert.equal((await get("/no-such-path")).status, 404);
     assert.equal((await get("/livez/no_such_check")).status, 404);
     assert.equal((await get("/health", { method: "POST", body: "x" })).status, 405);
     assert.equal((await get("/v2/keys")).status, 404);
   });
 
-  it("a gRPC path asked for by HTTP/1.1 is answered, not taken for a call", async () => {
+  it("a gRPC path requested over HTTP/1.1 gets an HTTP response and is not treated as a call", async () => {
     const { status } = await get("/etcdserverpb.KV/Range", {
       method: "POST",
       headers: { "content-type": "application/grpc" },
@@ -139,7 +139,7 @@ describe("HTTP/1.1 on the client port", () => {
   });
 });
 
-describe("nonsense on the client port", () => {
+describe("malformed input on the client port", () => {
   let server: ServerProcess;
 
   before(async () => {
@@ -173,7 +173,7 @@ describe("nonsense on the client port", () => {
     assert.equal(server.hasExited, false);
   }
 
-  it("garbage is answered with 400 or hung up on", async () => {
+  it("garbage gets a 400 or a closed connection", async () => {
     let state = 1;
     for (let i = 0; i < 50; i++) {
       const bytes = Buffer.alloc(1 + ((i * 37) % 400));
@@ -190,7 +190,7 @@ describe("nonsense on the client port", () => {
     await stillServes();
   });
 
-  it("TLS to a plain port is hung up on", async () => {
+  it("a TLS connection to a plaintext port is closed", async () => {
     const { isClosed } = await raw(Buffer.from("16030100050100000100", "hex"));
     assert.ok(isClosed);
     await stillServes();
@@ -214,7 +214,7 @@ describe("nonsense on the client port", () => {
     await stillServes();
   });
 
-  it("connections that say nothing, or half of something, do no harm", async () => {
+  it("idle connections and partial requests do no harm", async () => {
     const sockets = Array.from({ length: 100 }, (_, i) => {
       const socket = connect(server.ports.client, "127.0.0.1");
       socket.on("error", () => {});
@@ -281,12 +281,12 @@ describe("nonsense on the client port", () => {
     };
     const get = framed(RangeRequest.encode({ key: Buffer.from("k") }));
 
-    it("a proper call is answered, to know that the tests below can fail", async () => {
+    it("a valid call succeeds, as a control for the tests below", async () => {
       const answer = await call("/etcdserverpb.KV/Range", get);
       assert.deepEqual([answer.http, answer.grpc], [200, "0"]);
     });
 
-    it("a call with another content type is a request like any over HTTP, and there is no such page", async () => {
+    it("a call with another content type is treated as plain HTTP, and the page is not found", async () => {
       for (const type of ["application/json", "text/plain", "application/grpcx"]) {
         assert.equal((await call("/etcdserverpb.KV/Range", get, { "content-type": type })).http, 404, type);
       }
@@ -323,7 +323,7 @@ describe("nonsense on the client port", () => {
       assert.equal(huge.grpc, `${StatusCode.ResourceExhausted}`);
     });
 
-    it("compression nobody agreed on is Unimplemented", async () => {
+    it("compression that was not negotiated is Unimplemented", async () => {
       const answer = await call("/etcdserverpb.KV/Range", framed(Buffer.from("0a0161", "hex"), 1), {
         "grpc-encoding": "snappy",
       });
@@ -340,7 +340,7 @@ describe("nonsense on the client port", () => {
       assert.ok([0, 404, 405, 415].includes(status as number), `status ${String(status)}`);
     });
 
-    it("after all that the same connection serves", async () => {
+    it("the same connection still works after all these errors", async () => {
       assert.equal((await call("/etcdserverpb.KV/Range", get)).grpc, "0");
       await stillServes();
     });
@@ -373,7 +373,10 @@ describe("TLS", { skip: without("openssl") }, () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Whom the log says was rejected for that; the line may come later than the client's error. */
+  /**
+   * Waits for the log line about a rejection with this cause, and returns the rejected client. The line may follow the
+   * client's error.
+   */
   async function rejection(cause: string): Promise<string> {
     const rejected = (): readonly Readonly<Record<string, unknown>>[] =>
       server.logged("rejected connection on client endpoint");
@@ -431,7 +434,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     }
   });
 
-  it("files that are of no use refuse the start, which names them", async () => {
+  it("unusable TLS files fail the startup with an error that names them", async () => {
     const other = join(directory, "stranger.crt");
     makeCertificate(other, join(directory, "stranger.key"));
     const garbage = join(directory, "garbage.crt");

@@ -1,6 +1,6 @@
 /**
- * From nothing to three machines: the first member makes its own authority, and the others come by invitation. Each "machine" is an
- * address of the loopback network, because members with --address always have the same ports.
+ * Grows a cluster from nothing to three machines: the first member creates its own CA, and the others join with join
+ * tokens. Each "machine" is a loopback address, because members with --address always use the same ports.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -14,7 +14,7 @@ import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
 import { MAIN, NODE, until } from "./harness/processes.ts";
 
-/** The first three parts of all addresses here. Each run has others. */
+/** The first three octets of all addresses in this test. They differ between runs. */
 const NETWORK = `127.${50 + (process.pid % 200)}.${Math.floor(process.pid / 200) % 250}`;
 const directory = mkdtempSync(join(tmpdir(), "quorate-join-"));
 const started: MemberProcess[] = [];
@@ -23,7 +23,7 @@ after(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** For the option `skip`: elsewhere than on Linux only 127.0.0.1 is there. */
+/** For the `skip` option: systems other than Linux have only 127.0.0.1. */
 const skip = await new Promise<string | false>((resolve) => {
   const probe = connect({ host: `${NETWORK}.1`, port: 1 });
   probe.on("connect", () => resolve(false));
@@ -62,8 +62,8 @@ async function untilVotes(member: MemberProcess): Promise<void> {
   });
 }
 
-describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () => {
-  it("has three voters after two, and goes on when the first machine has burnt", async () => {
+describe("a cluster that grows by join tokens", { skip, timeout: 300_000 }, () => {
+  it("has three voters after two joins, and survives the loss of the first machine", async () => {
     const first = serve(1);
     await until("the first member serves", () => first.log.includes("ready to serve client requests"));
     await quorate(1, "put", "greeting", "hello");
@@ -74,12 +74,13 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     assert.equal(await quorate(3, "get", "greeting"), "greeting\nhello\n");
     assert.match(await quorate(3, "member", "list"), /^(\w+, started, .*, false\n){3}$/);
 
-    // A program elsewhere. Here the members themselves are reached without TLS, but the file is read.
+    // Create a client file for a remote application. These members are reached without TLS, but the file is still
+    // parsed.
     const printed = await quorate(3, "cluster", "client", "app", "--days", "7");
     assert.match(printed, /^Wrote app\.pem, valid for 7 days/);
     assert.equal(await quorate(3, "get", "greeting", "--client-file", "app.pem"), "greeting\nhello\n");
 
-    // Any voter can invite, and no invitation lets in two.
+    // Any voter can issue a join token, and each token admits only one member.
     assert.notEqual(await invitation(3), used);
     const stranger = serve(4, "--join", used);
     await until("the second machine with the same invitation is refused", () => stranger.hasExited);
@@ -89,14 +90,14 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     );
     assert.ok(!existsSync(dataOf(4)));
 
-    // An attempt that came further may have left an authority of its own, or another invitation's. There is no data yet.
+    // An earlier attempt may have left its own CA, or that of another join token. There is no data yet.
     const left = new BuiltInCa(join(dataOf(4), "authority"));
     mkdirSync(left.directory, { recursive: true });
     left.create({ wallMs: Date.now, monotonicMs: () => 0 });
     await untilVotes(serve(4, "--join", await invitation(3)));
   });
 
-  it("takes no member of another cluster, which would go on alone unnoticed", async () => {
+  it("rejects a member of another cluster, which would otherwise keep running alone unnoticed", async () => {
     const alone = serve(5);
     await until("a cluster begins by mistake", () => alone.log.includes("ready to serve client requests"));
     await alone.end("SIGTERM");
@@ -108,7 +109,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     );
   });
 
-  it("tells a machine whose clock is wrong", async () => {
+  it("reports a wrong clock to a joining machine", async () => {
     const code = await invitation(3);
     process.env.NODE_OPTIONS = "--import=data:text/javascript,const%20now=Date.now;Date.now=()=>now()-3*864e5";
     const late = serve(6, "--join", code);
@@ -117,7 +118,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     assert.match(late.log, /cannot start: this machine's clock is 3 days off the cluster's/);
   });
 
-  it("lets nobody without a certificate do more on the peer port than show an invitation", async () => {
+  it("allows a caller without a certificate only to present a join token on the peer port", async () => {
     const url = `https://${NETWORK}.3:2380`;
     for (const path of ["/members", "/members/authority", "/raft", "/version"]) {
       const { stdout } = await promisify(execFile)(NODE, ["-e", ASK, url + path], {
@@ -127,7 +128,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     }
   });
 
-  it("has commands that take a user, once it has users", async () => {
+  it("has commands that accept a user once auth is enabled", async () => {
     await quorate(3, "ctl", "user", "add", "root:secret");
     await quorate(3, "ctl", "user", "grant-role", "root", "root");
     await quorate(3, "ctl", "auth", "enable");

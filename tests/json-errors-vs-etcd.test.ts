@@ -1,6 +1,7 @@
 /**
- * Random JSON, much of it wrong, goes to etcd and to the reader of Quorate's JSON API. Both must accept the same texts, and refuse
- * the others with the same words. Other seeds may meet the one known difference: etcd 3.7.1 takes the string "1}2" for the number 1.
+ * Sends random, often invalid JSON to etcd and to Quorate's JSON parser. Both must accept the same inputs, and reject
+ * the others with the same messages. Other seeds may hit the one known difference: etcd 3.7.1 parses the string "1}2"
+ * as the number 1.
  *
  * ETCD names the etcd; default: the one on PATH.
  */
@@ -38,7 +39,7 @@ function objectOf(member: fc.Arbitrary<string>): fc.Arbitrary<string> {
     .map((members) => `{${members.map(([name, text]) => `"${name}": ${text}`).join(",\n")}}`);
 }
 
-/** Objects, every other with a character inserted or replaced. */
+/** Generates JSON objects, half of them with one character inserted or replaced. */
 const someText = fc
   .tuple(objectOf(value), fc.nat(), fc.constantFrom(...EDITS), fc.constantFrom(0, 1), fc.boolean())
   .map(([text, where, edit, replaced, isEdited]) => {
@@ -61,11 +62,11 @@ function refusalOfOurs(path: Path, text: string): string | null {
 async function refusalOfEtcd(endpoint: string, path: Path, text: string): Promise<string | null> {
   const response = await fetch(`${endpoint}/v3/${path}`, { method: "POST", body: text });
   const { code, message = "" } = (await response.json()) as { code?: number; message?: string };
-  // What the services refuse has passed the reader. Some builds of etcd write a no-break space.
+  // An error from a service means that the parser accepted the input. Some etcd builds write a no-break space.
   return code !== 3 || /^(etcdserver|auth): /.test(message) ? null : message.replaceAll("\u00a0", " ");
 }
 
-test("JSON is refused as etcd refuses it, in the same words", {
+test("invalid JSON is rejected with the same messages as in etcd", {
   skip: without("etcd 3.7"),
 }, async () => {
   const etcd = await ServerProcess.etcd();

@@ -42,7 +42,7 @@ describe("lists and changes by URL", { skip: without("curl") }, () => {
     return execFileSync("curl", ["--silent", "--show-error", "--max-time", "60", ...args], { encoding: "utf8" });
   }
 
-  /** The lines that a program prints, which ends after the test. */
+  /** Starts a program and returns its output lines. The program is killed after the test. */
   function linesOf(command: string, ...args: string[]): AsyncIterator<string> {
     const child = spawn(command, args, { stdio: ["ignore", "pipe", "inherit"] });
     children.push(child);
@@ -63,7 +63,7 @@ describe("lists and changes by URL", { skip: without("curl") }, () => {
     assert.equal(curl(`${keys}/pages/?list&values`).split("\n").length, 26);
   });
 
-  it("a history has what was deleted", async () => {
+  it("a key's history includes its deletions", async () => {
     await calls.put("history/a", "lost");
     curl("-X", "DELETE", `${keys}/history/a`);
     const types = curl(`${keys}/history/a?history`).trimEnd().split("\n");
@@ -89,7 +89,7 @@ describe("lists and changes by URL", { skip: without("curl") }, () => {
     assert.equal((await waiting.next()).value, "2");
   });
 
-  it("an EventSource whose member starts again goes on where it was", { skip: !hasEventSource() }, async () => {
+  it("an EventSource resumes where it left off after its member restarts", { skip: !hasEventSource() }, async () => {
     const lines = linesOf(process.execPath, "--experimental-eventsource", "-e", EVENT_SOURCE, `${keys}/source?watch`);
     assert.equal((await lines.next()).value, "open");
     const first = await calls.put("source", "1");

@@ -17,7 +17,7 @@ import { without } from "./harness/programs.ts";
 interface Answer {
   readonly status: number;
   readonly body: Buffer;
-  /** What curl has sent of the body. */
+  /** The number of request body bytes that curl has sent. */
   readonly uploadedBytes: number;
 }
 
@@ -31,7 +31,7 @@ function curl(args: readonly string[], input: string | Buffer = ""): Promise<Ans
   child.stderr.setEncoding("utf8").on("data", (piece: string) => {
     told += piece;
   });
-  // curl does not read what it need not send.
+  // curl may exit without reading its input.
   child.stdin.on("error", () => {}).end(input);
   return new Promise((resolve, reject) => {
     child.once("close", (code) => {
@@ -62,7 +62,7 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
     rmSync(made.directory, { recursive: true, force: true });
   });
 
-  it("a request counts in the metrics as the calls that it takes", async () => {
+  it("a request is counted in the metrics as the RPCs that it makes", async () => {
     const countOf = async (method: string): Promise<number> => {
       const { body } = await curl([`${server.endpoint}/metrics`]);
       const line = new RegExp(`^grpc_server_handled_total\\{grpc_code="OK",grpc_method="${method}",.*\\} (\\d+)$`, "m");
@@ -74,7 +74,7 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
     assert.deepEqual([await countOf("Put"), await countOf("Range")], [before[0]! + 1, before[1]! + 1]);
   });
 
-  it("a file of any bytes comes back as it was, whole and in parts", async () => {
+  it("a binary file is returned unchanged, in full and in ranges", async () => {
     const bytes = Buffer.from(Uint8Array.from({ length: 2_500_000 }, (_, i) => (i * i) >> 3));
     const file = join(made.directory, "file");
     writeFileSync(file, bytes);
@@ -116,7 +116,7 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
     assert.equal(`${(await curl([`${keys}/%2Fregistry`])).body}`, "//registry");
   });
 
-  it("users say who they are by a password, a token or a certificate", async () => {
+  it("users authenticate with a password, a token or a certificate", async () => {
     const api = async (path: string, request: object): Promise<string> => {
       const { status, body } = await curl(["-d", JSON.stringify(request), `${server.endpoint}/v3/auth/${path}`]);
       assert.equal(status, 200, `${path}: ${body}`);
@@ -158,7 +158,8 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
       assert.equal(read.status, 200);
       const denied = await curl([...shown, "--http1.1", "-X", "DELETE", `${secure}/kv/shared`]);
       assert.match(`${denied.body}`, /"alice" may not delete \/kv\/shared/);
-      // Without a name it lets in, and says of no user who asks. As in etcd that is enough for calls that need no rights.
+      // A certificate without a common name is accepted but identifies no user. As in etcd, that suffices for calls
+      // that need no permissions.
       const tls = { ca: made.path("ca"), cert: made.path("nameless"), key: made.path("nameless", "key") };
       const nameless = ["--cacert", tls.ca, "--cert", tls.cert, "--key", tls.key];
       assert.equal((await curl([...nameless, `${secure}/kv/shared`])).status, 401);
@@ -167,7 +168,7 @@ describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
       assert.equal((await cluster.call(methods.memberList, {})).members.length, 1);
       await assert.rejects(cluster.call(methods.range, { key: Buffer.from("shared") }), /permission denied/);
       cluster.close();
-      // Alerts of TLS often get lost.
+      // TLS alerts are often lost.
       const withServers = ["--cert", made.path("server"), "--key", made.path("server", "key")];
       for (const version of ["--http1.1", "--http2"]) {
         const asked = await curl([version, "--cacert", made.path("ca"), "-T", "-", `${secure}/kv/shared`], "2");

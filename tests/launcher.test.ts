@@ -1,4 +1,6 @@
-/** What passes through the command to the programs that it starts: `nohup`, and variables of any name. */
+/**
+ * The `quorate` launcher passes `nohup` and arbitrarily named environment variables on to the programs that it starts.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { dirname, join } from "node:path";
@@ -8,10 +10,10 @@ import { Etcdctl } from "./harness/third-party-clients.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const COMMAND = join(ROOT, "dist/quorate.js");
-/** Tells whether it gets over a closed terminal. */
+/** A command that prints "survived" only if SIGHUP is ignored. */
 const SURVIVOR = ["sh", "-c", "kill -HUP $$; echo survived"] as const;
 
-describe("through the head of the command", () => {
+describe("through the launcher", () => {
   const pathBefore = process.env.PATH;
   let server: ServerProcess;
   let ctl: Etcdctl;
@@ -30,7 +32,7 @@ describe("through the head of the command", () => {
     process.env.PATH = pathBefore;
   });
 
-  it("a member and a watch go on when the terminal closes", async () => {
+  it("a member and a watch keep running when the terminal closes", async () => {
     const watch = ctl.start(["watch", "a", "--rev=1"]);
     await ctl.ok(["put", "a", "0"]);
     for (const { pid } of [server, watch.child]) process.kill(pid!, "SIGHUP");

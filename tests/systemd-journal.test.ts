@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { openJournal } from "../packages/server/src/log/outputs.ts";
 import { NotifySocket } from "./harness/notify-socket.ts";
 
-test("the journal gets lines as etcd sends them, and what it does not take goes elsewhere", async () => {
+test("the journal receives lines in etcd's format, and lines that it rejects go to a fallback", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-test-"));
   const path = join(directory, "journal");
   const journal = new NotifySocket(path);

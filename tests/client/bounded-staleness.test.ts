@@ -1,4 +1,7 @@
-/** Bounds on age and revision, and the choice of near members, with real processes: the client, HTTP and the commands. */
+/**
+ * Tests staleness bounds, minimum revisions and the preference for nearby members with real processes, through the
+ * client, HTTP and the CLI.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { type ConnectOptions, connect, type Store, UnavailableError } from "@quorate/client";
@@ -16,7 +19,7 @@ function connected(t: TestContext, urls: string | string[], options: ConnectOpti
   return store;
 }
 
-/** The values that a watch tells, as they come. */
+/** Returns an array that collects the values from a watch as they arrive. */
 async function watched(store: Store, key: string): Promise<string[]> {
   const values: string[] = [];
   const watch = store.key(key).watch();
@@ -32,8 +35,8 @@ async function metric(member: ClusterMember, name: string): Promise<number> {
   return Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)![1]);
 }
 
-describe("a voter that is far, and an observer that is near", { timeout: 120_000 }, () => {
-  /** With one voter, only the observer's line passes the relays of this network. */
+describe("a distant voter and a nearby observer", { timeout: 120_000 }, () => {
+  /** With one voter, only the observer's replication stream passes through this network's relays. */
   const line = new RelayedNetwork();
   const distance = new RelayedNetwork();
   let cluster: Cluster;
@@ -68,12 +71,12 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     await until("the observer is current", async () => (await kv("?list&max-age=0").catch(() => null))?.ok === true);
   }
 
-  /** Whatever is sent from now on arrives late, and the line is too slow for any bound. */
+  /** Delays the replication stream by more than any staleness bound in these tests. */
   function slowDown(): void {
     line.conditions = { ...FAIR, delayMs: 700 };
   }
 
-  test("an observer behind a slow line answers at once within a bound, and waits for a revision", async (t) => {
+  test("an observer on a slow link responds immediately within a staleness bound, and waits for a minimum revision", async (t) => {
     const store = connected(t, observer.clientUrl, { maxAge: "1h" });
     await writer.put("slow/a", "1");
     assert.equal((await store.get("slow/a", { maxAge: 0 })).value, "1");
@@ -93,7 +96,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     await writer.put("slow/a", "4");
     assert.equal((await watch.next()).value?.value, "4");
 
-    // A browser that comes from a member which was further is not told that the store was set back.
+    // A browser that reconnects from a member at a later revision must not be told that the store was rolled back.
     const fifth = await writer.put("slow/a", "5");
     const events = await kv("slow/a?watch&max-age=1h", { headers: { "last-event-id": `${fifth.revision}` } });
     const reader = events.body!.getReader();
@@ -102,7 +105,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     await healed();
   });
 
-  test("recipes and updates read what is current, whatever age the client allows", async (t) => {
+  test("recipes and updates read current data, whatever staleness the client allows", async (t) => {
     const store = connected(t, observer.clientUrl, { maxAge: "1h" });
     const call = t.mock.method(store.core.cluster, "call");
     await store.key("updated").update((text) => `${text}.`, { initial: "" });
@@ -118,7 +121,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     assert.deepEqual(call.mock.calls.map((each) => each.arguments[1]).filter(isLocal), []);
   });
 
-  test("HTTP and the commands tell the age, and refuse in words when the observer has fallen behind", async () => {
+  test("HTTP and the CLI report the staleness, and explain the rejection when the observer lags", async () => {
     const { revision } = await writer.put("http", "1");
     const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${observer.clientUrl}`, ...words]);
     const range = (headers: Record<string, string>) =>
@@ -156,7 +159,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     await healed();
   });
 
-  test("a near client leaves an observer that falls behind or is paused, comes back, and misses nothing", async (t) => {
+  test("a client leaves a nearby observer that lags or is paused, returns to it later, and misses no event", async (t) => {
     const store = connected(t, [farUrl, observer.clientUrl], { near: true, maxAge: "500ms" });
     const values = await watched(store, "near");
     const isAt = (member: ClusterMember) =>
@@ -189,7 +192,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     assert.deepEqual(values, written);
   });
 
-  test("a client with no other member is told how far its observer is behind, and goes on reading what may be old", async (t) => {
+  test("a client with no other member learns its observer's lag, and can still do stale reads", async (t) => {
     await healed();
     const store = connected(t, observer.clientUrl);
     await store.put("any", "thing");
@@ -205,13 +208,13 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
   });
 });
 
-test("etcd ignores bounds, and they hold all the same", { skip: without("etcd 3.6"), timeout: 60_000 }, (t) =>
+test("etcd ignores staleness bounds, but they still hold", { skip: without("etcd 3.6"), timeout: 60_000 }, (t) =>
   withCluster({ size: 2, program: [pathOf("etcd")], network: new RelayedNetwork() }, async (cluster) => {
     const [leader, follower] = [await cluster.leader(), await cluster.follower()];
     const writer = connected(t, leader.clientUrl);
     const store = connected(t, follower.clientUrl);
     await Promise.all([writer.get("k"), store.get("k")]);
-    // The follower hears of each commit later than the writer does.
+    // The follower learns of each commit later than the writer does.
     (cluster.network as RelayedNetwork).conditions = { ...FAIR, delayMs: 50 };
     const { revision } = await writer.put("k", "1");
     assert.equal((await store.get("k", { minReadRevision: revision })).value, "1");

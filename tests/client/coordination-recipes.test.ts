@@ -1,4 +1,7 @@
-/** The recipes with which processes share work and news, on real clusters. */
+/**
+ * Tests the coordination recipes (counters, barriers, groups, queues, service discovery and feature flags) on real
+ * clusters.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -21,18 +24,19 @@ import { RunningCommand } from "../harness/processes.ts";
 import { goClient, withoutGoClient } from "../harness/third-party-clients.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
-/** Before any cluster runs, which would starve meanwhile. */
+/** Evaluated before any cluster starts, because it blocks this process. */
 const MISSING = withoutGoClient();
 const GO = MISSING === false ? goClient() : "";
 
 onBothStores({ size: 3 }, (clusters) => {
-  test("an addition whose answer is lost is counted once, whether or not it had been carried out", () =>
+  test("an increment whose response is lost is counted once, whether or not it was applied", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using other = connect(endpointsOf(cluster));
       const additions: readonly ((name: string) => Promise<unknown>)[] = [
         async () => {},
-        // Somebody else adds before the write is made again: first this release, then one before, which notes it elsewhere.
+        // Another client adds before the retry: first with this release, then like an older one, which records the
+        // addition elsewhere.
         (name) => counter(other, name).add(100),
         async (name) => {
           const sum = Number((await other.get(name)).value) + 100;
@@ -55,7 +59,7 @@ onBothStores({ size: 3 }, (clusters) => {
       }
     }));
 
-  test("a restored store, which gives the same revisions again, does not mislead a counter", () =>
+  test("a restored store that reuses revisions does not confuse a counter", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const visits = counter(store, "restored");
@@ -73,7 +77,7 @@ onBothStores({ size: 3 }, (clusters) => {
       assert.equal(await visits.add(), 46);
     }));
 
-  test("a barrier holds everybody up until it is released, whether Go's or ours", { skip: MISSING }, () =>
+  test("a barrier, Go's or ours, blocks all waiters until it is released", { skip: MISSING }, () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const ours = barrier(store, "ours");
@@ -92,13 +96,13 @@ onBothStores({ size: 3 }, (clusters) => {
     }),
   );
 
-  test("a double barrier lets nobody go on before all have come, and nobody out before all go", { skip: MISSING }, () =>
+  test("a double barrier blocks until all have entered, and again until all leave", { skip: MISSING }, () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const rounds = [1, 2].map(() => doubleBarrier(store, "round", { count: 3 }));
       let entered = 0;
       const entering = rounds.map((round) => round.enter().then(() => entered++));
-      // The store's answer to this comes after those to both.
+      // The response to this read arrives after the responses to both earlier calls.
       await store.get("round");
       assert.equal(entered, 0);
       using third = go(cluster, "double", "round", "3");
@@ -114,13 +118,13 @@ onBothStores({ size: 3 }, (clusters) => {
     }),
   );
 
-  test("a group takes back a member that was paused too long", () =>
+  test("a group member that was paused too long registers again", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using workers = await watchGroup(store, "workers");
       const changes = workers.changes();
       using other = run(cluster, "join", "workers");
-      // On a busy machine a process that lives by a second may also be missed without being paused.
+      // On a busy machine, a one-second lease may also expire without a pause.
       const until = async (isThere: boolean): Promise<void> => {
         while (workers.members.has("other") !== isThere) await changes.next();
       };
@@ -132,7 +136,7 @@ onBothStores({ size: 3 }, (clusters) => {
       assert.equal(workers.members.get("other"), other.child.pid);
     }));
 
-  test("an entry that somebody deletes comes back, and one that its process takes off the list does not", () =>
+  test("a registration that someone else deletes is recreated, but one that its owner closes is not", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using cart = await watchService(store, "cart");
@@ -157,7 +161,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await until(true);
     }));
 
-  test("an item of a queue goes to another consumer when the first is paused too long, who can no longer end it", () =>
+  test("a queue item goes to another consumer when the first is paused too long, and the first cannot complete it", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using jobs = queue(store, "jobs");
@@ -173,7 +177,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await item.done();
     }));
 
-  test("an item is taken and done once although the answers to both are lost", () =>
+  test("an item is taken and completed once, even if both responses are lost", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using jobs = queue(store, "unanswered");
@@ -188,7 +192,7 @@ onBothStores({ size: 3 }, (clusters) => {
       for await (const page of store.list("__unanswered/taken/")) assert.deepEqual([...page], []);
     }));
 
-  test("an item goes back when its loop fails, and when it is closed while the store is away", () =>
+  test("an item is requeued when its loop throws, and when it is closed while the store is unreachable", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using other = connect(endpointsOf(cluster));
@@ -271,7 +275,7 @@ onBothStores({ size: 3 }, (clusters) => {
     }),
   );
 
-  test("flags have their defaults at once, then what the store says, and no other users when a part grows", () =>
+  test("feature flags start with their defaults, then follow the store, and keep their users when a rollout grows", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const defaults = { darkMode: false, limit: 10, theme: "light" };
@@ -295,8 +299,8 @@ onBothStores({ size: 3 }, (clusters) => {
       assert(dark.every((user) => flags.get("theme", user) === "dark"));
     }));
 
-  // The last one, since the leader would have to start again for another.
-  test("while the leader is killed, everything counts once, and nobody is missed", () =>
+  // This test comes last, because any later test would need the leader restarted.
+  test("when the leader is killed, every operation counts once and no group member is dropped", () =>
     clusters.with(async (cluster) => {
       const stores = [1, 2, 3].map(() => connect(endpointsOf(cluster)));
       const [first] = stores as [Store];
@@ -351,12 +355,12 @@ async function nextValue(from: Queue<string>): Promise<string> {
   return item.value;
 }
 
-/** Runs a command of tests/go, which ends with the block. */
+/** Starts a command of tests/go, which is killed when its `using` block exits. */
 function go(cluster: Cluster, command: string, ...args: string[]): RunningCommand {
   return new RunningCommand(GO, [command, endpointsOf(cluster).join(","), ...args]);
 }
 
-/** Runs a command of recipe-process.ts, which ends with the block. */
+/** Starts a command of recipe-process.ts, which is killed when its `using` block exits. */
 function run(cluster: Cluster, command: string, name: string): RunningCommand {
   const program = join(import.meta.dirname, "recipe-process.ts");
   return new RunningCommand(process.execPath, [program, command, endpointsOf(cluster).join(","), name]);
@@ -372,7 +376,7 @@ function goAway(store: Store): () => void {
   };
 }
 
-/** The next transaction of `store` ends with UnknownOutcomeError, carried out or not. */
+/** Makes the next transaction of `store` fail with UnknownOutcomeError. `isDone` says whether it is applied. */
 function loseNextAnswer(store: Store, isDone: boolean, then: () => Promise<unknown> = async () => {}): void {
   const { cluster } = store.core;
   const call = cluster.call;

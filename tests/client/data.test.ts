@@ -162,7 +162,7 @@ onBothStores({ size: 1 }, (clusters) => {
     for await (const page of store.list("big/", { pageSize: 1000 })) {
       assert.equal(page.readRevision, written.revision);
       lengths.push(page.length);
-      // Keys that others write meanwhile are not part of it.
+      // Keys written during the listing are not included.
       await store.put(`big/${"9".repeat(lengths.length)}`, "late");
     }
     assert.deepEqual(lengths, [1000, 1000, 500]);
@@ -220,7 +220,7 @@ onBothStores({ size: 1 }, (clusters) => {
       key.update(() => Promise.reject(new Error("mine"))),
       /mine/,
     );
-    // The time may also be up while a write is on its way.
+    // The timeout may also expire while a write is in flight.
     const isLate = (error: Error): boolean => error instanceof TimeoutError || error instanceof UnknownOutcomeError;
     const disturbed = async (): Promise<string> => (await key.put("theirs")) && "ours";
     await assert.rejects(key.update(disturbed, { timeout: 100 }), isLate);

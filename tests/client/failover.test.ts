@@ -15,8 +15,8 @@ import { ServerProcess, until } from "../harness/processes.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
 /**
- * Writes one key over and over while something happens to the cluster, and until writes succeed again after that. The key's version
- * tells how many writes there were: each that was answered, and perhaps some of those whose outcome is unknown.
+ * Writes one key repeatedly during a fault, and until writes succeed again. The key's version must count every
+ * acknowledged write, plus at most the writes whose outcome is unknown.
  */
 async function writesThrough(store: Store, happens: () => Promise<unknown>): Promise<void> {
   const key = store.key(`written-${performance.now()}`);
@@ -28,7 +28,7 @@ async function writesThrough(store: Store, happens: () => Promise<unknown>): Pro
       await key.put("x");
       answered++;
     } catch (error) {
-      // Any other error says that nothing was written, and none of these calls may end with such a one.
+      // Any other error means that nothing was written, which must not happen to these calls.
       if (!(error instanceof UnknownOutcomeError)) throw error;
       doubtful++;
     }
@@ -48,8 +48,8 @@ async function writesThrough(store: Store, happens: () => Promise<unknown>): Pro
 }
 
 /**
- * A client that was given one member, and the lease that it has left in the store, by which it tells other members of this store from
- * those of another with the same ids.
+ * Returns a client configured with one member, and the lease that it created. The client uses that lease to tell this
+ * cluster's members from those of another cluster with the same IDs.
  */
 async function connected(
   member: ClusterMember,
@@ -74,7 +74,7 @@ async function connected(
 }
 
 onBothStores({ size: 3 }, (clusters) => {
-  test("members that nobody gave serve a client if they know its lease, and no client whose lease they do not know", () =>
+  test("a client uses discovered members only if they know its lease", () =>
     clusters.with(async (cluster) => {
       const member = cluster.members[0]!;
       const tunnel = new RelayedNetwork();
@@ -92,20 +92,20 @@ onBothStores({ size: 3 }, (clusters) => {
       await Promise.all([own.store.close(), foreign.store.close()]);
     }));
 
-  test("no write is lost or made twice when the leader is killed", () =>
+  test("no write is lost or duplicated when the leader is killed", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await writesThrough(store, async () => (await cluster.leader()).end("SIGKILL"));
     }));
 
-  test("a client leaves a member that is paused", () =>
+  test("a client fails over from a paused member", () =>
     clusters.with(async (cluster) => {
       const member = await cluster.follower();
       await using store = (await connected(member, member.host.ports.client)).store;
       await writesThrough(store, async () => member.pause()).finally(() => member.resume());
     }));
 
-  test("a client goes on after all members were restarted, and while the one it was given is gone for good", () =>
+  test("a client keeps working after all members restart, and after its configured member is permanently gone", () =>
     clusters.with(async (cluster) => {
       const given = await cluster.follower();
       await using store = (await connected(given, given.host.ports.client, { timeout: "1m" })).store;
@@ -118,8 +118,8 @@ onBothStores({ size: 3 }, (clusters) => {
     }));
 });
 
-test("a client whose tunnel breaks does not go on with the store of this machine", async (t) => {
-  // Both were started as the manual says, on two machines: they have the same ids, and advertise the same address.
+test("a client whose tunnel breaks does not fail over to a different store on the local machine", async (t) => {
+  // Like two stores started with default flags on two machines, both have the same IDs and advertise the same address.
   const flags = [
     "--initial-advertise-peer-urls=http://localhost:2380",
     "--initial-cluster=default=http://localhost:2380",
@@ -134,10 +134,10 @@ test("a client whose tunnel breaks does not go on with the store of this machine
   await using store = connect(address);
   const etcd3 = new Etcd3({ hosts: address });
   await Promise.all([store.put("a", "far"), etcd3.put("b").value("far")]);
-  // The clients have asked for the members by then.
+  // After these reads, the clients have fetched the member list.
   for (const _ of "again") await Promise.all([store.get("a"), etcd3.get("b")]);
   tunnel.dispose();
-  // Reads are repeated wherever a member is found.
+  // Reads are retried on any member that can be found.
   const late = { deadline: Date.now() + 1000 };
   await Promise.all([
     assert.rejects(store.get("a", { timeout: "1s" }), UnavailableError),

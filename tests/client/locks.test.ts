@@ -1,4 +1,7 @@
-/** Locks and elections on real clusters, whose members and holders fail, and beside those of etcd's Go client. */
+/**
+ * Tests locks and elections on real clusters with failing members and holders, and their interoperability with etcd's
+ * Go client.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -18,13 +21,13 @@ import { NODE, RunningCommand } from "../harness/processes.ts";
 import { goClient, withoutGoClient } from "../harness/third-party-clients.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
-/** Before any cluster runs, which would starve meanwhile. */
+/** Evaluated before any cluster starts, because it blocks this process. */
 const MISSING = withoutGoClient();
 const GO = MISSING === false ? goClient() : "";
 const beside = { skip: MISSING };
 
 onBothStores({ size: 3 }, (clusters) => {
-  test("a holder that wakes after its lease knows that the lock is lost, and the store refuses its token", () =>
+  test("a holder that resumes after its lease expired knows that the lock is lost, and the store rejects its token", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       using holder = new RunningCommand(NODE, [
@@ -34,7 +37,7 @@ onBothStores({ size: 3 }, (clusters) => {
       ]);
       const token = Number((await holder.untilLineStartsWith("holds")).split(" ")[1]);
       holder.child.kill("SIGSTOP");
-      // It will read this as the first thing when it wakes.
+      // The holder reads this line as soon as it resumes.
       holder.write("who holds the lock?\n");
       await using mine = await lock(store, "paused");
       assert.ok(mine.token > token);
@@ -46,7 +49,7 @@ onBothStores({ size: 3 }, (clusters) => {
       assert.equal((await store.get("guarded")).value, "mine");
     }));
 
-  test("a lock stays with its holder when the leader is killed, and goes to who waits after that", () =>
+  test("a lock stays with its holder when the leader is killed, and later passes to the waiter", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const first = await lock(store, "kept", { ttl: "5s" });
@@ -64,7 +67,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await (await third).close();
     }));
 
-  test("work for a leader is done again by the next one when its lead is taken away", () =>
+  test("the next leader reruns the leader's task when leadership is revoked", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const tokens: number[] = [];
@@ -80,7 +83,7 @@ onBothStores({ size: 3 }, (clusters) => {
       assert.ok(tokens[1]! > tokens[0]!);
     }));
 
-  test("who gives up waiting leaves no key, and nobody overtakes", () =>
+  test("a waiter that gives up leaves no key, and the queue order is kept", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const first = await lock(store, "line");
@@ -99,7 +102,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await untilWaiting(store, "line/", 0);
     }));
 
-  test("those who share a lease take turns, and stop waiting when it ends", () =>
+  test("waiters that share a lease take turns, and stop waiting when the lease is gone", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const lease = await store.lease({ ttl: "10s" });
@@ -114,7 +117,7 @@ onBothStores({ size: 3 }, (clusters) => {
       assert.equal(held.state, "lost");
     }));
 
-  test("a lock is taken once although the answer was lost, and not again by a late attempt", () =>
+  test("a lock is acquired once even if the response was lost, and not again by a delayed attempt", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using lease = await store.lease({ ttl: "10s" });
@@ -126,7 +129,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await (await lock(store, "once")).close();
     }));
 
-  test("a semaphore lets in as many as it has permits, in the order in which they came", () =>
+  test("a semaphore admits as many holders as it has permits, in arrival order", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const order: number[] = [];
@@ -140,7 +143,7 @@ onBothStores({ size: 3 }, (clusters) => {
       assert.equal(order.length, 2);
       for (const [i, permit] of taken.entries()) {
         await (await permit).close();
-        // Two that are let in at once may hear of it in either order.
+        // Two waiters that are admitted together may be notified in either order.
         await taken[i + 2];
         assert.equal(order.length, Math.min(i + 3, taken.length));
       }
@@ -192,7 +195,7 @@ onBothStores({ size: 3 }, (clusters) => {
     }),
   );
 
-  test("Go's RWMutex and our read-write lock let readers in together and writers alone", beside, () =>
+  test("Go's RWMutex and our read-write lock admit readers together and writers exclusively", beside, () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       const reader = await readLock(store, "book");
@@ -215,7 +218,7 @@ onBothStores({ size: 3 }, (clusters) => {
   );
 });
 
-/** Waits until `count` keys stand in a line. */
+/** Waits until `count` keys are queued under `prefix`. */
 async function untilWaiting(store: Store, prefix: string, count: number): Promise<void> {
   await using watch = store.watch(prefix, { from: 1 });
   const keys = new Set<string>();
@@ -223,14 +226,17 @@ async function untilWaiting(store: Store, prefix: string, count: number): Promis
     if (type === "put") keys.add(key);
     else keys.delete(key);
     if (keys.size !== count) continue;
-    // What the watch tells first is history.
+    // The watch's first events are historical.
     let present = 0;
     for await (const page of store.list(prefix)) present += page.length;
     if (present === count) return;
   }
 }
 
-/** The next transaction of `store` is carried out and ends with UnknownOutcomeError. `again` does what a member does that slept on it. */
+/**
+ * Makes the next transaction of `store` apply but fail with UnknownOutcomeError. `again` replays it, like a member that
+ * delayed the request.
+ */
 function loseNextAnswer(store: Store): { again(): Promise<unknown> } {
   const { cluster } = store.core;
   const call = cluster.call.bind(cluster) as (...args: unknown[]) => Promise<unknown>;
@@ -245,7 +251,7 @@ function loseNextAnswer(store: Store): { again(): Promise<unknown> } {
   return { again: () => again() };
 }
 
-/** Runs a command of tests/go, which ends with the block. */
+/** Starts a command of tests/go, which is killed when its `using` block exits. */
 function goProgram(cluster: Cluster, command: string, ...args: string[]): RunningCommand {
   return new RunningCommand(GO, [command, endpointsOf(cluster).join(","), ...args]);
 }

@@ -12,7 +12,7 @@ async function compact(cluster: Cluster, revision: number): Promise<void> {
   await calls.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, { revision, physical: true });
 }
 
-/** What a member says of itself. */
+/** Returns the value of a metric from the members. */
 async function metric(cluster: Cluster, name: string): Promise<number> {
   const texts = await Promise.all(
     cluster.running.map(async ({ clientUrl }) => (await fetch(`${clientUrl}/metrics`)).text()),
@@ -32,13 +32,13 @@ async function writePairs(store: Store, prefix: string, isStopped: () => boolean
         .commit();
       count++;
     } catch {
-      // Whether it was carried out or not, the watches have to tell what there is.
+      // Whether or not the write was applied, the watches must match the store.
     }
   }
 }
 
 onBothStores({ size: 3 }, (clusters) => {
-  test("watches tell each transaction once, whole and in order, while members are killed and paused", () =>
+  test("watches deliver each transaction once, atomically and in order, while members are killed and paused", () =>
     clusters.with(async (cluster) => {
       await using writer = connect(endpointsOf(cluster));
       await using reader = connect(endpointsOf(cluster));
@@ -77,7 +77,7 @@ onBothStores({ size: 3 }, (clusters) => {
       for (const revisions of await Promise.all(following)) assert.deepEqual(revisions, all);
     }));
 
-  test("a watch whose history was compacted says so, or lists anew if it is to resync", () =>
+  test("a watch whose history was compacted fails, or lists the keys again if resync is enabled", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await store.put("old/gone", "1");
@@ -94,7 +94,7 @@ onBothStores({ size: 3 }, (clusters) => {
       );
     }));
 
-  test("nothing is left of watches on the members, however they end", () =>
+  test("closed watches leave no watchers on the members, however they are closed", () =>
     clusters.with(async (cluster) => {
       const watchers = "etcd_debugging_mvcc_watcher_total";
       const before = await metric(cluster, watchers);
@@ -117,7 +117,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await assert.rejects(forgotten.next());
     }));
 
-  test("a replica shows what was written, and stays fresh when nothing is", () =>
+  test("a replica reflects writes, and stays fresh when there are none", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
       await using other = connect(endpointsOf(cluster));
@@ -128,7 +128,7 @@ onBothStores({ size: 3 }, (clusters) => {
       await other.delete("flags/a");
       await flags.sync();
       assert.deepEqual([...flags], [["flags/b", "on"]]);
-      // Changes of other keys are no changes of the replica, which has to learn that it missed nothing.
+      // Writes to other keys send the replica no events, but it must still learn that it is up to date.
       const { revision } = await other.put("elsewhere", "1");
       while (flags.revision < revision) await sleep(20);
       while (flags.staleness > 1000) await sleep(20);

@@ -1,4 +1,4 @@
-/** The console's frame in a real browser. */
+/** Tests the console's layout and navigation in a real browser. */
 import assert from "node:assert/strict";
 import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -7,7 +7,7 @@ import { ServerProcess } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { withPage } from "./browser.ts";
 
-/** A proxy that shows a member below /store/, and nothing elsewhere. Resolves with the URL of that path. */
+/** Starts a reverse proxy that serves a member only under /store/. Resolves with the URL of that path. */
 async function belowStore(context: TestContext, memberPort: number): Promise<string> {
   const proxy = createServer((incoming, outgoing) => {
     const { method, url = "", headers } = incoming;
@@ -39,7 +39,7 @@ describe("the console", { skip: without("chromium") }, () => {
   });
   after(() => member.dispose());
 
-  it("is where a browser lands that opens the member's address, and its menu leads from page to page", () =>
+  it("opens at the member's address, and its menu navigates between pages", () =>
     withPage(async (page) => {
       await page.open(`http://${member.endpoint}/`);
       assert.equal(await page.run("location.pathname"), "/ui/");
@@ -52,7 +52,7 @@ describe("the console", { skip: without("chromium") }, () => {
       await page.untilText("Authentication is off");
     }));
 
-  it("works below a path that a proxy gives it, and follows changes there", async (context) => {
+  it("works behind a proxy's path prefix, including live updates", async (context) => {
     const url = await belowStore(context, member.ports.client);
     const put = (value: string): Promise<Response> => fetch(`${url}kv/proxied`, { method: "PUT", body: value });
     assert.ok((await put("first value")).ok);

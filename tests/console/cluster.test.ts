@@ -12,7 +12,7 @@ const shared = new SharedCluster(() => ({ size: 3, flags: FLAGS }));
 after(() => shared.dispose());
 
 describe("the page about the cluster", { skip: without("chromium"), timeout: 300_000 }, () => {
-  it("names a leader that was killed, then the one that follows it, and is content when it is back", () =>
+  it("shows a killed leader, then the new leader, and reports healthy once the member is back", () =>
     shared.with(async (cluster) => {
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];
       await withPage(async (page) => {
@@ -30,7 +30,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       });
     }));
 
-  it("hands over leadership after saying what that does, and shows a command where it cannot", () =>
+  it("transfers leadership after explaining the effect, and shows a command where it cannot", () =>
     shared.with(async (cluster) => {
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];
       await withPage(async (page) => {
@@ -51,7 +51,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       assert.notEqual(await cluster.leader(), leader);
     }));
 
-  it("gives a vote and removes members after showing the arithmetic, and refuses what would leave no majority", () =>
+  it("promotes and removes members after showing the quorum arithmetic, and rejects changes that would lose the quorum", () =>
     withCluster({ size: 2, flags: [...FLAGS, "--strict-reconfig-check=false"] }, async (cluster) => {
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];
       const learner = await cluster.add({ isLearner: true });
@@ -85,7 +85,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       });
     }));
 
-  it("shows the keys that a member has when the others are gone", () =>
+  it("shows a member's keys when the other members are down", () =>
     shared.with(async (cluster) => {
       const asked = await cluster.leader();
       const others = cluster.members.filter((each) => each !== asked);
@@ -106,7 +106,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       });
     }));
 
-  it("says where to go on when the member that serves it is gone", () =>
+  it("links to other members when the member that serves the page is down", () =>
     shared.with(async (cluster) => {
       const [asked, other] = [await cluster.follower(), await cluster.leader()];
       await withPage(async (page) => {
@@ -139,7 +139,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
 });
 
 describe("the page about the load", { skip: without("chromium"), timeout: 300_000 }, () => {
-  it("shows figures of the last seconds in words, beside charts", () =>
+  it("shows recent figures as text next to the charts", () =>
     shared.with(async (cluster) => {
       await withPage(async (page) => {
         await page.open(`${(await cluster.leader()).clientUrl}/ui/#/load`);

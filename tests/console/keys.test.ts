@@ -1,4 +1,4 @@
-/** The console's page "Keys" in a real browser, beside others who change the same keys. */
+/** Tests the console's "Keys" page in a real browser, while other clients change the same keys. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { ServerProcess } from "../harness/processes.ts";
@@ -34,7 +34,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     return page.open(`http://${member.endpoint}/ui/#/keys/${encodeURIComponent(key)}`);
   }
 
-  it("leads through the tree to any key, whatever it is called, and shows its value as text", async () => {
+  it("navigates the tree to a key with any name, and shows its value as text", async () => {
     await put("tree", "a key that is also a folder");
     await put("tree/a%2F%2Fb", "two slashes");
     await put("tree/%FF%00", '{"id":12345678901234567890}');
@@ -61,7 +61,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.untilText("find/");
       await page.press("/");
       await page.type(null, "find");
-      // Here it is a letter like any other.
+      // In this field "/" is an ordinary character, not a shortcut.
       await page.press("/");
       await page.type(null, "o");
       await page.untilText("deep/in/find/o");
@@ -74,7 +74,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
-  it("saves a change after a look at it, and loses nothing if somebody else was faster", async () => {
+  it("saves a change after a review, and loses nothing on a concurrent change", async () => {
     await put("edit/text", "one\ntwo\n");
     await withPage(async (page) => {
       await openKeys(page, "edit/text");
@@ -120,7 +120,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       assert.equal(hasFocus, true);
     }));
 
-  it("creates a key that ends by itself", () =>
+  it("creates a key that expires", () =>
     withPage(async (page) => {
       await openKeys(page);
       await page.click("New key", "button");
@@ -133,7 +133,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       assert.equal(await stored("new/short%20lived"), "x");
     }));
 
-  it("shows the versions of a key side by side, and brings one back", async () => {
+  it("shows a key's versions side by side, and restores one", async () => {
     await put("old/key", "first");
     await put("old/key", "second");
     await withPage(async (page) => {
@@ -162,7 +162,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
-  it("shows tree, values and search as they were, changes nothing there, and leads back to now", async () => {
+  it("shows the tree, values and search at a past revision, read-only, and links back to the present", async () => {
     await put("then/stays", "old value");
     await put("then/deep/vanished", "was here");
     await put("then/stays", "new value");
@@ -194,7 +194,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
-  it("goes to a time, and says from when on history is kept if it cannot", async () => {
+  it("jumps to a point in time, or says where the retained history starts", async () => {
     await put("timed", "early");
     const { time } = JSON.parse(await stored("timed?history")) as { time: string };
     await withPage(async (page) => {
@@ -228,7 +228,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
-  it("marks what others change while one looks", async () => {
+  it("highlights concurrent changes by other clients", async () => {
     await put("live/a", "1");
     await put("live/b", "1");
     await withPage(async (page) => {
@@ -259,7 +259,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
-  it("says what a user may not read, and leads to what the user may", async () => {
+  it("says what a user may not read, and links to what the user may read", async () => {
     await put("mine/a", "1");
     await put("theirs/a", "1");
     await call("auth/role/add", { name: "mine" });

@@ -17,7 +17,9 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
   });
   after(() => member.dispose());
 
-  /** A program with a session: a key that says who it is, and one for each lock that it wants. Returns the lease's id. */
+  /**
+   * Simulates a program with a session: a key that identifies it, and one key per requested lock. Returns the lease ID.
+   */
   async function program(name: string, locks: Readonly<Record<string, string>>): Promise<string> {
     const { ID } = await api.call<{ ID: string }>("/v3/lease/grant", { TTL: "600" });
     const id = BigInt(ID).toString(16);
@@ -33,7 +35,7 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
       await page.untilText("There are no leases.");
     }));
 
-  it("shows who has a lock and who waits, and takes it from a holder that should go", () =>
+  it("shows a lock's holder and waiters, and can revoke the lock from its holder", () =>
     withPage(async (page) => {
       const first = await program("first", { "/locks/deploy": "" });
       const second = await program("second", { "/locks/deploy": "" });
@@ -44,7 +46,7 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
         /Has the lock\s+Lease [0-9a-f]+, expires in [\s\S]*\/programs\/first[\s\S]*Waiting\s+1[\s\S]*\/programs\/second/,
       );
       await page.click("Force-release the lock …", "button");
-      // The second look names what goes with the lease.
+      // The confirmation lists the keys that are deleted with the lease.
       await page.untilText("These 2 keys are deleted for everybody:");
       await page.untilText(`/locks/deploy/${first.replace(/^0+/, "")} /programs/first`);
       await page.click("Revoke the lease", "button");
@@ -72,7 +74,7 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
       await page.untilText(/Election jobs\/\\xe2\\x80\\xaeleader[\s\S]*Leads\s+<b>worker-1<\/b>/);
     }));
 
-  it("says that data below a lock's name keeps everybody waiting", () =>
+  it("warns that ordinary keys under a lock's prefix block all waiters", () =>
     withPage(async (page) => {
       await program("exec", { reports: "db-1, process 7, since 2026-12-24T02:00:00.000Z" });
       await api.put("reports/leader", "17");
@@ -81,7 +83,7 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
       await page.untilText(/Lock reports[\s\S]*reports\/leader has no lease\. Whoever comes after it waits/);
     }));
 
-  it("leads from a lease to its keys, and says when it has ended", () =>
+  it("links from a lease to its keys, and says when the lease is gone", () =>
     withPage(async (page) => {
       const id = await program("short", {});
       await page.open(url);

@@ -6,7 +6,7 @@ import { without } from "../harness/programs.ts";
 import { type Page, withPage } from "./browser.ts";
 import { JsonApi } from "./json-api.ts";
 
-/** Browsers write every answer with such a status to their console. */
+/** Browsers log every 40x response to their console. */
 const REFUSED = /status of 40[0-9]/;
 
 describe("the page about users and roles", { skip: without("chromium") }, () => {
@@ -30,7 +30,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
     return (await api.call<{ token: string }>("/v3/auth/authenticate", { name, password })).token;
   }
 
-  it("makes a role and a user who has it", () =>
+  it("creates a role and a user with that role", () =>
     withPage(async (page) => {
       await page.open(url);
       await page.untilText("Authentication is off");
@@ -56,7 +56,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
 
   it("turns authentication on: adds root, and logs the user in", () =>
     withPage(async (page) => {
-      // The page may look at the users just before it is logged in.
+      // The page may request the user list just before its login completes.
       page.expectError(REFUSED);
       await page.open(url);
       await page.click("Turn it on …", "button");
@@ -69,7 +69,7 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await api.call("/v3/auth/user/list", {}, await tokenOf("root", "secret"));
     }));
 
-  it("asks who somebody is, says if the password is wrong, and shows users what they may touch", () =>
+  it("prompts for a login, reports a wrong password, and shows users their permissions", () =>
     withPage(async (page) => {
       page.expectError(REFUSED);
       await page.open(url);
@@ -91,14 +91,14 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await page.untilNoText("alice");
     }));
 
-  it("asks again when a log-in has ended, and keeps what was typed", () =>
+  it("prompts again when the login is no longer valid, and keeps what was typed", () =>
     withPage(async (page) => {
       page.expectError(REFUSED);
       await page.open(`${url}/role/app`);
       await page.click("Log in", "button");
       await logIn(page, "root", "secret");
       await page.type("Begin with", "/typed/");
-      // A new password ends the log-ins with the old one.
+      // A password change invalidates existing logins.
       const token = await tokenOf("root", "secret");
       await api.call("/v3/auth/user/changepw", { name: "root", password: "secret2" }, token);
       await page.click("Allow it", "button");

@@ -1,4 +1,4 @@
-/** A byte is flipped in each kind of file of a member's database, with others to mend it and without. */
+/** Flips a byte in each kind of database file, with and without other members to repair it from. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -16,13 +16,14 @@ const KEYS = 300;
 const MENDED = "repaired the database with a copy";
 const LOST = { code: StatusCode.DataLoss, message: /database is damaged at revisions? \d+/ };
 
-/** Alike enough to fill a dictionary, and different enough to fill many blocks. */
+/** Values that are similar enough to train a compression dictionary, and varied enough to fill many blocks. */
 const storedAt = (i: number): string =>
   `${"the same for all ".repeat(10)}${createHash("sha512").update(`${i}`).digest("hex")}`;
 
 async function fill({ calls }: ClusterMember): Promise<void> {
   const all = Array.from({ length: KEYS }, (_, i) => [`rot/${i}`, storedAt(i)] as const);
-  // A commit ends a block. In one revision, the first keys share the block that is flipped, whenever the commits come.
+  // A commit closes a block. Writing the first keys in one revision keeps them in the block to be corrupted, whenever
+  // commits happen.
   const success = all
     .splice(0, 10)
     .map(([key, value]) => ({ requestPut: { key: Buffer.from(key), value: Buffer.from(value) } }));
@@ -43,10 +44,10 @@ const PLACES = {
   version: ["version", 3],
 } as const;
 
-/** How each member's log ended when a byte was last flipped. */
+/** The tail of each member's log output at the last byte flip. */
 const logEnds = new WeakMap<ClusterMember, string>();
 
-/** What the member has logged since. */
+/** Returns what the member has logged since the last byte flip. */
 const logOf = (member: ClusterMember): string => member.log.split(logEnds.get(member)!).at(-1)!;
 
 function flip(member: ClusterMember, place: keyof typeof PLACES): void {
@@ -73,7 +74,7 @@ async function restartWith(member: ClusterMember, change: () => void): Promise<v
 const untilLogged = (member: ClusterMember, text: string): Promise<unknown> =>
   until(`${member.name} logs "${text}"`, async () => logOf(member).includes(text));
 
-/** An entry that cannot be applied without a record of the oldest block, the first time. */
+/** Proposes an entry whose first application must read a record from the oldest block. */
 const touch = ({ calls }: ClusterMember): Promise<unknown> =>
   calls.unary("etcdserverpb.KV/Put", PutRequest, PutResponse, { key: Buffer.from("rot/1"), ignoreValue: true });
 
@@ -90,8 +91,8 @@ async function assertMended(cluster: Cluster, member: ClusterMember): Promise<vo
 }
 
 // covers: X-01
-describe("rot among three members", { timeout: 600_000 }, () => {
-  // A snapshot from the leader would replace the database before its rot is found.
+describe("bit rot in a three-member cluster", { timeout: 600_000 }, () => {
+  // A snapshot from the leader would replace the database before the corruption is detected.
   const shared = new SharedCluster(() => ({ size: 3, flags: ["--snapshot-catchup-entries=100000"] }));
   const filled = new WeakSet<Cluster>();
   const scene = (test: (cluster: Cluster) => Promise<void>) => () =>
@@ -104,7 +105,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   after(() => shared.dispose());
 
   it(
-    "in a block is not answered by the leader, which mends itself under load",
+    "in a block is never served by the leader, which repairs itself under load",
     scene(async (cluster) => {
       const member = await cluster.follower();
       const load = new Load(cluster);
@@ -126,7 +127,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 
   it(
-    "that an entry needs halts the member, and the entry is applied after the mending",
+    "in data that an entry needs halts the member, and the entry is applied after the repair",
     scene(async (cluster) => {
       const member = await cluster.follower();
       await restartWith(member, () => flip(member, "block"));
@@ -138,7 +139,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 
   it(
-    "in a dictionary is mended at the start, with a database that is ahead of the member's log",
+    "in a dictionary is repaired at startup, with a database that is ahead of the member's WAL",
     scene(async (cluster) => {
       const member = await cluster.follower();
       await member.end("SIGTERM");
@@ -151,7 +152,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 
   it(
-    "in a version and a manifest at once is mended at the start from the third member, without a leader",
+    "in a version and a manifest at once is repaired at startup from the third member, without a leader",
     scene(async (cluster) => {
       const [first, second] = cluster.members as [ClusterMember, ClusterMember];
       await sameHash(cluster);
@@ -164,7 +165,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 
   it(
-    "that is found at the start leaves probes answered while the member waits for the others",
+    "found at startup does not block probes while the member waits for the others",
     scene(async (cluster) => {
       const [first, ...others] = cluster.members as [ClusterMember, ...ClusterMember[]];
       await Promise.all(cluster.members.map((member) => member.end("SIGTERM")));
@@ -185,7 +186,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 
   it(
-    "is mended by the next start if the member had ended between two steps",
+    "is repaired on the next start if the member exited between two steps",
     scene(async (cluster) => {
       const member = await cluster.follower();
       await restartWith(member, () => {
@@ -201,7 +202,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 
   it(
-    "in different blocks of all of them costs nobody its database, and they go on",
+    "in different blocks of every member loses no database, and the members keep running",
     scene(async (cluster) => {
       const [first, ...others] = cluster.members as [ClusterMember, ...ClusterMember[]];
       await Promise.all(cluster.members.map((member) => member.end("SIGTERM")));
@@ -227,8 +228,8 @@ describe("rot among three members", { timeout: 600_000 }, () => {
   );
 });
 
-describe("rot in a member that is alone", { timeout: 600_000 }, () => {
-  it("is told to clients and to the operator, and is never saved", () =>
+describe("bit rot in a single-member cluster", { timeout: 600_000 }, () => {
+  it("is reported to clients and the operator, and is never saved", () =>
     withCluster({ size: 1 }, async ({ members: [member] }) => {
       assert.ok(member !== undefined);
       await fill(member);

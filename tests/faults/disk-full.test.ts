@@ -1,6 +1,6 @@
 /**
- * Real volumes that fill up. A member raises the alarm NOSPACE in time, the advice of `cluster status` makes room, and nothing that was
- * acknowledged is lost. Skipped, with a warning, where file systems cannot be mounted.
+ * Fills real volumes. A member raises the NOSPACE alarm in time, the command that `cluster status` suggests frees
+ * space, and no acknowledged write is lost. Skipped with a warning where file systems cannot be mounted.
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -13,7 +13,7 @@ import { Load } from "./load.ts";
 import { verify } from "./verify.ts";
 
 const DISK_MEGABYTES = 100;
-/** The last release that kept no reserve. */
+/** The last release that reserved no disk space. */
 const WITHOUT_RESERVE = "f942494b";
 const KEY_COUNT = 20;
 
@@ -68,7 +68,7 @@ async function followAdvice(full: ClusterMember, values: readonly string[][]): P
 }
 
 describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
-  it("of one follower raises the alarm under fast writers, and the advice makes room", () =>
+  it("on one follower raises the alarm under fast writers, and the suggested command frees space", () =>
     withCluster({ size: 3 }, async (cluster) => {
       const member = await cluster.follower();
       await onSmallDisk(member);
@@ -79,7 +79,7 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
     }));
 
   it(
-    "that an earlier release has left is started on, and the advice makes room",
+    "left by an earlier release still allows a start, and the suggested command frees space",
     { skip: withoutReleases(WITHOUT_RESERVE) },
     () =>
       withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
@@ -94,7 +94,7 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
   );
 
   for (const role of ["follower", "leader"] as const) {
-    it(`that another program causes at a ${role} raises the alarm, which outlasts a kill and ends when there is room`, () =>
+    it(`caused by another program on a ${role} raises the alarm, which survives a kill and clears when space is free`, () =>
       withCluster({ size: 3 }, async (cluster) => {
         const member = role === "leader" ? await cluster.leader() : await cluster.follower();
         await onSmallDisk(member);

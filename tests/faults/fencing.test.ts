@@ -10,7 +10,7 @@ import { Writer } from "../operations/simulated-machines.ts";
 
 const SLOW = { delayMs: 700, jitterMs: 0, stallShare: 0, stallMs: 0 };
 
-test("old members are fenced over a link whose round trip takes longer than any question may", (t) => {
+test("old members are fenced over a link whose round trip exceeds the request timeout", (t) => {
   const network = new RelayedNetwork();
   return withCluster({ size: 3, network }, async (cluster) => {
     const [restored, ...old] = cluster.members as [ClusterMember, ...ClusterMember[]];

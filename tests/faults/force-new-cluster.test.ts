@@ -1,6 +1,6 @@
 /**
- * --force-new-cluster is for a cluster whose majority is lost for good. Here it comes at the wrong time, as when it was forgotten in a
- * unit file: what the other members have must stay, and clients must find it.
+ * --force-new-cluster is meant for permanent quorum loss. These tests use it by mistake, as when it is left in a unit
+ * file: the other members must keep their data and serve it to clients.
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
@@ -10,7 +10,7 @@ import { Load } from "./load.ts";
 import { verify } from "./verify.ts";
 
 const FLAG = "--force-new-cluster";
-/** A member that believes that it was removed ends after a second. */
+/** A member that believes that it was removed exits after a second. */
 const WOULD_HAVE_ENDED_MS = 2000;
 
 describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
@@ -56,13 +56,13 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
     }));
 
   // covers: MB-19
-  it("after a power failure in which the others start too late, they go on with everything that was acknowledged", () =>
+  it("after a power failure, members that start too late continue with every acknowledged write", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(200);
       const forced = await cluster.follower();
       await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
-      // The load talks to the others only, or its history would be that of two clusters.
+      // The workload must use only the other members, or its history would span two clusters.
       cluster.members.splice(cluster.members.indexOf(forced), 1);
       const others = [...cluster.members];
       await forced.start([FLAG]);

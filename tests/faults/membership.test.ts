@@ -1,6 +1,4 @@
-/**
- * Members are added and removed while clients go on. verify.ts says what must hold after each test.
- */
+/** Adds and removes members under client load. verify.ts checks the invariants after each test. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
@@ -14,7 +12,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
   after(() => shared.dispose());
 
   // covers: X-06
-  it("a member that lost its disk is removed and added again, and gets everything", () =>
+  it("a member that lost its disk is removed and added again, and catches up fully", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(500);
@@ -38,7 +36,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
         await cluster.promote(added);
         await added.untilHealthy();
         await load.untilAnswered(200);
-        // The newest one time, a founder the next: the cluster is renewed while it works.
+        // Remove the newest member in one round and an original member in another, so that the membership turns over.
         const leaver = round === 1 ? cluster.members[0]! : added;
         await cluster.remove(leaver);
         await until(`${leaver.name}, which was removed, stops by itself`, () => leaver.hasExited);
@@ -49,7 +47,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
     }));
 
   // covers: MB-06
-  it("a member that was removed while it was down ends by itself whenever it is started again", () =>
+  it("a member that was removed while down exits whenever it is started again", () =>
     shared.with(async (cluster) => {
       const removed = await cluster.follower();
       await removed.id();
@@ -62,7 +60,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
     }));
 
   // covers: MB-05
-  it("a leader that is removed goes, and the others go on", () =>
+  it("a removed leader exits, and the other members continue", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(200);
@@ -79,7 +77,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
 describe("one of two voters is removed", { timeout: 120_000 }, () => {
   for (const role of ["leader", "follower"] as const) {
     // covers: MB-05
-    it(`the ${role} ends by itself, and the other takes writes`, () =>
+    it(`the ${role} exits, and the remaining member accepts writes`, () =>
       // The strict check would refuse the removal until the two have been connected for five seconds.
       withCluster({ size: 2, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
         const removed = await cluster[role]();

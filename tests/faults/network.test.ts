@@ -22,7 +22,7 @@ interface Scene {
   readonly followers: readonly ClusterMember[];
 }
 
-/** Three members in namespaces, under load; verified when `test` is done and all cuts are undone. */
+/** Runs a scenario on three namespaced members under load, then heals all partitions and verifies the cluster. */
 function scenes(): (test: (scene: Scene) => Promise<void>) => Promise<void> {
   const shared = new SharedCluster(() => ({ size: 3, network: new NamespacedNetwork() }));
   after(() => shared.dispose());
@@ -44,7 +44,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
   const withScene = scenes();
 
   // covers: RA-12
-  it("a leader alone on its side is replaced, and what it still says is not believed", () =>
+  it("an isolated leader is replaced, and its stale messages are ignored", () =>
     withScene(async ({ cluster, network, load, leader, followers }) => {
       for (const follower of followers) network.cutBothWays(leader.host, follower.host);
       const next = await cluster.leader(leader);
@@ -54,8 +54,8 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     }));
 
   // covers: RA-09 (etcd#9333)
-  it("a follower alone on its side disturbs nobody, not even when it comes back", () =>
-    // It asks before it stands for election.
+  it("an isolated follower causes no election, even when it reconnects", () =>
+    // Pre-vote keeps the follower from raising its term.
     withScene(({ cluster, network, load }) =>
       withoutElection(cluster, async (leader) => {
         const follower = cluster.members.find((member) => member !== leader)!;
@@ -69,7 +69,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     ));
 
   // covers: RA-11, RA-12
-  it("a leader that is heard but hears nobody gives up", () =>
+  it("a leader that can send but not receive steps down", () =>
     withScene(async ({ cluster, network, load, leader, followers }) => {
       for (const follower of followers) network.cut(follower.host, leader.host);
       await until("another leads", async () => (await cluster.leader(leader)) !== leader);
@@ -78,7 +78,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     }));
 
   // covers: RA-11
-  it("a leader that hears all but is heard by nobody is replaced", () =>
+  it("a leader that can receive but not send is replaced", () =>
     withScene(async ({ cluster, network, load, leader, followers }) => {
       for (const follower of followers) network.cut(leader.host, follower.host);
       await until("another leads", async () => (await cluster.leader(leader)) !== leader);
@@ -86,19 +86,19 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
       await sleep(LONGER_THAN_AN_ELECTION_MS);
     }));
 
-  it("a leader and a follower that both reach the third but not each other leave the cluster at work", () =>
+  it("the cluster stays available when the leader and a follower reach the third member but not each other", () =>
     withScene(async ({ network, load, leader, followers }) => {
       network.cutBothWays(leader.host, followers[0]!.host);
       await sleep(LONGER_THAN_AN_ELECTION_MS);
       await load.untilAnswered(300);
     }));
 
-  it("a cluster in three pieces answers nobody, and works again once it is whole", () =>
+  it("a cluster partitioned three ways serves no requests, and recovers when healed", () =>
     withScene(async ({ cluster, network, load }) => {
       for (const a of cluster.members) {
         for (const b of cluster.members) if (a !== b) network.cut(a.host, b.host);
       }
-      // What was under way may still be answered.
+      // Requests in flight may still complete.
       await sleep(1000);
       const before = load.acknowledged;
       await sleep(LONGER_THAN_AN_ELECTION_MS);
@@ -106,7 +106,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     }));
 
   // covers: MB-06
-  it("a member removed while it is cut off stops when it hears of it", () =>
+  it("a member removed while partitioned stops once it learns of the removal", () =>
     withScene(async ({ cluster, network, load, leader, followers }) => {
       const [removed, other] = followers as [ClusterMember, ClusterMember];
       for (const member of [leader, other]) network.cutBothWays(removed.host, member.host);
@@ -118,7 +118,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
       await cluster.add();
     }));
 
-  it("cuts that move about every half second lose nothing", () =>
+  it("partitions that change every half second lose no data", () =>
     withScene(async ({ cluster, network, load }) => {
       for (let round = 0; round < 12; round++) {
         const a = cluster.members[round % 3]!;
@@ -133,7 +133,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
 });
 
 describe("slow and unreliable connections between peers", { timeout: 600_000 }, () => {
-  it("delays, stalls and broken connections cost time, nothing else", () => {
+  it("delays, stalls and broken connections only add latency", () => {
     const network = new RelayedNetwork();
     return withCluster({ size: 3, network }, async (cluster) => {
       const load = new Load(cluster);
@@ -146,7 +146,7 @@ describe("slow and unreliable connections between peers", { timeout: 600_000 }, 
         network.breakConnections();
         await sleep(300);
       }
-      // As long as an election takes at least: leaders come and go.
+      // Delays as long as the election timeout cause repeated leader changes.
       network.conditions = { delayMs: 250, jitterMs: 300, stallShare: 0.05, stallMs: 500 };
       await sleep(LONGER_THAN_AN_ELECTION_MS);
       network.heal();
@@ -159,7 +159,7 @@ describe("slow and unreliable connections between peers", { timeout: 600_000 }, 
 describe("slow and lossy networks", { timeout: 600_000, skip: await withoutNetem() }, () => {
   const withScene = scenes();
 
-  it("delays and lost packets cost time, nothing else", () =>
+  it("delays and packet loss only add latency", () =>
     withScene(async ({ network, load }) => {
       network.disturb({ delayMs: 20, jitterMs: 15, lossPercent: 0 });
       await load.untilAnswered(200);

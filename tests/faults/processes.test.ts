@@ -1,6 +1,4 @@
-/**
- * Members are killed, paused and stopped while clients go on. verify.ts says what must hold after each test.
- */
+/** Kills, pauses and stops members under client load. verify.ts checks the invariants after each test. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { type Cluster, SharedCluster, withCluster } from "../harness/cluster.ts";
@@ -29,14 +27,14 @@ describe("members that fail", { timeout: 600_000 }, () => {
       await verify(cluster, load);
     }));
 
-  it("a follower killed under load is hardly missed, and catches up", () =>
+  it("a follower killed under load barely affects clients, and catches up", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(100);
       await withoutElection(cluster, async (leader) => {
         const follower = cluster.members.find((member) => member !== leader)!;
         await follower.end("SIGKILL");
-        // More than the log keeps: it comes back to a snapshot.
+        // Write more than the Raft log keeps, so that the follower needs a snapshot.
         await load.untilAnswered(700);
         await follower.start();
         await follower.untilHealthy();
@@ -46,7 +44,7 @@ describe("members that fail", { timeout: 600_000 }, () => {
     }));
 
   // covers: RA-05, LI-05 (etcd#21417)
-  it("a leader that stands still for longer than an election tells nobody its old truth", () =>
+  it("a leader paused for longer than an election timeout serves no stale reads", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       for (let round = 0; round < 2; round++) {
@@ -60,7 +58,7 @@ describe("members that fail", { timeout: 600_000 }, () => {
       await verify(cluster, load);
     }));
 
-  it("a follower that stands still for longer than an election catches up", () =>
+  it("a follower paused for longer than an election timeout catches up", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(200);
@@ -86,9 +84,9 @@ describe("members that fail", { timeout: 600_000 }, () => {
     }));
 });
 
-describe("members that are told to stop", { timeout: 600_000 }, () => {
-  it("a leader hands over first: the term rises by one and it is gone within 1.5 s", () =>
-    // Elections by timeout would take longer than this one is given.
+describe("graceful shutdown", { timeout: 600_000 }, () => {
+  it("a leader transfers leadership first: the term rises by one and it exits within 1.5 s", () =>
+    // With this election timeout, only a leadership transfer can finish in time.
     withCluster({ size: 3, flags: ["--heartbeat-interval=100", "--election-timeout=5000"] }, async (cluster) => {
       let soonestMs = Number.POSITIVE_INFINITY;
       let soonestNextMs = Number.POSITIVE_INFINITY;
@@ -105,7 +103,7 @@ describe("members that are told to stop", { timeout: 600_000 }, () => {
         await leader.start();
         await cluster.untilHealthy();
       }
-      // A busy machine may hold up some of them.
+      // Check the fastest shutdown, because a busy machine may delay the others.
       assert.ok(soonestMs < 1500, `gone after ${soonestMs} ms`);
       assert.ok(soonestNextMs < 5000, "the next leader did not wait for an election timeout");
     }));
@@ -123,7 +121,7 @@ describe("members that are told to stop", { timeout: 600_000 }, () => {
       await verify(cluster, load);
     }));
 
-  it("the last members of a cluster stop although nobody answers them", () =>
+  it("the last members of a cluster stop even without a quorum", () =>
     shared.with(async (cluster) => {
       await put(cluster, "before");
       const [a, b, c] = [await cluster.leader(), ...cluster.members].filter((m, i, all) => all.indexOf(m) === i);
@@ -140,7 +138,7 @@ describe("members that are told to stop", { timeout: 600_000 }, () => {
     }));
 });
 
-/** A member that was sent SIGTERM cleans up and then ends by that signal, as etcd does. */
+/** After SIGTERM, a member cleans up and then terminates with that signal, as etcd does. */
 const TERMINATED = "SIGTERM";
 
 async function put(cluster: Cluster, value: string): Promise<void> {

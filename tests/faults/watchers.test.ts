@@ -1,9 +1,10 @@
 /**
- * Ten thousand watchers move between voters and observers while these are killed, paused, cut off and replaced. watcher-load.ts says what
- * must hold afterwards. In each round one voter and one observer have a fault, and four rounds bring each of them every kind.
+ * Ten thousand watchers fail over between voters and observers that are killed, paused, partitioned and replaced.
+ * watcher-load.ts checks the invariants. Each round injects a fault into one voter and one observer, and four rounds
+ * cover every kind of fault for both.
  *
- * QUORATE_WATCHERS_SECONDS asks for more rounds than those four, for so long. QUORATE_WATCHERS_SEED repeats the faults and the keys;
- * the machine's timing and the clients' choice of members are not repeated.
+ * QUORATE_WATCHERS_SECONDS runs more rounds for that long. QUORATE_WATCHERS_SEED replays the faults and keys, but not
+ * the timing or the clients' choice of members.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +16,7 @@ import { WATCHERS, WatcherLoad } from "./watcher-load.ts";
 
 const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
 const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
-/** The log holds less than a second of writes, and a member may be added at once after a fault. */
+/** The Raft log keeps less than a second of writes, and a member may be added right after a fault. */
 const FLAGS = ["--snapshot-count=40", "--snapshot-catchup-entries=10", "--strict-reconfig-check=false"];
 const FAULTS = ["killed", "paused", "cut off", "replaced"] as const;
 type Fault = (typeof FAULTS)[number];
@@ -55,9 +56,9 @@ test(`${WATCHERS} watchers get every event once and in order through faults, see
 });
 
 class Rounds {
-  /** How often each thing has happened. */
+  /** The number of occurrences of each kind of event. */
   readonly counts = new Map<string, number>();
-  /** The lines of observers' logs that tell of a database. */
+  /** The observers' log lines about fetching a database. */
   readonly fetches = new Set<string>();
   readonly #cluster: Cluster;
   readonly #network: NamespacedNetwork;
@@ -77,7 +78,7 @@ class Rounds {
     return [...this.#voters, ...this.#cluster.observers];
   }
 
-  /** What has not happened yet. */
+  /** The kinds of events that have not occurred yet. */
   get missing(): string[] {
     const wanted = ["voters", "observers"].flatMap((role) => [
       ...FAULTS.map((fault) => `${role} ${fault}`),
@@ -88,7 +89,10 @@ class Rounds {
     return this.fetches.size > 0 ? missing : [...missing, "an observer fetched a database"];
   }
 
-  /** Four rounds. `mayBeLong`: some last until clients have given a paused member up, and members a silent observer. */
+  /**
+   * Runs four rounds. With `mayBeLong`, some faults last until clients abandon a paused member, and members drop an
+   * unresponsive observer.
+   */
   async everyFault({ mayBeLong }: { readonly mayBeLong: boolean }): Promise<void> {
     const random = this.#random;
     const [ofVoters, ofObservers] = [[...FAULTS], [...FAULTS]];
@@ -106,7 +110,9 @@ class Rounds {
     }
   }
 
-  /** Waits until the members that are not among `victims` have all watchers that can come to them. Returns how many each has. */
+  /**
+   * Waits until all watchers that can fail over are on members outside `victims`. Returns each member's watcher count.
+   */
   async untilAllWatch(victims: readonly ClusterMember[] = []): Promise<Map<ClusterMember, number>> {
     const others = this.everybody.filter((member) => !victims.includes(member));
     const due = WATCHERS - sum(victims.map((victim) => this.#audience.stayingAt(victim)));
@@ -127,7 +133,7 @@ class Rounds {
       await sleep(random.below(500));
     }
     await sleep(isLong ? 6000 : 1000 + random.below(1000));
-    // Clients need many seconds to give up a member that is silent. After a short pause, their watchers go on there.
+    // Clients take many seconds to abandon an unresponsive member, so after a short pause their watchers stay on it.
     if (isLong || ![...faults.values()].includes("paused")) {
       const during = await this.untilAllWatch([...faults.keys()]);
       for (const [member, count] of before) {
@@ -146,7 +152,7 @@ class Rounds {
   }
 
   async #begin(victim: ClusterMember, fault: Fault): Promise<void> {
-    // It is removed by its id, which it cannot tell afterwards.
+    // Fetch the ID first: the removal needs it, and a dead member cannot report it.
     if (fault === "replaced") await victim.id();
     if (fault === "paused") victim.pause();
     else if (fault !== "cut off") await victim.end("SIGKILL");

@@ -22,14 +22,14 @@ test("the parsers' files are exactly those that have properties", () => {
   assert.deepEqual(Object.values(PARSERS).sort(), withProperties.sort());
 });
 
-test("the command for one round that the docs show runs, and says how much it has tried", () => {
+test("the documented command for one round runs, and reports how many cases it tried", () => {
   const [command] = /npm run fuzz -- .* --minutes 0\b/.exec(textOf("docs/internals/testing.md"))!;
   const { status, stdout } = run(command);
   assert.equal(status, 0, stdout);
   assert.match(stdout, /^urls +[1-9] +[1-9]\d+ +[1-9]\d+\nall properties held$/m);
 });
 
-test("a fault that only a later round meets ends with exit code 1, and the command that is printed meets it again", () => {
+test("a bug found in a later round exits with 1, and the printed command reproduces it", () => {
   // parseUrl() then fails for one port in 4000.
   const fault = `globalThis.Number = new Proxy(Number, { apply: (number, _, [text]) =>
     text % 4000 === 3999 ? text.missing() : number(text) })`;
@@ -41,7 +41,7 @@ test("a fault that only a later round meets ends with exit code 1, and the comma
   assert.match(again.stdout, /TypeError: text\.missing is not a function/);
 });
 
-test("a name that no parser has is wrong usage", () => {
+test("an unknown parser name is a usage error", () => {
   const { status, stderr } = run("npm run fuzz -- nothing");
   assert.deepEqual([status, /no parser has "nothing"/.test(stderr)], [2, true]);
 });

@@ -1,4 +1,7 @@
-/** Machines that get new addresses, have several, or are behind NAT. Nothing is typed but what the manual and the errors say. */
+/**
+ * Tests machines that change addresses, have several, or are behind NAT, using only commands from the docs and from
+ * error messages.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readdirSync, renameSync } from "node:fs";
@@ -20,7 +23,7 @@ function scene(name: string, play: (machines: Machines, t: TestContext) => Promi
   });
 }
 
-/** Stops the member, and gives its files to a machine with another address. */
+/** Stops the member, and moves its files to a machine with another address. */
 async function renumber(machines: Machines, old: Machine): Promise<Machine> {
   await old.kill();
   const next = await machines.add();

@@ -1,4 +1,7 @@
-/** A program on a machine of its own gets in by one file, and certificates are looked at and renewed, also when they have ended. */
+/**
+ * A remote application connects with one client file, and certificates can be inspected and renewed, even after they
+ * expire.
+ */
 import assert from "node:assert/strict";
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import { chmodSync, copyFileSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -16,13 +19,13 @@ const READY = /ready to serve client requests/;
 const DAY_MS = 86_400_000;
 const LAST_YEAR = { wallMs: () => Date.now() - 366 * DAY_MS, monotonicMs: () => 0 };
 
-/** Runs a line of a shell on that machine. */
+/** Runs a shell command line on the machine. */
 function shell({ host, directory }: Machine, line: string, code = 0): Promise<string> {
   const script = `quorate() { "${NODE}" "${MAIN}" "$@"; }; ${line}`;
   return expectExit(new RunningCommand(...host.command("sh", ["-c", script]), { cwd: directory }), code);
 }
 
-describe("a cluster with an authority of its own", { skip: withoutNamespaces(), timeout: 300_000 }, () => {
+describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 300_000 }, () => {
   let machines: Machines;
   let writer: Writer;
   /** Three members, and the machine of a program. */
@@ -184,7 +187,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
 
 for (const kind of ["Quorate", "etcd"] as const) {
   const skip = withoutNamespaces() || (kind === "etcd" && without("etcd 3.6"));
-  it(`members of ${kind} whose own certificates have expired are found, and the advice mends them`, {
+  it(`members of ${kind} with expired certificates are detected, and the suggested fix works`, {
     skip,
     timeout: 300_000,
   }, async (t) => {
@@ -218,7 +221,7 @@ for (const kind of ["Quorate", "etcd"] as const) {
           `${port}key-file=own.pem`,
           `${port}trusted-ca-file=ca.pem`,
         ]);
-        // One of them ends the handshake of whoever shows no certificate.
+        // One of the members aborts the handshake of clients that present no certificate.
         const version = `--tls-max-version=TLS1.${name === "a" ? 3 : 2}`;
         machine.server = kind === "etcd" ? [pathOf("etcd")] : QUORATE;
         machine.serve([`--name=${name}`, cluster, ...urls, `--advertise-client-urls=${client}`, ...tls, version]);

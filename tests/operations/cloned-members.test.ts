@@ -1,4 +1,7 @@
-/** Machines that are cloned, moved or restored twice, while a client writes. No two processes may run as one member, and no two clusters as one. */
+/**
+ * Tests machines that are cloned, moved or restored twice while a client writes. No two processes may run as the same
+ * member, and no two clusters as the same cluster.
+ */
 import assert from "node:assert/strict";
 import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -169,7 +172,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
       assert.deepEqual(await idsAt(a), before);
       await writer.verify(t);
 
-      // A voter is down, so the operator confirms the next move as the log says.
+      // A voter is down, so the operator must confirm the next move as the log output instructs.
       await Promise.all([b.kill(), c2.kill()]);
       const c3 = await machines.add();
       move(c2, c3);
@@ -233,7 +236,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
       assert.match(log, new RegExp(`the cluster goes on at https://${a.address}:2380`));
       assert.doesNotMatch(log, READY);
 
-      // Both take writes before they can talk, so the later restore goes on.
+      // Both clusters accept writes before they can connect, so the later restore wins.
       machines.network.cutBothWays(a.host, b.host);
       await b.serve().untilLogged(READY);
       await b.run("put from-b 1");

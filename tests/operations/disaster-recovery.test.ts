@@ -1,6 +1,7 @@
 /**
- * The bad days of a cluster that began with --address, one after the other and under load. Nothing is typed but what the manual and
- * the commands say. No acknowledged write is lost, and while there is a majority no day costs more than one election.
+ * Runs a sequence of failure and recovery scenarios, under load, on a cluster started with --address. It uses only
+ * commands from the docs and from Quorate's output. No acknowledged write is lost, and while a quorum exists no
+ * scenario causes more than one election.
  */
 import assert from "node:assert/strict";
 import { createPublicKey, X509Certificate } from "node:crypto";
@@ -25,10 +26,10 @@ import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer }
 const VOTES = /this member votes now/;
 const DAY_MS = 86_400_000;
 
-describe("a cluster with an authority of its own", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
+describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
   let machines: Machines;
   let writer: Writer;
-  /** In the order in which they came. */
+  /** The machines, in the order in which they were added. */
   let a: Machine, b: Machine, c: Machine, d: Machine, e: Machine;
   before(async () => {
     machines = new Machines();
@@ -45,7 +46,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     await machines.dispose();
   });
 
-  /** `at`: a machine that lasts. `voters`: who should vote in the evening. */
+  /** Defines a scenario. `at` is a machine that survives it, and `voters` are the expected voters afterwards. */
   function scenario(
     name: string,
     at: () => Machine,
@@ -155,7 +156,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       await writer.untilWritten();
       await machine.kill();
       rmSync(member, { recursive: true });
-      // Without any data it begins no cluster, though it has the authority's key.
+      // Without data, the member must not bootstrap a cluster, although it has the CA key.
       const flags = machine.flags;
       assert.match(
         await machine.serve(["--address", machine.address]).untilExited(),
@@ -196,7 +197,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     Infinity,
     async (t) => {
       assert.match(await b.run("cluster rescue --yes"), /^There is nothing to rescue/);
-      // The one that is left has missed the last writes. A disk of the others can be read.
+      // The surviving member has missed the last writes, but the disk of another member is readable.
       await b.member.end("SIGTERM");
       await writer.untilWritten();
       await Promise.all([c.kill(), d.kill()]);
@@ -245,7 +246,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       });
       for (const machine of [b, c, e]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
       assert.match(await e.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
-      // Its unit file still has the invitation to the cluster before.
+      // Its unit file still has the join token of the previous cluster.
       await e.member.end("SIGTERM");
       await e.serve().untilLogged(/ready to serve client requests/);
     },
@@ -265,11 +266,11 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   );
 });
 
-describe("a member that is left alone without the authority's key", {
+describe("a sole surviving member without the CA key", {
   skip: withoutNamespaces(),
   timeout: 120_000,
 }, () => {
-  it("is rescued with an authority by which others can join", async (t) => {
+  it("is rescued with a CA through which others can join", async (t) => {
     const machines = new Machines();
     t.after(() => machines.dispose());
     const [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];

@@ -12,7 +12,7 @@ const VOTES = /this member votes now/;
 const READY = /ready to serve client requests/;
 const PROBE_PORT = 2381;
 
-/** Copies the data directory of a member that does not run. The result puts that copy back. */
+/** Copies the data directory of a stopped member. Returns a function that restores the copy. */
 function snapshotOf(machine: Machine): () => void {
   const [directory, copy] = [machine.dataDirectory, join(machine.directory, "snapshot")];
   cpSync(directory, copy, { recursive: true, filter: (path) => !/\/lock[^/]*$/.test(path) });
@@ -61,7 +61,7 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
     await machines.dispose();
   });
 
-  it("has a member with a corrupt WAL wait after a power cut, answer probes, and rejoin when there is a leader", (t) =>
+  it("a member with a corrupt WAL waits after a power failure, answers probes, and rejoins once there is a leader", (t) =>
     machines.during(async () => {
       await writer.untilWritten();
       await Promise.all([a.kill(), b.kill(), c.kill()]);
@@ -104,7 +104,7 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
 
       await b.serve().untilLogged(/holds committed entries that the leader lacks/);
       for (const other of [a, c]) await other.untilLogged(/holds committed entries that this member lacks/);
-      // The others remember it while the member is off.
+      // The other members remember the rollback while the member is down.
       await Promise.all([b.kill(), a.kill()]);
       await a.serve().untilLogged(READY);
       const status = await until("the cluster has a leader", async () => {

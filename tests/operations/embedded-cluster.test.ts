@@ -1,4 +1,4 @@
-/** The program of docs/guides/embedded-cluster.md, as it stands there, on three machines. */
+/** Runs the program of docs/guides/embedded-cluster.md verbatim on three machines. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -29,7 +29,7 @@ function launch(machine: Machine, text: string, variables: Readonly<Record<strin
   return new RunningCommand(...machine.host.command(NODE, ["app.mjs"]), { cwd: machine.directory, env });
 }
 
-test("three copies have one leader and do the nightly job once, also when one is killed and replaced", {
+test("three replicas have one leader and run the nightly job once, even when one is killed and replaced", {
   skip,
 }, async (t) => {
   const machines = new Machines();
@@ -76,7 +76,7 @@ const INVITED = `
   console.log(member.dataDir);
 `;
 
-test("a program gives up waiting for others, joins by an invitation, and keeps its data", { skip }, async (t) => {
+test("a program stops waiting for other members, joins with a join token, and keeps its data", { skip }, async (t) => {
   const machines = new Machines();
   t.after(() => machines.dispose());
   const [first, second] = [await machines.add(), await machines.add()];

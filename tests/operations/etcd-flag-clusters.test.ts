@@ -1,4 +1,7 @@
-/** The same commands on clusters that were set up with etcd's flags: one of our members, and one of etcd's. */
+/**
+ * Tests the operational commands on clusters configured with etcd's flags: one of Quorate members and one of etcd
+ * members.
+ */
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -49,7 +52,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
     await machines.dispose();
   });
 
-  it("names the command for a damaged log, and the member keeps its files aside when that has run", (t) =>
+  it("suggests a command for a corrupt WAL, after which the member quarantines its files", (t) =>
     machines.during(async () => {
       await b.member.end("SIGTERM");
       const log = join(b.directory, "log");
@@ -69,7 +72,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await writer.verify(t);
     }));
 
-  it("takes a learner back that nobody starts, and refuses a step that would cost the majority", () =>
+  it("removes a learner that never starts, and rejects a step that would lose the quorum", () =>
     machines.during(async () => {
       const late = await a.run(`cluster replace c --with ${d.address} --wait 1s --yes ${at(a)}`, 1);
       assert.match(late, /did not finish in 1 s.*the learner at \S+ was removed again/);
@@ -83,7 +86,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await c.serve().untilLogged(READY);
     }));
 
-  it("is restored on all machines by one command, and the files before are a way back", (t) =>
+  it("is restored on all machines by one command, and the previous files allow a rollback", (t) =>
     machines.during(async () => {
       await a.run(`ctl snapshot save backup.db ${at(a)}`);
       await writer.store.put("later", "yes");
@@ -96,7 +99,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       assert.deepEqual((await untilHealthy(c, at(c))).voters, addressesOf([a, b, c]));
     }));
 
-  it("is restored by one command at a time when two are typed at once", (t) =>
+  it("runs only one of two concurrent restores", (t) =>
     machines.during(async () => {
       const words = ["cluster", "restore", join(a.directory, "backup.db"), "--wal-dir=log", "--yes"];
       const ends = await Promise.all([a, b].map((machine) => machine.type(...words).end()));
@@ -115,7 +118,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await writer.verify(t);
     }));
 
-  it("is not rescued while the member here would make a majority", () =>
+  it("is not rescued while the local member would complete a quorum", () =>
     machines.during(async () => {
       await Promise.all([a.kill(), b.kill()]);
       assert.match(
@@ -124,7 +127,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       );
     }));
 
-  it("calls a rescue off that was prepared before the others returned", (t) =>
+  it("cancels a rescue that was prepared before the other members returned", (t) =>
     machines.during(async () => {
       await c.kill();
       assert.match(await a.run("cluster rescue --wal-dir log --yes"), /The data is ready/);
@@ -135,7 +138,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await writer.verify(t);
     }));
 
-  it("has a roll stop at a command that restarts nobody, and go back for the only member that it was told of", () =>
+  it("stops a roll whose command restarts no member, and undoes it only for the affected member", () =>
     machines.during(async () => {
       await untilHealthy(a, at(a));
       const roll = (first: Machine, ...words: string[]) =>

@@ -1,4 +1,7 @@
-/** The days of observers in a cluster that began with --address. Nobody types anything on an observer's machine but its first command. */
+/**
+ * Operational scenarios for observers in a cluster started with --address. An observer's machine needs no command other
+ * than its initial one.
+ */
 
 import assert from "node:assert/strict";
 import { createPublicKey, X509Certificate } from "node:crypto";
@@ -16,7 +19,7 @@ const READY = /ready to serve client requests/;
 const DAY_MS = 86_400_000;
 const SECRET = "--join-secret=0123456789abcdef";
 
-describe("an observer of a cluster with an authority of its own", {
+describe("an observer of a cluster with a built-in CA", {
   skip: withoutNamespaces(),
   timeout: 240_000,
 }, () => {

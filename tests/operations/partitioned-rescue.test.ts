@@ -28,7 +28,7 @@ test("writes of the old side are reported until one command has merged them", {
     const write = (machine: (typeof all)[number], words: string): Promise<boolean> =>
       until(words, async () => (await machine.type("ctl", ...words.split(" ")).end()).code === 0);
     for (const key of ["changed", "deleted", "both", "kept"]) await write(rescued, `put ${key} before`);
-    // Each client stays on its side. The keys sort behind those that the test lists.
+    // Each client stays on its side of the partition. Its keys sort after those that the test lists.
     const [oldSide, newSide] = [old, [rescued]].map((side, i) => {
       const urls = side.map(({ address }) => `https://${address}:2379`);
       const writer = new Writer(urls, { ...rescued.certificates, discover: false }, `~${i}/`);

@@ -1,4 +1,4 @@
-/** Restores members that have a volume at member/ or member/wal, or a link there. Nothing leaves its disk. */
+/** Restores members that have a volume or a symlink at member/ or member/wal. All files must stay on their volumes. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statfsSync, symlinkSync } from "node:fs";

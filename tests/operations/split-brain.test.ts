@@ -18,7 +18,7 @@ async function scenario(t: TestContext, events: (all: Three, machines: Machines)
   await machines.during(() => events(all, machines));
 }
 
-/** Waits until `cluster status` names the split, and returns its text on one line. */
+/** Waits until `cluster status` reports the split brain, and returns the text on one line. */
 function splitSeenFrom(machine: Machine): Promise<string> {
   return until(`${machine.address} names the split`, async () => {
     const { code, stdout } = await machine.type("cluster", "status").end();
@@ -30,7 +30,10 @@ function splitSeenFrom(machine: Machine): Promise<string> {
   });
 }
 
-/** Waits until `cluster status` names the quarantined writes, and returns the words of the command that merges them. */
+/**
+ * Waits until `cluster status` reports the quarantined writes, and returns the arguments of the suggested merge
+ * command.
+ */
 function mergeAdvisedAt(machine: Machine): Promise<string> {
   return until(`${machine.address} names the quarantined writes`, async () => {
     const { code, stdout } = await machine.type("cluster", "status").end();
@@ -39,7 +42,7 @@ function mergeAdvisedAt(machine: Machine): Promise<string> {
   });
 }
 
-/** The words of the command that `replace` prints for the machine, without the program. */
+/** Returns the arguments of the command that `replace` prints for the machine. */
 function printedFor({ address }: Machine, replace: RunningCommand): Promise<string> {
   return replace.until("it says what to run", () =>
     replace.printed.find((line) => line.startsWith(`On ${address}`))?.replace(/^.*? (cluster rejoin|serve) /, "$1 "),
@@ -56,7 +59,7 @@ describe("a reinstalled machine that has started a second cluster", {
   skip: withoutNamespaces(),
   concurrency: true,
 }, () => {
-  it("is named by both sides, and rejoins by the printed command without a lost write", (t) =>
+  it("is reported by both sides, and rejoins with the printed command without losing a write", (t) =>
     scenario(t, async (all, machines) => {
       const [a, b, c] = all;
       await a.serve(["--address", a.address]).untilLogged(READY);
@@ -157,7 +160,7 @@ describe("a reinstalled machine that has started a second cluster", {
         assert.equal(await b.run("ctl get s t"), "side\nmany\nstray\n1\n");
         if (way === "--join-secret") return;
 
-        // Once more, by the command that `replace` prints. The stray cluster takes no write, so no finding stays.
+        // Repeat with the command that `replace` prints. The stray cluster accepts no write, so no finding remains.
         await a.loseDisk();
         for (const other of [b, c]) machines.network.cutBothWays(a.host, other.host);
         await a.serve().untilLogged(READY);

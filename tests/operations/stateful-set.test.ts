@@ -1,4 +1,7 @@
-/** The life of a StatefulSet whose pods all have the same command: it forms, grows, shrinks and heals one cluster. */
+/**
+ * Tests the lifecycle of a StatefulSet whose pods all run the same command: they form, grow, shrink and heal one
+ * cluster.
+ */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { readdirSync, readFileSync, rmSync } from "node:fs";

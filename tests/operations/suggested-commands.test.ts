@@ -1,4 +1,4 @@
-/** What commands advise in a cluster that began with --address is safe, and works as it is printed. */
+/** The commands that Quorate suggests in a cluster started with --address are safe, and work exactly as printed. */
 import assert from "node:assert/strict";
 import { copyFileSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -43,7 +43,7 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
       await a.run("cluster status -w json"),
     );
     const [leader, follower] = members.sort((x, y) => Number(y.role === "leader") - Number(x.role === "leader"));
-    // The finding about a leader's slow disk, for these members.
+    // Build the finding about a leader's slow disk for these members.
     const reported = [leader!, follower!].map(({ id, name }, i) => {
       const log = { lastMs: Array(5).fill(i === 0 ? 1500 : 1), idleMs: 0, pendingMs: 0, stallsMs: [] };
       const writes = { log, database: { ...log, lastMs: [1] } };

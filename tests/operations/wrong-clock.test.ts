@@ -1,4 +1,7 @@
-/** A cluster whose first member starts with a wrong clock lets clients and new members in once the clock is right, also strict clients. */
+/**
+ * A cluster whose first member starts with a wrong clock accepts clients, including strict ones, and new members once
+ * the clock is corrected.
+ */
 import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +18,7 @@ const DAY_MS = 86_400_000;
 /** The last release whose certificates started a day before the time of the issuing machine's clock. */
 const EARLIER = "f942494b";
 
-/** Is loaded before a program, whose clock is then off by the milliseconds in the file `offset` of its working directory. */
+/** A preload script that shifts a program's clock by the milliseconds in the file `offset` of its working directory. */
 const WRONG_CLOCK = `--import=data:text/javascript,${encodeURIComponent(`
   import { readFileSync } from "node:fs";
   const now = Date.now;
@@ -48,11 +51,11 @@ async function beginWrongly(a: Machine, main: string, offsetMs: number): Promise
   return /q1-\S+/.exec(invitation)![0];
 }
 
-/** Our command, and the clients in Go and Python as far as they are installed, get in from `app` with its app.pem. */
+/** Asserts that our CLI, and the Go and Python clients if installed, can connect from `app` with its app.pem. */
 async function clientsGetIn(t: TestContext, app: Machine, member: Machine): Promise<void> {
   assert.equal(await app.run("put k v --client-file app.pem"), "OK\n");
   await app.run("cluster client --split app.pem");
-  await t.test("etcdctl gets in", { skip: without("etcdctl") }, async () => {
+  await t.test("etcdctl can connect", { skip: without("etcdctl") }, async () => {
     const flags = [
       `--endpoints=https://${member.address}:2379`,
       "--cacert=app-ca.pem",
@@ -61,7 +64,7 @@ async function clientsGetIn(t: TestContext, app: Machine, member: Machine): Prom
     ];
     assert.equal(await runOn(app, pathOf("etcdctl"), ...flags, "--dial-timeout=30s", "put", "k", "v"), "OK\n");
   });
-  await t.test("a strict Python gets in", { skip: without("python3-etcd3gw") }, async () => {
+  await t.test("a strict Python client can connect", { skip: without("python3-etcd3gw") }, async () => {
     const script = join(import.meta.dirname, "../python/etcd3gw_strict.py");
     assert.equal(
       await runOn(app, pathOf("python3-etcd3gw"), script, member.address, "app.pem", "app-ca.pem"),
@@ -135,7 +138,7 @@ scenario(
     hand("app.pem", a, b);
     await clientsGetIn(t, b, a);
 
-    // The token is from before the repair, and the new member of the earlier release.
+    // The join token predates the repair, and the new member runs the earlier release.
     b.server = [NODE, earlier, "serve"];
     await b.serve(["--join", token]).untilLogged(VOTES);
     assert.match(await a.run("cluster certificates"), /All are valid/);

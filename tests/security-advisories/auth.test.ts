@@ -1,6 +1,6 @@
 /**
- * Advisories about permissions: a member with auth on gets gRPC calls without a name, from a user without roles, from users with
- * some, and from root.
+ * Regression tests for etcd's security advisories about permissions. A member with auth enabled receives gRPC calls
+ * from anonymous callers, users with and without roles, and root.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -79,7 +79,7 @@ after(async () => {
 
 describe("advisories: auth", { timeout: 300_000 }, () => {
   const tokens = new Map<User, string>();
-  /** A lease of root's, with the key "secret" attached. */
+  /** A lease granted by root, with the key "secret" attached. */
   const LEASE = 77n;
 
   before(async () => {
@@ -142,7 +142,9 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
     return probe(user, `/${method}`, type.encode(request));
   }
 
-  /** Any method whatever its kind: what it says first, be it an answer or an error. A refused watch is an error. */
+  /**
+   * Calls any unary or streaming method and returns its first response or error. A rejected watch counts as an error.
+   */
   function probe(user: User | null, path: string, request: Uint8Array): Promise<string> {
     return new Promise((resolve) => {
       const call = calls.client.stream(path, as(user), {
@@ -158,13 +160,13 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
         ended: (_call, error: RpcError | null) => resolve(error?.message ?? "done"),
       });
       call.send(request, 0, request.length);
-      // A campaign or a lock that waits was let in.
+      // A campaign or lock call that blocks has passed authorization.
       if (path !== WATCH) call.halfClose();
     });
   }
 
   // covers: SA-20
-  it("CVE-2026-33413: every method refuses a caller without a name, and a user without roles, unless it is open to them", async () => {
+  it("CVE-2026-33413: every restricted method rejects anonymous callers and users without roles", async () => {
     const secret = { key: bytes("secret") };
     const requestPut = { ...secret, value: bytes("x") };
     const leaderKey = { name: bytes("e"), key: bytes("secret"), rev: 1, lease: LEASE };
@@ -245,7 +247,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
         else assert.equal(byPlain, DENIED, `${method} by a user without roles`);
       }
     }
-    // Nothing of all that was done: root finds what was there.
+    // None of the rejected calls had any effect.
     assert.equal(await outcome("root", "etcdserverpb.KV/Txn", TxnRequest, {}), "done");
     const { ID, TTL, keys } = await calls.unary(
       "etcdserverpb.Lease/LeaseTimeToLive",
@@ -295,7 +297,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
   it("CVE-2026-44283: a put with prev_kv or a lease needs the permissions for these too, alone and in a txn", async () => {
     const refused = [
       { key: bytes("w/1"), value: bytes("x"), prevKv: true },
-      // Renewing or revoking the lease also decides over its other keys.
+      // Renewing or revoking the lease also affects its other keys.
       { key: bytes("w/1"), value: bytes("x"), lease: LEASE },
       { key: bytes("b/1"), value: bytes("x"), lease: LEASE },
     ];
@@ -324,7 +326,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
   });
 
   // covers: SA-25
-  it("CVE-2026-73499: a watch is decided as a range of the same keys is, also one with an open end", async () => {
+  it("CVE-2026-73499: a watch is authorized like a range of the same keys, even if it is open-ended", async () => {
     const ranges: readonly (readonly [key: string, end: string])[] = [
       ["r/1", ""],
       ["r/", "r0"],
@@ -374,7 +376,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
   }
 
   // covers: SA-15
-  it("GHSA-vjg6-93fv-qv64: the log names the user of a log-in that failed, and says nothing wrong of one that succeeded", async () => {
+  it("GHSA-vjg6-93fv-qv64: the log output names the user of a failed login, and does not report a successful one as failed", async () => {
     await outcome("root", "etcdserverpb.Auth/UserAdd", AuthUserAddRequest, {
       name: "by-certificate",
       options: { noPassword: true },
@@ -396,7 +398,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
     }
   });
 
-  /** Everything that a member keeps or tells. */
+  /** Returns everything that the member stores or outputs, by source. */
   async function everything(): Promise<Map<string, Buffer>> {
     const found = new Map<string, Buffer>([["log", Buffer.from(server.log)]]);
     for (const path of ["/metrics", "/debug/vars", "/debug/requests", "/debug/pprof/", "/health", "/version"]) {
@@ -419,7 +421,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
   }
 
   // covers: SA-12
-  it("GHSA-528j-9r78-wffx: a password that logs in, is set or is wrong never reaches the disk", async () => {
+  it("GHSA-528j-9r78-wffx: no plaintext password reaches the disk, whether it is set, correct or wrong", async () => {
     await logIn("root", SECRETS.root);
     await assert.rejects(logIn("reader", SECRETS.wrong));
     await calls.unary(
@@ -440,7 +442,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
     await assertNoSecrets();
     for (const [where, content] of await everything()) {
       for (const token of tokens.values()) {
-        // A token is in the log of entries where it was assigned; told it is nowhere.
+        // The Raft entry that assigned a token contains it, but no output may.
         if (where === "log" || where.startsWith("/")) assert.equal(content.includes(token), false, where);
       }
     }

@@ -1,4 +1,7 @@
-/** Advisories about connections: from web pages, to addresses in the configuration, and over TLS. */
+/**
+ * Regression tests for etcd's security advisories about connections: from web pages, to configured addresses, and over
+ * TLS.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
@@ -23,7 +26,7 @@ import { without } from "../harness/programs.ts";
 import { Calls } from "../harness/rpc.ts";
 import { Certificates } from "./certificates.ts";
 
-/** The status of one HTTP request; `host` is what the page's browser believes to talk to. */
+/** Returns the status of one HTTP request. `host` is the Host header that a browser would send. */
 function ask(
   port: number,
   path: string,
@@ -49,7 +52,7 @@ async function storedAt(server: ServerProcess, key: string): Promise<string | un
   return calls.get(key).finally(() => calls.close());
 }
 
-describe("advisories: a page in somebody's browser", () => {
+describe("advisories: requests from web pages", () => {
   const servers: ServerProcess[] = [];
   after(async () => {
     for (const server of servers) await server.dispose();
@@ -79,8 +82,8 @@ describe("advisories: a page in somebody's browser", () => {
   });
 
   // covers: SA-02
-  it("CVE-2018-1099: a request whose Host is not on the list is refused, whatever it asks for", async () => {
-    // The harness itself asks 127.0.0.1.
+  it("CVE-2018-1099: a request whose Host is not on the allowlist is rejected on every path", async () => {
+    // The harness itself sends requests to 127.0.0.1.
     const { ports } = await start(["--host-whitelist=good.example,127.0.0.1"]);
     for (const path of ["/health", "/version", "/metrics", "/livez", "/readyz", "/v3/kv/range", "/nothing"]) {
       for (const host of ["evil.example", "evil.example:2379", "good.example.evil.example"]) {
@@ -95,7 +98,7 @@ describe("advisories: a page in somebody's browser", () => {
   });
 });
 
-describe("advisories: what a configuration may say", () => {
+describe("advisories: configuration validation", () => {
   // covers: SA-07
   it("CVE-2020-15114: a gateway that would forward connections to itself does not start", async () => {
     const { client: port } = await freePorts();
@@ -110,7 +113,7 @@ describe("advisories: what a configuration may say", () => {
   });
 
   // covers: SA-13
-  it("GHSA-9gp7-6833-wv89: a cluster size from the registry that no cluster can have ends the start", async () => {
+  it("GHSA-9gp7-6833-wv89: an invalid cluster size from the discovery service fails the startup", async () => {
     const registry = await ServerProcess.quorate();
     const calls = new Calls(registry.ports.client);
     try {
@@ -136,7 +139,7 @@ describe("advisories: what a configuration may say", () => {
   });
 
   // covers: SA-14
-  it("GHSA-pm3m-32r3-7mfh: a retention that is negative, or no number, ends the start", async () => {
+  it("GHSA-pm3m-32r3-7mfh: a negative or non-numeric retention fails the startup", async () => {
     for (const [mode, retention] of [
       ["periodic", "-1h"],
       ["periodic", "many"],
@@ -183,7 +186,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
 
   const pem = (file: string): Buffer => readFileSync(made.path(file));
 
-  /** An HTTPS server at a member's address that counts what it is asked. */
+  /** A mock peer: an HTTPS server that counts its requests. */
   async function member(name: string): Promise<{ url: string; server: Server; asked(): number }> {
     let count = 0;
     const server = createHttpsServer({ cert: pem(`${name}.crt`), key: pem(`${name}.key`) }, (_request, response) => {
@@ -195,7 +198,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
     return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, server, asked: () => count };
   }
 
-  /** A process whose other members are at these URLs: until the test ends, it dials them again and again. */
+  /** Starts a member whose peers are at these URLs. It keeps dialing them until the test finishes. */
   async function dialling(t: TestContext, ...urls: readonly string[]): Promise<ServerProcess> {
     const own = `https://127.0.0.1:${await freePort()}`;
     const others = urls.map((url, i) => `other${i}=${url}`);
@@ -215,7 +218,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
   }
 
   // covers: SA-09
-  it("CVE-2020-15136: every member is verified by TLS the same way, and one that fails is told nothing", async (t) => {
+  it("CVE-2020-15136: every peer gets the same TLS verification, and one that fails it receives no request", async (t) => {
     const good = await member("member");
     const bad = await member("impostor");
     const alsoGood = await member("root");
@@ -225,7 +228,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
   });
 
   // covers: SA-10
-  it("GHSA-j86v-2vjr-fg8f: a member that accepts connections but cannot finish a handshake does not count as there", async (t) => {
+  it("GHSA-j86v-2vjr-fg8f: a peer that accepts connections but cannot finish a handshake does not count as reachable", async (t) => {
     let connections = 0;
     const silent = createServer((socket) => {
       connections++;
@@ -240,7 +243,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
   });
 
   // covers: SA-11
-  it("GHSA-h8g9-6gvh-5mrc: each connection is verified anew, so a member whose certificate has changed is refused", async (t) => {
+  it("GHSA-h8g9-6gvh-5mrc: each connection is verified separately, so a peer whose certificate has changed is rejected", async (t) => {
     const { url, server, asked } = await member("member");
     await dialling(t, url);
     await until("it is asked", () => asked() > 3);
@@ -248,7 +251,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
     server.on("tlsClientError", () => refused++);
     server.setSecureContext({ cert: pem("impostor.crt"), key: pem("impostor.key") });
     server.closeAllConnections();
-    // What came in before may still be answered.
+    // Requests that arrived earlier may still get a response.
     await until("it refuses", () => refused > 2);
     const before = asked();
     await until("it has tried again and again", () => refused > 5);
@@ -257,14 +260,14 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
     await until("it is asked again", () => asked() > before);
   });
 
-  // As long as a connection may take to say what it is.
+  // The time within which a new connection must reveal its protocol.
   // covers: SA-24
-  it("CVE-2026-73500: connections that never finish a handshake are cut in time, and others are served meanwhile", async () => {
+  it("CVE-2026-73500: connections that never finish a handshake time out, and other clients are served meanwhile", async () => {
     const { server, port } = await tlsServer([]);
     try {
       let closed = 0;
       const sockets: Socket[] = [];
-      // Nothing at all, the beginning of a record, and a record whose rest never comes.
+      // No bytes, a partial TLS record header, and an incomplete TLS record.
       const beginnings = [Buffer.alloc(0), Buffer.from([0x16]), Buffer.from([0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3])];
       for (let i = 0; i < 600; i++) {
         const socket = connect({ port, host: "127.0.0.1" });

@@ -1,4 +1,7 @@
-/** Advisories about files: whatever bytes a file has, the worst outcome is that it is refused. */
+/**
+ * Regression tests for etcd's security advisories about files: whatever a file contains, the worst outcome is that it
+ * is rejected.
+ */
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,11 +23,11 @@ import {
 } from "../../packages/wal/src/testing/wal-fixture.ts";
 import { ServerProcess } from "../harness/processes.ts";
 
-/** The errors a log is refused with; anything else is a hole. */
+/** The errors with which a WAL may be rejected. Any other error is a bug. */
 const WAL_REFUSALS: ReadonlySet<unknown> = new Set(["WalCorrupt", "WalVersion", "WalMissing", "WalSnapshotMissing"]);
 const SECTOR_BYTES = 512;
 const ONES = Buffer.alloc(4, 0xff);
-/** What a lying length could ask for is gigabytes; what an open really takes is far below this. */
+/** A corrupt length field could request gigabytes. Opening a valid WAL allocates far less than this. */
 const OPEN_MAX_BYTES = 8 * 1024 * 1024;
 
 function segmentsOf(disk: SimDisk): string[] {
@@ -36,7 +39,7 @@ function segmentsOf(disk: SimDisk): string[] {
 
 describe("advisories: files", () => {
   // covers: SA-04
-  it("CVE-2020-15106: four bytes of ones anywhere in the log are refused or outvoted, and cost no memory", () => {
+  it("CVE-2020-15106: four 0xff bytes anywhere in the WAL are rejected or tolerated, without a large allocation", () => {
     const written = entries(1, 6, 1, 300);
     const whole = described(written);
     const makeLog = (): SimDisk => {
@@ -68,7 +71,7 @@ describe("advisories: files", () => {
   });
 
   // covers: SA-05
-  it("CVE-2020-15112: a log in which entries are missing is refused, not indexed into", () => {
+  it("CVE-2020-15112: a WAL with missing entries is rejected instead of being indexed out of range", () => {
     const disk = newDisk(5);
     const wal = createWal(disk);
     for (let i = 1; i <= 200; i++) save(disk, wal, [entry(i, 1, 400)], hardState(1, i));
@@ -84,7 +87,7 @@ describe("advisories: files", () => {
   });
 
   // covers: SA-06
-  it("CVE-2020-15113: what a start makes is open to its owner alone, and it warns of a data directory open to all", async () => {
+  it("CVE-2020-15113: startup creates owner-only files, and warns about a world-accessible data directory", async () => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-test-"));
     mkdirSync(join(directory, "data"));
     chmodSync(join(directory, "data"), 0o777);

@@ -41,7 +41,7 @@ onBothStores({ size: 1 }, (clusters, name) => {
       }));
   }
 
-  test("programs that have moved and others respect each other's locks and leaders", () =>
+  test("programs using our etcd3 API and npm's etcd3 respect each other's locks and leaders", () =>
     clusters.with(async (cluster) => {
       const hosts = endpointsOf(cluster);
       const old = new Etcd3({ hosts });
@@ -67,7 +67,7 @@ onBothStores({ size: 1 }, (clusters, name) => {
     }));
 
   if (name !== "Quorate") return;
-  test("a program ends by itself when it has nothing left to do, though it does not close its client", () =>
+  test("a program exits when it has no work left, even without closing its client", () =>
     clusters.with(async (cluster) => {
       const program = `
         import { Etcd3 } from "@quorate/etcd3-api";

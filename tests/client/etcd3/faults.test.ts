@@ -1,4 +1,4 @@
-/** Where npm's etcd3 loses watches, leases and the right leader, its API on our client does not. */
+/** Our etcd3-compatible API keeps watches, leases and leadership correct under faults where npm's etcd3 does not. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
@@ -12,7 +12,7 @@ import { endpointsOf, onBothStores } from "../test-clusters.ts";
 const WRITES = 60;
 
 onBothStores({ size: 3 }, (clusters) => {
-  test("a watch, a lease and a campaign outlive the member that leads", () =>
+  test("a watch, a lease and a campaign survive the loss of the Raft leader", () =>
     clusters.with(async (cluster) => {
       const client = new Etcd3({ hosts: endpointsOf(cluster) });
       const failures: Error[] = [];
@@ -32,7 +32,7 @@ onBothStores({ size: 3 }, (clusters) => {
           .put(`log/${i}`)
           .value(i)
           .then(Boolean, () => false);
-        // A write whose answer was lost may be there or not, and is not made twice by itself.
+        // A write whose response was lost may or may not be applied, and is not retried automatically.
         if (!isWritten) await client.put(`log/${i}`).value(i);
         if (i === WRITES / 2) await leader.end("SIGKILL");
       }
@@ -51,14 +51,14 @@ onBothStores({ size: 3 }, (clusters) => {
       client.close();
     }));
 
-  test("a leader that is cut off hears of it before the next one is elected", () =>
+  test("a partitioned election leader is notified before the next one is elected", () =>
     clusters.with(async (cluster) => {
       const hosts = endpointsOf(cluster);
       const machine = nodePlatform();
       const sockets: ReturnType<typeof machine.dial>[] = [];
       let isCut = false;
       const dial: typeof machine.dial = (endpoint) => {
-        // Nobody ever answers here.
+        // This connection never responds.
         if (isCut) return new PassThrough({ read() {} }).resume();
         const socket = machine.dial(endpoint);
         sockets.push(socket);
