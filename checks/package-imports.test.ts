@@ -11,7 +11,7 @@ describe("the table of allowed imports", () => {
   it("lets a package import only what its row lists", () => {
     const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/server/offline-tools";\n';
     const path = "packages/raft/src/a.ts";
-    assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/server/offline`]);
+    assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/server/offline-tools`]);
   });
 
   it("can allow a single export of a module", () => {
