@@ -182,6 +182,6 @@ describe("a program that has the package", { timeout: 120_000 }, () => {
 
   it("gets advice if no temporary directory can be created", () => {
     const program = `import { startMember } from "quorate";\nprocess.env.TMPDIR = "/dev/null";\nawait startMember();`;
-    assert.throws(() => run(program), /Error: without dataDir, a member needs a temporary folder; set TMPDIR/);
+    assert.throws(() => run(program), /Error: without dataDir, a member needs a temporary directory; set TMPDIR/);
   });
 });
