@@ -10,7 +10,7 @@ test("hosts use TLS if their scheme is https, or if there are credentials", () =
     "http://a:2379",
     "unix:/run/etcd.sock",
   ]);
-  assert.throws(() => addressesOf(["https://a:2379", "b:2379"], false), /by TLS, or to none/);
+  assert.throws(() => addressesOf(["https://a:2379", "b:2379"], false), /TLS for all hosts or for none/);
 });
 
 test("credentials and gRPC's target name override become the client's TLS options", () => {

@@ -55,7 +55,7 @@ test("an endpoint that is not a string is rejected with an example", () => {
   const read = (addresses: unknown) => Reflect.apply(readEndpoints, null, [addresses]);
   assert.throws(() => read(undefined), /none was given/);
   assert.throws(() => read(2380), /"2380" is not a valid endpoint: .* "http:\/\/localhost:2380"/);
-  assert.throws(() => read({ url: "http://a" }), /"an object" is not a valid endpoint: it has to be a text/);
+  assert.throws(() => read({ url: "http://a" }), /"an object" is not a valid endpoint: it has to be a string/);
   assert.equal(read(new URL("http://a:2379"))[0].url, "http://a:2379");
 });
 
@@ -67,7 +67,7 @@ test("the default scheme applies until an endpoint has a scheme", () => {
   );
 });
 
-property("however a list of members is written, it means the same", (round) => {
+property("every spelling of an endpoint list parses to the same endpoints", (round) => {
   for (const random of round.cases(300)) {
     const scheme = random.pick(["http", "https"]);
     const port = 1 + random.below(65_535);
@@ -90,7 +90,7 @@ property("however a list of members is written, it means the same", (round) => {
   }
 });
 
-property("any text gives addresses that mean themselves, or is refused as no address", (round) => {
+property("any string parses to endpoints that round-trip, or is rejected as invalid", (round) => {
   const pieces = [
     "http",
     "s",

@@ -78,6 +78,6 @@ test("a nested namespace adds both prefixes", () => {
 });
 
 test("a key that UTF-8 cannot encode is rejected rather than altered", () => {
-  assert.throws(() => new KeySpace("").key("half \ud800"), /no valid Unicode/);
+  assert.throws(() => new KeySpace("").key("half \ud800"), /not valid Unicode/);
   assert.throws(() => new KeySpace("").key(""), /must not be empty/);
 });

@@ -78,7 +78,10 @@ test("an invalid argument rejects the call with an error that says what is expec
     [() => store.get("a", { timeout: "soon" }), /timeout is "soon"/],
     [() => store.get("a", { timeout: null as unknown as number }), /timeout is null: write milliseconds/],
     [() => store.lease(10_000 as unknown as LeaseOptions), /ttl is undefined: write milliseconds/],
-    [() => store.get("a", { signal: new AbortController() as unknown as AbortSignal }), /an AbortController has it/],
+    [
+      () => store.get("a", { signal: new AbortController() as unknown as AbortSignal }),
+      /pass the `signal` of the AbortController/,
+    ],
     [() => store.put("a", "b", { lease: Promise.resolve() as unknown as bigint }), /lease is \[object Promise\]/],
     [() => store.put("a", "b", { lease: 5 as unknown as bigint }), /lease is 5: .* or its id, a bigint/],
     [

@@ -44,7 +44,7 @@ const ENCODINGS: readonly ((text: string) => string | Uint8Array)[] = [
   (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16(),
 ];
 
-property("a client file is read as it was written, however it was saved on the way", (round) => {
+property("a client file parses to the same contents, however it was mangled in transit", (round) => {
   for (const random of round.cases(200)) {
     const hosts = ["10.0.0.1", "[fd00::1]", "db-0.db.svc"];
     const endpoints = Array.from(
