@@ -28,7 +28,7 @@ export function stopListening(signal: AbortSignal | undefined, waiting: Abortabl
   if (signal !== undefined) LISTENERS.get(signal)?.remove(waiting);
 }
 
-/** Process-wide, since programs share signals between clients. A listener is garbage-collected with its signal. */
+/** One map for the process, since programs share signals between clients. A listener is garbage-collected with its signal. */
 const LISTENERS: WeakMap<AbortSignal, Listener> = new WeakMap();
 
 class Listener {
