@@ -17,7 +17,7 @@ test("a line is one JSON object in zap's order and shape", () => {
   assert.deepEqual(Object.keys(line), ["level", "ts", "logger", "caller", "msg", "id", "took-ms", "error"]);
   assert.equal(line.id, "18446744073709551615");
   assert.equal(line.error, "x");
-  assert.match(wait - queue.ts, /^2026-08-\d\dT\d\d:\d\d:00\.007250(Z|[+-]\d{4})$/);
+  assert.match(line.ts, /^2026-08-\d\dT\d\d:\d\d:00\.007250(Z|[+-]\d{4})$/);
 });
 
 test("lines below the level are not written", () => {
