@@ -6,8 +6,8 @@ const none: AlternativeNames = { hosts: [], addresses: [], mailboxes: [], uris: 
 const matches = (name: string, hosts: readonly string[]): string[] =>
   hosts.filter((host) => isNamed({ ...none, hosts: [name] }, host));
 
-// What Go's Certificate.VerifyHostname says.
-test("a certificate is valid for the hosts that Go says", () => {
+// The results of Go's Certificate.VerifyHostname.
+test("host names match a certificate as they do in Go", () => {
   const hosts = [
     ...["a.example.com", "a.example.com.", "A.EXAMPLE.com", "b.a.example.com", "example.com", "ab.example.com"],
     ...["a_b.example.com", "-a.example.com", "x.y.com", "127.0.0.1", "*.example.com", "", "*", ".example.com"],
@@ -28,7 +28,7 @@ test("a certificate is valid for the hosts that Go says", () => {
   assert.deepEqual(matches("127.0.0.1", hosts), [], "an address is no name");
 });
 
-test("addresses are the same however they are written, and with a zone they are nobody's", () => {
+test("IP addresses match in any notation, and never match with a zone", () => {
   const isFor = (address: string, host: string): boolean =>
     isNamed({ ...none, addresses: [addressBytes(address)!] }, host);
   for (const host of ["::1", "[::1]", "0:0:0:0:0:0:0:1"]) assert.ok(isFor("::1", host), host);

@@ -7,7 +7,7 @@ import { Purpose } from "./extensions.ts";
 import { bytesIn, certificateOf } from "./pem.ts";
 import { buildCertificate } from "./testing/certificate-builder.ts";
 
-test("a client trusts the whole certificates of its CA file, and complains only if there is none", () => {
+test("a client trusts the intact certificates of its CA file, and fails only if there is none", () => {
   const good = buildCertificate({ name: "good" });
   const other = buildCertificate({ name: "other" });
   const certificate = readCertificate(certificateOf(good.pem));
@@ -24,7 +24,7 @@ test("a client trusts the whole certificates of its CA file, and complains only 
   }
 });
 
-test("what OpenSSL notes behind an authority counts: it may be distrusted, or good for mail alone", () => {
+test("OpenSSL trust settings are honored: a CA may be distrusted, or trusted only for email", () => {
   const { pem } = buildCertificate({ name: "noted" });
   const certificate = readCertificate(certificateOf(pem));
   const uses = (tag: number, ...ids: string[]): Buffer => element(tag, ...ids.map(objectId));

@@ -6,7 +6,7 @@ import { buildCertificate } from "./testing/certificate-builder.ts";
 const [one, two] = ["one", "two"].map((name) => buildCertificate({ name }).pem) as [string, string];
 const MARK = "\ufeff";
 
-test("no certificate of a file is missed, however people and their tools have saved it", () => {
+test("every certificate of a PEM file is found, whatever its encoding and whitespace", () => {
   const both = `${one}${two}`;
   for (const [what, file] of [
     ["as openssl writes them", both],
@@ -27,7 +27,7 @@ test("no certificate of a file is missed, however people and their tools have sa
   }
 });
 
-test("a file with a damaged certificate, or without any, is refused as a whole", () => {
+test("a file with a corrupt certificate, or with none, is rejected entirely", () => {
   const der = Buffer.from(one.replace(/-----.*-----|\s/g, ""), "base64");
   for (const [file, reason] of [
     [`${one}${two.slice(0, 200)}`, /./],

@@ -17,7 +17,7 @@ import {
 } from "./testing/certificate-builder.ts";
 import { verifyPeer } from "./verify-peer.ts";
 
-/** Ed25519 signs without chance, so that a seed gives the same bytes each time. */
+/** Ed25519 signatures are deterministic, so a seed always yields the same bytes. */
 function keyOf(byte: number): KeyObject {
   const key = Buffer.concat([Buffer.from("302e020100300506032b657004220420", "hex"), Buffer.alloc(32, byte)]);
   return createPrivateKey({ key, format: "der", type: "pkcs8" });
@@ -48,7 +48,7 @@ const leafWith = (extensions: readonly Buffer[]): BuiltCertificate =>
   buildCertificate({ name: "leaf", by: middle, key: LEAF_KEY, serial, extensions });
 const leaf = leafWith(LEAF_EXTENSIONS);
 
-/** False also if OpenSSL does not read one of them: such a certificate does not get through a handshake. */
+/** Also false if OpenSSL cannot parse a certificate, which would then fail the handshake. */
 function isTrusted(chain: readonly (Buffer | string)[], by: CaPool = authorities): boolean {
   let presented: X509Certificate[];
   try {

@@ -1,4 +1,4 @@
-/** Client and server together, with a clock that the tests move: flow control, fairness, sources, retries, deadlines. */
+/** Tests client and server together on a manual clock: flow control, fairness, body sources, retries and deadlines. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
@@ -39,7 +39,7 @@ for (const isSynchronous of [false, true]) {
   test(`large messages on many streams at once all arrive (${isSynchronous ? "nested" : "turn by turn"})`, () => {
     const platform = new ManualPlatform();
     const hooks = new CountingObserver();
-    // Each side has room for one large message at a time; all of them must arrive nevertheless.
+    // Each side's reassembly budget fits one large message at a time, yet all messages must arrive.
     const pair = joined(platform, testMethods(), {
       server: { maxMessageBytes: 2 * MIB, assemblyBudgetBytes: 2 * MIB + 5 },
       client: { maxMessageBytes: 2 * MIB, assemblyBudgetBytes: 2 * MIB + 5, streamWindowBytes: 65_535 },
@@ -60,7 +60,7 @@ for (const isSynchronous of [false, true]) {
   });
 }
 
-test("whatever the chunks, the answers are the same", () => {
+test("responses do not depend on how the bytes are split into chunks", () => {
   let seed = 77;
   const random = (below: number) => {
     seed = (Math.imul(seed, 1103515245) + 12345) >>> 0;
@@ -93,7 +93,7 @@ test("whatever the chunks, the answers are the same", () => {
   }
 });
 
-/** Produces `total` bytes, and remembers how far it was asked. */
+/** A body source that produces `total` bytes and records how much was read. */
 class Producer implements BodySource {
   produced = 0;
   releases = 0;
@@ -106,7 +106,7 @@ class Producer implements BodySource {
     if (this.produced === this.pauseAt) return null;
     const end = this.pauseAt > this.produced ? this.pauseAt : this.total;
     const length = Math.min(maxBytes, end - this.produced, 10_000);
-    // The same memory every time: borrowed until the next read.
+    // Reuses the same buffer, which is valid only until the next read.
     const piece = shared.subarray(0, length).fill(0);
     for (let i = 0; i < length; i++) piece[i] = (this.produced + i) % 251;
     this.produced += length;
@@ -118,7 +118,7 @@ class Producer implements BodySource {
 }
 const shared = Buffer.alloc(20_000);
 
-test("a body is produced at the pace of the client's window, and released", () => {
+test("a body is produced only as the client's window allows, and then released", () => {
   const platform = new ManualPlatform();
   const producers: Producer[] = [];
   const method: Method = {
@@ -150,7 +150,7 @@ test("a body is produced at the pace of the client's window, and released", () =
   assert.equal(body, 300_005);
   assert.equal(producer.releases, 1);
   assert.equal(server.streamCount, 0);
-  // A client that goes away in the middle.
+  // A client that cancels in the middle of the body.
   peer.send(peer.request(3, "/t.Test/Big", "x"), frame(FrameType.RstStream, 0, 3, uint32(8)));
   assert.equal(producers[1]!.releases, 1);
   peer.send(peer.request(5, "/t.Test/Big", "x"));
@@ -158,7 +158,7 @@ test("a body is produced at the pace of the client's window, and released", () =
   assert.equal(producers[2]!.releases, 1);
 });
 
-test("a body that cannot be finished is cut off: to its client the server is unavailable, and other calls go on", () => {
+test("a body that cannot be finished fails its call with UNAVAILABLE, and other calls continue", () => {
   const platform = new ManualPlatform();
   let held: ServerCall | null = null;
   let isCut = false;
@@ -191,7 +191,7 @@ test("a body that cannot be finished is cut off: to its client the server is una
   atRest(pair);
 });
 
-test("a call that has changed something is cut off without an invitation to repeat it", () => {
+test("an aborted call that has had an effect is not marked as retryable", () => {
   const platform = new ManualPlatform();
   let callCount = 0;
   const method: Method = {
@@ -209,7 +209,7 @@ test("a call that has changed something is cut off without an invitation to repe
   assert.equal(callCount, 1);
 });
 
-test("a body that pauses goes on where it was, and arrives whole", () => {
+test("a paused body resumes where it stopped and arrives intact", () => {
   const platform = new ManualPlatform();
   const producer = new Producer(200_000);
   producer.pauseAt = 70_000;
@@ -235,7 +235,7 @@ test("a body that pauses goes on where it was, and arrives whole", () => {
   atRest(pair);
 });
 
-test("a small message waits behind one frame of each large answer, not behind the answers", () => {
+test("a small message waits for one frame of each large response, not for the whole responses", () => {
   // covers: WT-15 (etcd#15402)
   const platform = new ManualPlatform();
   const holding = new Holding();
@@ -263,7 +263,7 @@ test("a small message waits behind one frame of each large answer, not behind th
   const order = peer.frames().filter(({ type }) => type === FrameType.Data);
   const small = order.findIndex(({ streamId }) => streamId === 101);
   assert.ok(small >= 0 && small <= 10, `position ${small}`);
-  // And all large answers advance together.
+  // All large responses make progress together.
   const firstRounds = order.filter(({ streamId }) => streamId !== 101).slice(0, 50);
   for (let i = 0; i < 10; i++) assert.equal(firstRounds.filter(({ streamId }) => streamId === 3 + 2 * i).length, 5);
   assert.equal(
@@ -272,7 +272,7 @@ test("a small message waits behind one frame of each large answer, not behind th
   );
 });
 
-test("a turn moves only so much of a large answer, then it is the others' turn", () => {
+test("a connection writes only part of a large response per event-loop turn", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({
     methods: testMethods(),
@@ -302,7 +302,7 @@ test("a turn moves only so much of a large answer, then it is the others' turn",
   for (const peer of peers) assert.equal(peer.frames().filter(({ type }) => type === FrameType.Headers).length, 10);
 });
 
-test("a stream that waits because the connection's window was tiny goes on when it grows", () => {
+test("a stream throttled by a tiny connection window resumes when the window grows", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({
     methods: testMethods(),
@@ -383,7 +383,7 @@ test("a shared tail is not copied, and arrives after each private head", () => {
   atRest(pair);
 });
 
-test("deadlines pass on both sides, and the server answers what the client no longer waits for", () => {
+test("deadlines expire on both client and server", () => {
   const platform = new ManualPlatform();
   const holding = new Holding();
   const hooks = new CountingObserver();
@@ -398,7 +398,7 @@ test("deadlines pass on both sides, and the server answers what the client no lo
   holding.calls[0]!.respond(Buffer.alloc(1), 0, 1);
   platform.pass(10);
   atRest(pair);
-  // The server's own clock, for a client that does not care.
+  // The server enforces the deadline even if the client does not.
   const server = new RpcServer({ methods: testMethods(holding), clock: platform, timers: platform, hooks });
   const peer = new WirePeer(server, platform);
   peer.send(peer.request(1, "/t.Test/Hold", "x", [["grpc-timeout", "250m"]]));
@@ -415,17 +415,17 @@ test("deadlines pass on both sides, and the server answers what the client no lo
   assert.match(peer.verdict(), /reset 3 8$/);
   assert.equal(holding.reasons.at(-1), "deadline");
   assert.equal(peer.connection.heldBytes, 0);
-  // No time left before it even starts.
+  // The deadline has expired before the call starts.
   const late = ask(pair, "/t.Test/Hold", Buffer.alloc(1), platform.monotonicMs() - 1);
   platform.pass(20);
   assert.equal(late.error!.code, 4);
 });
 
-test("calls above the server's limit of streams wait for their turn", () => {
+test("calls above the server's stream limit are queued", () => {
   const platform = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(platform, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
-  // The client does not know the cap before the server's SETTINGS, so it greets first.
+  // The client learns the limit from the server's SETTINGS, so make one call first.
   ask(pair, "/t.Test/Echo", Buffer.alloc(1));
   platform.pass(1);
   const asked = Array.from({ length: 10 }, () => ask(pair, "/t.Test/Hold", Buffer.alloc(1)));
@@ -442,7 +442,7 @@ test("calls above the server's limit of streams wait for their turn", () => {
   atRest(pair);
 });
 
-test("a call that ends before there was a stream for it was certainly not seen, and one that had a stream may have been", () => {
+test("a call that fails before it has a stream is marked as unprocessed, and a call that had a stream is not", () => {
   const platform = new ManualPlatform();
   const pair = joined(platform, testMethods(new Holding()), { server: { maxConcurrentStreams: 1 } });
   ask(pair, "/t.Test/Echo", Buffer.alloc(1));
@@ -460,7 +460,7 @@ test("a call that ends before there was a stream for it was certainly not seen, 
   );
 });
 
-test("calls that are refused because the client did not know the limit are repeated once", () => {
+test("calls rejected because the client did not know the stream limit are retried once", () => {
   const platform = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(platform, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
@@ -470,7 +470,7 @@ test("calls that are refused because the client did not know the limit are repea
   atRest(pair);
 });
 
-test("a drained server finishes what runs, and the client goes to the next one", () => {
+test("a draining server finishes running calls, and the client reconnects", () => {
   const platform = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(platform, testMethods(holding));
@@ -485,12 +485,12 @@ test("a drained server finishes what runs, and the client goes to the next one",
   assert.equal(drained, 1);
   const next = ask(pair, "/t.Test/Echo", Buffer.alloc(1));
   platform.pass(3_000);
-  // There is no other server: the same one refuses the call, which is then tried once more.
+  // There is no other server, so the same server rejects the call, which is retried once.
   assert.equal(pair.wires.length, 3);
   assert.equal(next.error!.code, 14);
 });
 
-test("cancelling reaches the server, and ends the call at once", () => {
+test("cancellation reaches the server and fails the call immediately", () => {
   const platform = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(platform, testMethods(holding));
@@ -502,7 +502,7 @@ test("cancelling reaches the server, and ends the call at once", () => {
   platform.pass(1);
   assert.deepEqual(holding.reasons, ["cancelled"]);
   atRest(pair);
-  // Before the connection is even there.
+  // Cancel before the connection is established.
   const early = ask(pair, "/t.Test/Echo", Buffer.alloc(1));
   early.call.cancel();
   platform.pass(1);
@@ -514,7 +514,7 @@ test("cancelling reaches the server, and ends the call at once", () => {
   assert.equal(closed.error!.code, 14);
 });
 
-test("a sender that is told to wait is told when to go on", () => {
+test("a sender under backpressure is notified when the queue drains", () => {
   const platform = new ManualPlatform();
   const pair = joined(platform, testMethods(), { client: { streamHighWaterBytes: 30_000 } });
   let heard = 0;
@@ -544,7 +544,7 @@ test("a sender that is told to wait is told when to go on", () => {
   atRest(pair);
 });
 
-test("a paused call gets what fits its window and no more, until it is resumed; others go on", () => {
+test("a paused call receives at most one window until it is resumed, and other calls continue", () => {
   const platform = new ManualPlatform();
   const windowBytes = 100_000;
   const pair = joined(platform, testMethods(), { client: { streamWindowBytes: windowBytes } });
@@ -602,7 +602,7 @@ test("a client pings only while it has calls, never twice in 5 s, and notices wi
   assert.equal(held.error!.code, StatusCode.Unavailable);
 });
 
-test("everything written in a turn leaves in one write", () => {
+test("all output of one event-loop turn is sent in one write", () => {
   const platform = new ManualPlatform();
   const holding = new Holding();
   const server = new RpcServer({ methods: testMethods(holding), clock: platform, timers: platform });
@@ -624,7 +624,7 @@ test("everything written in a turn leaves in one write", () => {
   );
 });
 
-test("bytes handed to the socket are never written again", () => {
+test("bytes passed to the socket are never overwritten", () => {
   // A socket may keep a buffer; the slab must not be reused under it.
   const platform = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });

@@ -31,7 +31,7 @@ const SPEAKERS: Readonly<Record<string, (secure: TLSSocket) => void>> = {
   },
 };
 
-/** What a server with this certificate hears on each of its connections, and whether they resumed a session. */
+/** Returns what a server with this certificate receives on each connection, and whether the session was resumed. */
 async function heard(
   presented: BuiltCertificate,
   version: "TLSv1.2" | "TLSv1.3",
@@ -63,7 +63,7 @@ async function heard(
   return all;
 }
 
-describe("a server that is refused hears nothing from a client that speaks at once", () => {
+describe("a rejected server receives no data, even from a client that writes immediately", () => {
   for (const version of ["TLSv1.2", "TLSv1.3"] as const) {
     for (const [name, speak] of Object.entries(SPEAKERS)) {
       test(`${version}, ${name}`, async () => {

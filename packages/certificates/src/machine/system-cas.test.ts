@@ -13,7 +13,7 @@ import { SystemTrust } from "./system-trust.ts";
 const directory = mkdtempSync(join(tmpdir(), "system-authorities-"));
 after(() => rmSync(directory, { recursive: true, force: true }));
 
-test("the machine's authorities are where the environment says, each once, without those that are damaged", () => {
+test("system CAs are loaded from the locations in the environment variables, without duplicates or corrupt certificates", () => {
   const all = ["one", "two", "three", "four"].map((name) => buildCertificate({ name }).pem);
   const [one, two, three, four] = all;
   const path = (name: string): string => join(directory, name);
@@ -39,7 +39,7 @@ test("the machine's authorities are where the environment says, each once, witho
   assert.deepEqual(names({ SSL_CERT_FILE: path("nowhere"), SSL_CERT_DIR: path("nowhere") }), []);
 });
 
-test("on a machine without authorities those of Node count for servers, and NODE_EXTRA_CA_CERTS adds to them", () => {
+test("on a system without CAs, servers are verified with Node's bundled CAs plus NODE_EXTRA_CA_CERTS", () => {
   const own = buildCertificate({ name: "company" }).pem;
   const file = join(directory, "company.pem");
   writeFileSync(file, own);

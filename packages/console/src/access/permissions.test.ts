@@ -1,4 +1,4 @@
-/** Ranges of keys as people write and read them. */
+/** Tests parsing and displaying key ranges. */
 import assert from "node:assert/strict";
 import { describe as group, it } from "node:test";
 import { ALL_KEYS, combined, describe, type Permission, type RangeKind, rangeOf } from "./permissions.ts";
@@ -22,7 +22,7 @@ group("a range", () => {
     assert.deepEqual(describe({ key: new Uint8Array(1), end: new Uint8Array(1) }), { kind: "all" });
   });
 
-  it("may be typed with a star or dots behind what its keys begin with", () => {
+  it("may be typed as a prefix followed by an asterisk or dots", () => {
     for (const text of ["/app/*", "/app/…", "/app/..."]) {
       assert.deepEqual(describe(rangeOf("prefix", text)!), { kind: "prefix", text: "/app/" });
     }
@@ -30,7 +30,7 @@ group("a range", () => {
     assert.deepEqual(rangeOf("prefix", "*"), ALL_KEYS);
   });
 
-  it("is refused if nothing was typed, or if it ends before it begins", () => {
+  it("is rejected if it is empty, or if its end is before its start", () => {
     assert.equal(rangeOf("prefix", ""), null);
     assert.equal(rangeOf("key", ""), null);
     assert.equal(rangeOf("range", "b", "a"), null);

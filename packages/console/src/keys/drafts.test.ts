@@ -4,8 +4,8 @@ import { type Draft, Drafts } from "./drafts.ts";
 
 const draft: Draft = { base: null, edited: { form: "text", text: "mine" }, file: null, timeToLive: "" };
 
-describe("what a user has written and not saved", () => {
-  it("is there again after the user had to log in again, and for nobody else", () => {
+describe("unsaved drafts", () => {
+  it("survive a new login of the same user, and are hidden from other users", () => {
     const drafts = new Drafts();
     drafts.of("ann").set("a", draft);
     assert.equal(drafts.of(null).size, 0);
@@ -14,7 +14,7 @@ describe("what a user has written and not saved", () => {
     assert.equal(drafts.of("ann").size, 0);
   });
 
-  it("stays with whoever logs in while writing", () => {
+  it("pass to the user who logs in while editing", () => {
     const drafts = new Drafts();
     drafts.of(null).set("a", draft);
     assert.equal(drafts.of("ann").get("a"), draft);

@@ -60,7 +60,7 @@ describe("the tree of keys", () => {
     await tree.open(row.entry);
   }
 
-  it("shows a key that is also a folder, and empty names, each by itself", async () => {
+  it("shows a key that is also a prefix, and empty names, as separate rows", async () => {
     store.put("a", "a/b", "a/", "a//c", "//x", "z");
     await tree.showBelow(Buffer.of(), never);
     assert.deepEqual(drawn(), ["▸ /", "a", "▸ a/", "z"]);
@@ -70,7 +70,7 @@ describe("the tree of keys", () => {
     assert.deepEqual(drawn(), ["▾ /", "  ▾ /", "    x", "a", "▾ a/", "  ", "  ▾ /", "    c", "  b", "z"]);
   });
 
-  it("asks for a level when it is opened, and for more when told to", async () => {
+  it("loads a level when it is expanded, and more entries on request", async () => {
     store.put(...Array.from({ length: 1300 }, (_, i) => `k${i + 1000}`), "x/1", "x/2");
     await tree.showBelow(Buffer.of(), never);
     assert.deepEqual([tree.rows.length, store.calls, drawn().at(-1)], [201, 1, "(more)"]);
@@ -80,13 +80,13 @@ describe("the tree of keys", () => {
     assert.deepEqual(drawn().slice(1298), ["k2298", "k2299", "▸ x/"]);
   });
 
-  it("opens a group along that is alone", async () => {
+  it("automatically expands a group that is an only child", async () => {
     store.put("/registry/pods/a", "/registry/pods/b");
     await tree.showBelow(Buffer.of(), never);
     assert.deepEqual(drawn(), ["▾ /", "  ▾ registry/", "    ▾ pods/", "      a", "      b"]);
   });
 
-  it("shows what begins with a text, with whole names", async () => {
+  it("shows prefix matches with their full names", async () => {
     store.put("app/one", "app/other/x", "b");
     await tree.showBelow(Buffer.from("app/o"), never);
     assert.deepEqual(drawn(), ["app/one", "▸ app/other/"]);
@@ -94,7 +94,7 @@ describe("the tree of keys", () => {
     assert.deepEqual(drawn(), ["(empty)"]);
   });
 
-  it("shows what has a text inside of its name, below what begins with it", async () => {
+  it("shows substring matches below prefix matches", async () => {
     store.put("app.json", "config/app.json", "config/x", "env/app.json.d/a", "env/app.json.d/b");
     const text = Buffer.from("app.json");
     await tree.showBelow(text, never);
@@ -107,7 +107,7 @@ describe("the tree of keys", () => {
     assert.deepEqual(drawn(), ["app.json", "▸ config/", "▸ env/"]);
   });
 
-  it("searches inside of names for a while, and on when told to", async () => {
+  it("stops a substring search after a few pages, and continues on request", async () => {
     let asked = 0;
     // Each page of the search has gone through many names, and found nothing.
     const vast = new KeyTree(
@@ -125,14 +125,14 @@ describe("the tree of keys", () => {
     assert.equal(asked, 10);
   });
 
-  it("opens the way to a key", async () => {
+  it("expands the groups above a key", async () => {
     store.put("a/b/c", "a/d", "e");
     await tree.showBelow(Buffer.of(), never);
     await tree.reveal(Buffer.from("a/b/c"));
     assert.deepEqual(drawn(), ["▾ a/", "  ▾ b/", "    c", "  d", "e"]);
   });
 
-  it("marks what has changed on the screen, and forgets the marks", async () => {
+  it("highlights changed rows, and later clears the highlights", async () => {
     store.put("a", "b", "c", "e/1");
     await tree.showBelow(Buffer.of(), never);
     store.put("b", "d", "f/1");
@@ -144,7 +144,7 @@ describe("the tree of keys", () => {
     assert.deepEqual(drawn(), ["b", "c", "d", "▸ e/", "▸ f/"]);
   });
 
-  it("renews the part on the screen alone", async () => {
+  it("refreshes only the visible rows", async () => {
     store.put(...Array.from({ length: 500 }, (_, i) => `k${i + 1000}`));
     await tree.showBelow(Buffer.of(), never);
     store.put("k1000", "k1100x", "k1199x");
@@ -154,7 +154,7 @@ describe("the tree of keys", () => {
     assert.deepEqual([tree.changeOf("k1199x"), drawn().at(-1)], [null, "(more)"]);
   });
 
-  it("says what went wrong, and tries again when told to", async () => {
+  it("shows a load error, and retries on request", async () => {
     const failing = new KeyTree(
       "/",
       () => Promise.reject(new Error("no")),
@@ -169,8 +169,8 @@ describe("the tree of keys", () => {
   });
 });
 
-describe("what is watched for a level", () => {
-  it("is between its groups", async () => {
+describe("the watched ranges of a level", () => {
+  it("exclude the contents of its groups", async () => {
     const store = new Store();
     store.put("p/a", "p/b/1", "p/c", "p/d/1");
     const { entries } = await store.list({
@@ -188,7 +188,7 @@ describe("what is watched for a level", () => {
   });
 });
 
-describe("the tree of another moment", () => {
+describe("the tree at another point in time", () => {
   const treeOf = (...keys: string[]): KeyTree => {
     const store = new Store();
     store.put(...keys);
@@ -196,7 +196,7 @@ describe("the tree of another moment", () => {
   };
   const labels = ({ rows }: KeyTree): string[] => rows.map((row) => ("label" in row ? row.label : row.kind));
 
-  it("opens the groups that were open, as far as it has them", async () => {
+  it("expands the previously expanded groups that it contains", async () => {
     const now = treeOf("a/1", "a/b/1", "c/1", "new/1");
     await now.showBelow(new Uint8Array(), never);
     for (const key of ["a/b/1", "new/1"]) await now.reveal(Buffer.from(key));
@@ -206,7 +206,7 @@ describe("the tree of another moment", () => {
     assert.deepEqual(labels(then), ["a/", "b/", "gone", "gone", "c/"]);
   });
 
-  it("has each key once if the search and the open key ask for the same group", async () => {
+  it("has no duplicate keys if the search and the selected key load the same group", async () => {
     const tree = treeOf("a/1", "a/2");
     await Promise.all([tree.reveal(Buffer.from("a/1")), tree.showBelow(Buffer.from("a/"), never)]);
     assert.deepEqual(labels(tree), ["a/1", "a/2"]);

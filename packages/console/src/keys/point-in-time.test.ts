@@ -28,7 +28,7 @@ async function outcome(calls: HistoryCalls, moment: string): Promise<string> {
   return past.kind === "found" ? `${past.isExact ? "" : "about "}${past.revision}` : past.kind;
 }
 
-test("a moment leads to the last revision before it, or says why there is none", async () => {
+test("a point in time resolves to the last revision before it, or to the reason why there is none", async () => {
   const expected = {
     "10": "10",
     "20": "20",
@@ -61,7 +61,7 @@ test("times that are unknown or out of order are not passed off as exact", async
   assert.equal(await outcome(skewed, momentOfTime(13_500)), "about 13");
 });
 
-test("without the cluster a revision can be shown, and a time cannot", async () => {
+test("while the cluster is unavailable, a revision can be resolved but a time cannot", async () => {
   const alone = { ...store(1, 20), bounds: async () => null };
   assert.equal(await outcome(alone, "12"), "12");
   await assert.rejects(outcome(alone, momentOfTime(12_500)), /only while the cluster answers/);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { authorOf, type RevisionMetadata } from "./revision-metadata.ts";
 
-test("a version without a user says whether there was none, it is unknown, or it is withheld", () => {
+test("a version without a user shows whether the user was absent, unknown or withheld", () => {
   const time = "2026-12-24T17:00:00.000Z";
   const expected: [RevisionMetadata, string][] = [
     [{ time, user: "ann", address: "10.0.0.7", request: "txn" }, "ann: txn from 10.0.0.7"],

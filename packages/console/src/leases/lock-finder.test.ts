@@ -1,4 +1,4 @@
-/** How locks are found among the keys of leases, and what an address names. */
+/** Tests lock discovery from the keys of leases, and the parsing of routes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Lease } from "./lease-calls.ts";
@@ -22,14 +22,14 @@ async function leaseWithLock(id: string): Promise<Lease> {
 }
 
 describe("locks", () => {
-  it("are told by a key that ends with the id of its own lease", () => {
+  it("are recognized by a key that ends with its own lease ID", () => {
     const lease = "00000000000000ab";
     assert.equal(lockNameOf(Buffer.from("a/b/ab"), lease), "a/b");
     for (const key of ["a/b/ac", "ab", "/ab", "a/AB", "a/0ab"]) assert.equal(lockNameOf(Buffer.from(key), lease), null);
     assert.equal(lockNameOf(Buffer.from("a/-1"), "ffffffffffffffff"), "a");
   });
 
-  it("are found over several rounds, so that none asks for much", async () => {
+  it("are discovered over several rounds, so that each round is cheap", async () => {
     const finder = new LockFinder();
     const ids = idsOf(300);
     const asked: string[] = [];
@@ -45,7 +45,7 @@ describe("locks", () => {
   });
 });
 
-describe("an address", () => {
+describe("a route", () => {
   it("names a lock, a lease or all of them", () => {
     assert.deepEqual(shownAt(""), { kind: "all" });
     assert.deepEqual(shownAt("2ab"), { kind: "lease", id: "00000000000002ab" });

@@ -1,4 +1,4 @@
-/** What the page reads out of a member's metrics. */
+/** Tests the samples that the "Load" page derives from a member's metrics. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Samples } from "./metric-samples.ts";
@@ -27,7 +27,7 @@ function text({ puts, syncs, processorSeconds }: Counted): string {
   ].join("\n");
 }
 
-test("a sample says what happened since the reading before it", () => {
+test("a sample covers the interval since the previous scrape", () => {
   const samples = new Samples();
   samples.add(text({ puts: 100, syncs: [10, 10, 10], processorSeconds: 5 }), 1000);
   assert.deepEqual(samples.list, []);
@@ -40,14 +40,14 @@ test("a sample says what happened since the reading before it", () => {
   assert.equal(sample!.readMedian, null);
 });
 
-test("times beyond the last bound count as that bound", () => {
+test("latencies beyond the last bucket count as that bucket's bound", () => {
   const samples = new Samples();
   samples.add(text({ puts: 0, syncs: [0, 0, 0], processorSeconds: 1 }), 1000);
   samples.add(text({ puts: 0, syncs: [1, 1, 4], processorSeconds: 1 }), 1001);
   assert.equal(samples.list[0]!.sync99th, 0.002);
 });
 
-test("a member that started anew, and a page that was hidden, leave a gap; five minutes are kept", () => {
+test("a member restart or a hidden page leaves a gap; five minutes of samples are kept", () => {
   const samples = new Samples();
   const at = (seconds: number, processorSeconds = seconds): void =>
     samples.add(text({ puts: 0, syncs: [0, 0, 0], processorSeconds }), seconds);

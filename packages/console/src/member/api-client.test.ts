@@ -1,9 +1,9 @@
-/** What calls carry, how refusals reach the user, and whom reads ask without a leader. */
+/** Tests the credentials of calls, error messages, and the fallback of reads when there is no leader. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CallError, isFromLearner, Member } from "./api-client.ts";
 
-test("a learner's refusal says to ask another member, whichever way it comes", async (context) => {
+test("both forms of a learner's error advise using another member", async (context) => {
   const refusals = [
     { code: 9, message: "etcdserver: rpc not supported for learner" },
     { error: "this member is a learner, which does not answer for the cluster yet" },
@@ -21,7 +21,7 @@ test("calls carry the browser's certificate, which Firefox leaves out with other
   assert.equal(options!.credentials, "same-origin");
 });
 
-test("a member alone is asked until the cluster gives a sign, or has made a change", async (context) => {
+test("reads stay serializable until the health probe or a write succeeds", async (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
   let doesAnswer = false;
   const fetched = context.mock.method(
@@ -61,7 +61,7 @@ test("a member alone is asked until the cluster gives a sign, or has made a chan
   assert.equal(fetched.mock.callCount(), 3, "nobody looks for it any more");
 });
 
-test("an answer that takes long is waited for as long as the cluster gives a sign", async (context) => {
+test("a slow read is not aborted while the health probe succeeds", async (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
   let status = 200;
   context.mock.method(globalThis, "fetch", async () => new Response("", { status }));

@@ -12,7 +12,7 @@ function sentFields(decoder: HpackDecoder, block: Buffer): string[] {
   return fields;
 }
 
-test("whatever happened to the table meanwhile, the server reads the fields of the call", () => {
+test("the server decodes a call's headers correctly after any changes to the dynamic table", () => {
   const heads = new RequestHeads({ scheme: "http", authority: "a:1", userAgent: "u" });
   const token: Metadata = [["token", "secret"]];
   const encoder = new HpackEncoder();
@@ -39,7 +39,7 @@ test("whatever happened to the table meanwhile, the server reads the fields of t
   }
 });
 
-test("calls that are made alike send the same few bytes", () => {
+test("identical calls send the same short header block", () => {
   const heads = new RequestHeads({ scheme: "http", authority: "a:1", userAgent: "u" });
   const encoder = new HpackEncoder();
   const block = (leftMs: number) => heads.of("/a/b").encode(encoder, leftMs).toString("latin1");
@@ -49,7 +49,7 @@ test("calls that are made alike send the same few bytes", () => {
   assert.equal(block(9_999.3), first);
 });
 
-test("a client that changes its token or its paths all the time keeps only some heads, and all are right", () => {
+test("the header cache stays bounded and correct when tokens and paths keep changing", () => {
   const heads = new RequestHeads({ scheme: "http", authority: "a:1", userAgent: "u" });
   const encoder = new HpackEncoder();
   const decoder = new HpackDecoder();

@@ -1,4 +1,4 @@
-/** RFC 9113, sections 3 and 4: how a connection begins, and what a frame is. */
+/** RFC 9113, sections 3 and 4: connection setup and the frame format. */
 import { literalBlock } from "../hpack/encoder.ts";
 import { clientPreface, FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
 import { frame, message, settings } from "../testing/raw-client.ts";
@@ -46,7 +46,7 @@ rules("RFC 9113, section 4.1", [
   ["the reserved bit of a stream id is ignored", [withReservedBit(ping)], "pong are you?"],
 ]);
 
-/** The longest message that fits into one frame. It tells the method which status to answer. */
+/** The longest message that fits in one frame. Its text selects the status that the method fails with. */
 const longest = message(`9 ${"x".repeat(FRAME_BYTES_MAX - 7)}`);
 rules("RFC 9113, section 4.2", [
   ["DATA of 16,384 bytes is read", [call(1, "Fail"), data(1, longest)], "1 grpc 9, 1 ends"],

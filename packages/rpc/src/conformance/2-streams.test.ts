@@ -1,4 +1,4 @@
-/** RFC 9113, section 5: the life of a stream, and what an error ends. */
+/** RFC 9113, section 5: the stream life cycle, and stream errors versus connection errors. */
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { frame, message, settings } from "../testing/raw-client.ts";
 import {

@@ -1,4 +1,4 @@
-/** RFC 9113, section 8: what a request is, and what makes it malformed. */
+/** RFC 9113, section 8: well-formed and malformed requests. */
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { frame, message, uint32 } from "../testing/raw-client.ts";
 import { call, data, ENDS, type Fields, get, getFields, goaway, headers, ping, rules } from "./rfc-test-harness.ts";
@@ -15,7 +15,7 @@ const post: Fields = [
   ["grpc-timeout", "soon"],
 ];
 const without = (name: string): Fields => getFields().filter(([other]) => other !== name);
-/** The answer to a call whose headers break the rules of gRPC. */
+/** The response to a call whose headers violate gRPC's rules. */
 const REFUSED = "1 grpc 13, 1 ends";
 
 rules("RFC 9113, section 8.1", [

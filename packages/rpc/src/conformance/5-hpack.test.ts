@@ -1,4 +1,4 @@
-/** RFC 7541: header blocks, byte by byte. The answer repeats `origin`, which shows that the field was understood. */
+/** RFC 7541: header block encoding. The response echoes `origin`, which shows that the field was decoded. */
 import { literalBlock, writeInteger } from "../hpack/encoder.ts";
 import { huffmanEncode, huffmanLength } from "../hpack/huffman.ts";
 import { FrameType } from "../http2/frames.ts";

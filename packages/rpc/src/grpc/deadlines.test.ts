@@ -36,7 +36,7 @@ test("every deadline fires once, not early, and at most two slots late", () => {
   for (let step = 0; step < 3000; step++) {
     const roll = random(10);
     if (roll < 7) {
-      // Near, far beyond the wheel's reach, and already over.
+      // Deadlines that are near, far beyond the wheel's range, or already expired.
       const ahead = roll < 4 ? random(300) : roll < 6 ? random(60_000) : -random(50);
       const one = new Waiting(platform, platform.monotonicMs() + ahead);
       waiting.push(one);
@@ -67,7 +67,7 @@ test("a deadline is at most two slots late when the clock runs evenly", () => {
   for (const one of waiting) assert.ok(one.firedMs - one.deadlineMs <= 16, `${one.firedMs - one.deadlineMs}`);
 });
 
-test("a deadline may remove its neighbours, add others, and survive a long pause of the process", () => {
+test("a deadline callback may remove and add other deadlines, and deadlines survive a long process pause", () => {
   const platform = new ManualPlatform();
   const deadlines = new Deadlines(platform, platform);
   const at = platform.monotonicMs() + 100;
@@ -85,7 +85,7 @@ test("a deadline may remove its neighbours, add others, and survive a long pause
   assert.equal(deadlines.count, 0);
 });
 
-test("very many deadlines that pass together are told in slices", () => {
+test("very many deadlines that expire together are processed in time slices", () => {
   const platform = new ManualPlatform();
   const deadlines = new Deadlines(platform, platform);
   const at = platform.monotonicMs() + 100;

@@ -1,4 +1,4 @@
-/** The small pieces of gRPC: timeouts, status messages, metadata, content types. */
+/** Tests gRPC timeouts, status messages, metadata and content types. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { property } from "@quorate/platform/testing";
@@ -14,7 +14,7 @@ import {
 } from "./headers.ts";
 import { decodeStatusMessage, encodeStatusMessage, statusOfHttp, statusOfReset } from "./status.ts";
 
-test("timeouts are parsed strictly, with grpc-go's complaints", () => {
+test("timeouts are parsed strictly, with grpc-go's error messages", () => {
   // covers: GR-03
   for (const [value, expected] of [
     ["1S", 1000],
@@ -83,7 +83,7 @@ property("binary metadata is base64 with or without padding, and nothing else", 
   assert.deepEqual(Buffer.from(decodeBinaryValue("AAE=,AgM=")!), Buffer.from([0, 1]));
 });
 
-test("metadata that may not travel is refused before it does", () => {
+test("invalid metadata is rejected before it is sent", () => {
   for (const [name, value] of [
     ["Upper", "x"],
     ["grpc-anything", "x"],
@@ -99,7 +99,7 @@ test("metadata that may not travel is refused before it does", () => {
   assert.equal(encodeValue("token", "abc.1"), "abc.1");
 });
 
-test("content types are gRPC's with any subtype, and no other's", () => {
+test("only application/grpc and its subtypes count as gRPC content types", () => {
   for (const value of ["application/grpc", "application/grpc+proto", "application/grpc;x=y", "Application/gRPC+json"]) {
     assert.equal(isGrpcContentType(value), true, value);
   }
@@ -108,7 +108,7 @@ test("content types are gRPC's with any subtype, and no other's", () => {
   }
 });
 
-test("what is not gRPC is translated by the specification's tables", () => {
+test("HTTP statuses and reset codes map to gRPC statuses as the specification defines", () => {
   assert.deepEqual(
     ["400", "401", "403", "404", "429", "503", "500", "302"].map(statusOfHttp),
     [13, 16, 7, 12, 14, 14, 2, 2],

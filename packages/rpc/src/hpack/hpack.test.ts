@@ -157,7 +157,7 @@ property("every byte survives the Huffman code", (round) => {
   );
 });
 
-test("broken Huffman codes are refused: EOS, long padding, padding of zeroes", () => {
+test("invalid Huffman codes are rejected: EOS, long padding, padding of zeros", () => {
   // covers: H2-06
   const into = Buffer.alloc(64);
   for (const hex of ["ffffffff", "ff", "1fff", "07ffff", "00", "f8ff", "fffffffc"]) {
@@ -241,7 +241,7 @@ test("the decoder's ring agrees with a naive table", () => {
   }
 });
 
-test("broken blocks are refused, each for its own reason", () => {
+test("malformed blocks are rejected, each with its own reason", () => {
   // covers: H2-05, H2-06
   for (const [hex, reason] of [
     ["80", /index 0/],
@@ -294,7 +294,7 @@ test("random bytes cause no other error than an HpackError", () => {
   }
 });
 
-test("a path literal is recognised by its bytes, and a longer or cut one is not mistaken for it", () => {
+test("a path literal is cached by its bytes, and a longer or truncated path does not match it", () => {
   const decoder = new HpackDecoder();
   const block = (path: string) => literalBlock([[":path", path]]);
   const fields: HeaderField[] = [];
@@ -304,13 +304,13 @@ test("a path literal is recognised by its bytes, and a longer or cut one is not 
   assert.equal(fields[0], fields[3]);
   assert.equal(fields[2]!.value, "/a/bc");
   assert.throws(() => decoder.decode(block("/a/b"), 0, block("/a/b").length - 1, sink), HpackError);
-  // More paths than are remembered.
+  // More paths than the cache holds.
   for (let round = 0; round < 3; round++) {
     for (let i = 0; i < 40; i++) assert.deepEqual(decodeBytes(decoder, block(`/p/${i}`)), [`:path: /p/${i}`]);
   }
 });
 
-test("fields are checked once, where they are made", () => {
+test("fields are validated once, when they are created", () => {
   // covers: H2-07
   const decoder = new HpackDecoder();
   const check = (name: string, value: string): boolean => {

@@ -45,7 +45,7 @@ async function serving(
   return { path, perTurn };
 }
 
-/** Everything that is answered until the server closes the connection. */
+/** Collects everything that the server sends until it closes the connection. */
 function answersTo(socket: Socket): Promise<string> {
   return new Promise((resolve, reject) => {
     let received = "";
@@ -62,7 +62,7 @@ const get = (target: string, more = ""): string => `GET ${target} HTTP/1.1\r\nHo
 const bodies = (received: string): string[] =>
   [...received.matchAll(/\r\n\r\n(\/\w+?)(?=HTTP|$)/g)].map(([, body]) => body!);
 
-test("clients that don't wait for answers get them in order, and share the time of a turn", async (t) => {
+test("pipelined requests are served in order, within the time budget of each event-loop turn", async (t) => {
   const { path, perTurn } = await serving(t, "many", (exchange) => exchange.respond(200, {}, exchange.request.target));
   const targets = Array.from({ length: 50 }, (_, i) => `/t${i}`);
   const clients = Array.from({ length: 4 }, () => {
@@ -79,7 +79,7 @@ test("clients that don't wait for answers get them in order, and share the time 
   assert.ok(Math.max(...perTurn) <= 4, `requests in each turn: ${perTurn}`);
 });
 
-test("a request waits for the answer to the one before it, and so does the client's end", async (t) => {
+test("a pipelined request and the client's half-close both wait for the previous response", async (t) => {
   const asked: string[] = [];
   let respondFirst: (() => void) | null = null;
   const { path } = await serving(t, "late", (exchange) => {
@@ -98,7 +98,7 @@ test("a request waits for the answer to the one before it, and so does the clien
   assert.deepEqual(bodies(await answers), ["/first", "/second"]);
 });
 
-test("whoever asks for one thing comes before those who did not wait for their answers", () => {
+test("a client with a single request is served before pipelining clients", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({ methods: new Map(), clock: platform, timers: platform });
   const asked: HttpExchange[] = [];
@@ -114,7 +114,7 @@ test("whoever asks for one thing comes before those who did not wait for their a
   while (asked.length < 30) platform.runTurn();
   for (const exchange of asked.splice(0)) exchange.respond(200, {}, "");
   platform.runTurn();
-  // Writing those answers took the rest of the turn's time.
+  // Writing those responses used up the rest of the time budget.
   platform.nowMs += 20;
   client(get("/one"));
   platform.runTurn();
@@ -122,7 +122,7 @@ test("whoever asks for one thing comes before those who did not wait for their a
   server.close();
 });
 
-test("a request whose head and body come in pieces is one request", async (t) => {
+test("a request whose headers and body arrive in fragments is one request", async (t) => {
   const methods: string[] = [];
   const { path } = await serving(t, "pieces", (exchange) => {
     const { method } = exchange.request;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ChunkedBody } from "./chunked-body.ts";
 
-/** The data in the text, which arrives in parts of so many bytes; null if its chunks are malformed. */
+/** Decodes `text`, delivered in fragments of `partBytes`. Returns null if its chunks are malformed. */
 function read(text: string, partBytes = text.length, body = new ChunkedBody()): string | null {
   const bytes = Buffer.from(text, "latin1");
   let data = "";
@@ -19,7 +19,7 @@ function read(text: string, partBytes = text.length, body = new ChunkedBody()): 
 
 const WHOLE = "00000005\r\nhello\r\n6;name=value\r\n, worl\r\n1\r\nd\r\n00\r\nX-Trailer: of\r\nX-Another: one\r\n\r\n";
 
-test("the data is the same wherever the network cuts the bytes, and the end is seen", () => {
+test("the data and the end of the body are decoded however the bytes are split", () => {
   for (let partBytes = 1; partBytes <= WHOLE.length; partBytes++) {
     const body = new ChunkedBody();
     assert.equal(read(WHOLE, partBytes, body), "hello, world", `in parts of ${partBytes}`);
@@ -31,7 +31,7 @@ test("what follows the end does not belong to the body", () => {
   assert.equal(read(`${WHOLE}5\r\nmore!\r\n`), "hello, world");
 });
 
-test("before the trailers have ended the body has not", () => {
+test("the body is not complete until the trailers are", () => {
   for (let cut = 0; cut < WHOLE.length; cut++) {
     const body = new ChunkedBody();
     read(WHOLE.slice(0, cut), 7, body);
@@ -47,7 +47,7 @@ test("chunk sizes may be written in either case", () => {
   for (const size of ["1A", "1a"]) assert.equal(read(`${size}\r\n${"x".repeat(26)}\r\n0\r\n\r\n`), "x".repeat(26));
 });
 
-test("a body without end may have any number of extensions, but not many more of them than of data", () => {
+test("an endless body may have any number of chunk extensions, but not much more extension than data", () => {
   assert.equal(read("a;b=c\r\n0123456789\r\n".repeat(10_000))?.length, 100_000);
   assert.equal(read(`1;${"b".repeat(1000)}\r\n0\r\n`.repeat(20)), null);
 });
@@ -65,7 +65,7 @@ for (const [problem, text] of [
   ["a long extension", `1;${"a".repeat(20_000)}`],
   ["many trailers", `0\r\n${"a: b\r\n".repeat(4000)}`],
 ] as const) {
-  test(`${problem} is refused`, () => {
+  test(`${problem} is rejected`, () => {
     for (const partBytes of [1, text.length]) assert.equal(read(text, partBytes), null);
   });
 }

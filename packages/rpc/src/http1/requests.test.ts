@@ -5,7 +5,7 @@ import { Http1Fixture } from "../testing/raw-client.ts";
 
 const HOST = "Host: a\r\n";
 
-/** Sends `text` cut at the given places. */
+/** Sends `text`, split at the given offsets. */
 function sendInPieces(fixture: Http1Fixture, text: string, cuts: readonly number[]): void {
   let from = 0;
   for (const cut of [...cuts, text.length]) {
@@ -40,7 +40,7 @@ const GOOD: readonly [what: string, request: string, seen: string, body?: string
 ];
 
 for (const [what, request, seen, body = ""] of GOOD) {
-  test(`${what} is understood, wherever the bytes are cut`, () => {
+  test(`${what} is parsed however the bytes are split`, () => {
     for (let cut = 0; cut < request.length; cut++) {
       const fixture = new Http1Fixture();
       sendInPieces(fixture, request, [cut]);
@@ -121,7 +121,7 @@ const BAD: readonly [what: string, request: string, status: number][] = [
 ];
 
 for (const [what, request, status] of BAD) {
-  test(`a request with ${what} is refused, and nothing after it is read`, () => {
+  test(`a request with ${what} is rejected, and nothing after it is read`, () => {
     const fixture = new Http1Fixture();
     fixture.send(`${request}\r\n\r\nGET /smuggled HTTP/1.1\r\n${HOST}\r\n`);
     const heard = fixture.heard();
@@ -133,13 +133,13 @@ for (const [what, request, status] of BAD) {
   });
 }
 
-test("whoever copies a header from another answer with its line end is told so", () => {
+test("a header value with a trailing carriage return is rejected with a hint", () => {
   const fixture = new Http1Fixture();
   fixture.send(`PUT / HTTP/1.1\r\n${HOST}If-Match: "7"\r\r\nX: y\r\n\r\n`);
   assert.match(fixture.heard(), /^HTTP\/1\.1 400 .*carriage return/s);
 });
 
-test("a head may come in chunks as large as it may be", () => {
+test("headers of the maximum size may arrive in chunks", () => {
   const fixture = new Http1Fixture();
   const head = `GET / HTTP/1.1\r\n${HOST}X: ${"x".repeat(65_536)}`;
   fixture.send(head.slice(0, 65_536));
@@ -249,13 +249,13 @@ property("damaged requests get the same answers however their bytes are cut", (r
       exchange.readBody({ received: (bytes) => asked.received(bytes), ended });
     });
     for (const chunk of chunks) fixture.send(chunk.toString("latin1"));
-    // When a head has two faults, the cut decides which is seen first.
+    // If the headers have two errors, the split determines which is reported first.
     return fixture.heard().split(/HTTP\/1\.1 [45]\d\d .*/s);
   };
   for (const chance of round.cases(300)) {
     const words = ["\r\n", "Content-Length: 3\r\n", "Transfer-Encoding: chunked\r\n", "Connection: close\r\n"];
     const bytes = Buffer.from(chance.mutatedText(chance.pick(GOOD)[1] + chance.pick(GOOD)[1], words), "latin1");
-    // An empty line follows, so that no fault is left waiting for the end of its line.
+    // Append an empty line, so that no error stays undetected in an unterminated line.
     const whole = Buffer.concat([bytes, Buffer.from("\r\n\r\n")]);
     assert.deepEqual(answersTo(chance.chunks(whole)), answersTo([whole]));
   }

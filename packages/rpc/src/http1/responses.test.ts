@@ -8,7 +8,7 @@ const DATE = "date: Tue, 14 Nov 2023 22:13:21 GMT\r\n";
 const STAYS = "connection: keep-alive\r\n\r\n";
 const CLOSES = "connection: close\r\n\r\n";
 
-test("an answer has its length, the time and the headers that it was given", () => {
+test("a response has Content-Length, Date and the handler's headers", () => {
   const fixture = new Http1Fixture();
   fixture.send(get());
   const { exchange } = fixture.asked[0]!;
@@ -26,7 +26,7 @@ test("an answer has its length, the time and the headers that it was given", () 
   assert.equal(fixture.asked.length, 2);
 });
 
-test("what must not have a body has none", () => {
+test("responses that must not have a body have none", () => {
   for (const [request, status, lines, body] of [
     ["HEAD / HTTP/1.1\r\nHost: a\r\n\r\n", 200, "content-length: 3\r\n", ""],
     ["HEAD / HTTP/1.1\r\nHost: a\r\n\r\n", 204, "", ""],
@@ -51,7 +51,7 @@ test("what must not have a body has none", () => {
   }
 });
 
-test("an answer of unknown length comes in chunks, and over HTTP/1.0 ends with the connection", () => {
+test("a response of unknown length is chunked, or over HTTP/1.0 delimited by closing the connection", () => {
   const fixture = new Http1Fixture();
   fixture.send(get());
   const { exchange } = fixture.asked[0]!;
@@ -77,7 +77,7 @@ test("an answer of unknown length comes in chunks, and over HTTP/1.0 ends with t
   assert.deepEqual(old.reasons, ["local"]);
 });
 
-test("the connection closes after the answer if the client wants that, or speaks HTTP/1.0", () => {
+test("the connection closes after the response if the client requests that or uses HTTP/1.0", () => {
   const closing = [
     get("Connection: foo, CLOSE\r\n"),
     get("Connection: close, keep-alive\r\n"),
@@ -93,7 +93,7 @@ test("the connection closes after the answer if the client wants that, or speaks
   }
 });
 
-test("an answer that is cut off, or shorter than it was said to be, ends with its connection", () => {
+test("a response that is aborted or shorter than its Content-Length closes the connection", () => {
   for (const [headers, spoil] of [
     [{}, "cutOff"],
     [{ "content-length": "5" }, "end"],
@@ -110,7 +110,7 @@ test("an answer that is cut off, or shorter than it was said to be, ends with it
   }
 });
 
-test("a client that waits to be told to continue is told so when its body is wanted", () => {
+test("100 Continue is sent when the handler starts reading the body", () => {
   const request = post("Content-Length: 3\r\nExpect: 100-Continue\r\n\r\n");
   const fixture = new Http1Fixture(() => {});
   fixture.send(request);
@@ -123,7 +123,7 @@ test("a client that waits to be told to continue is told so when its body is wan
   asked.exchange.respond(200, {}, "");
   assert.match(fixture.heard(), /^HTTP\/1.1 200 .*keep-alive/s);
 
-  // Whether the client sends the body of a refused request is for it to decide, so what follows could not be told apart.
+  // The client may or may not send the body of a rejected request, so the following bytes would be ambiguous.
   fixture.send(request);
   fixture.asked[1]!.exchange.respond(413, {}, "");
   assert.match(fixture.heard(), /^HTTP\/1.1 413 .*connection: close/s);
@@ -134,7 +134,7 @@ test("a client that waits to be told to continue is told so when its body is wan
   assert.equal(hasty.asked[0]!.body, "abc");
 });
 
-test("a body waits until it is wanted, and while it is paused", () => {
+test("a body is not delivered before readBody or while it is paused", () => {
   const fixture = new Http1Fixture(() => {});
   fixture.send(`${post("Content-Length: 200000\r\n\r\n")}abc`);
   const asked = fixture.asked[0]!;
@@ -153,7 +153,7 @@ test("a body waits until it is wanted, and while it is paused", () => {
   assert.deepEqual([asked.body.length, asked.hasEnded], [200_000, true]);
 });
 
-test("the rest of a body that was answered early is dropped if it is small, and else the connection closes gently", () => {
+test("after an early response, a small remaining body is discarded and a large one causes a lingering close", () => {
   const fixture = new Http1Fixture(() => {});
   fixture.send(`${post("Content-Length: 100000\r\n\r\n")}abc`);
   fixture.asked[0]!.exchange.respond(404, {}, "");
@@ -176,7 +176,7 @@ test("the rest of a body that was answered early is dropped if it is small, and 
   }
 });
 
-test("the owner of an answer is told that the client has gone, and what it sends is dropped", () => {
+test("the owner is notified when the client disconnects, and its further output is discarded", () => {
   const fixture = new Http1Fixture();
   fixture.send(get());
   fixture.socket.destroy();
@@ -189,7 +189,7 @@ test("the owner of an answer is told that the client has gone, and what it sends
   assert.deepEqual(fixture.reasons, ["peer"]);
 });
 
-test("a client that has closed its side gets its answers, and a watch of its goes on", () => {
+test("a half-closed client still receives its responses, and its watch continues", () => {
   const fixture = new Http1Fixture();
   fixture.send(get() + get());
   fixture.end();
@@ -213,7 +213,7 @@ test("a client that has closed its side gets its answers, and a watch of its goe
   assert.ok(torn.asked[0]!.isCancelled && torn.socket.destroyed, "the rest of this request will never come");
 });
 
-test("the owner hears of a closed side though nobody reads the body, and though it comes late", () => {
+test("the owner is notified of a half-close even if the body is not read or the owner is set late", () => {
   const fixture = new Http1Fixture(() => {});
   fixture.send(get());
   const asked = fixture.asked[0]!;
@@ -230,7 +230,7 @@ test("the owner hears of a closed side though nobody reads the body, and though 
   assert.ok(early.asked[0]!.isSideClosed);
 });
 
-test("the hooks hear that a client which is being answered may have gone", () => {
+test("the hooks are notified when a client half-closes with a response outstanding", () => {
   const fixture = new Http1Fixture();
   fixture.send(get());
   fixture.asked[0]!.exchange.begin(200, {});
@@ -246,7 +246,7 @@ test("the hooks hear that a client which is being answered may have gone", () =>
   assert.equal(early.uses.join(" "), "asked mayHaveGone", "an answer without end then keeps no place");
 });
 
-test("a connection is idle when the answer has left and the request's body was read, whichever comes last", () => {
+test("a connection becomes idle once the response is sent and the request body is read", () => {
   const uploading = new Http1Fixture();
   uploading.send(`${post("Content-Length: 5\r\n\r\n")}ab`);
   uploading.asked[0]!.exchange.respond(403, {}, "no");
@@ -266,7 +266,7 @@ test("a connection is idle when the answer has left and the request's body was r
   assert.equal(reading.uses.join(" "), "asked answered");
 });
 
-test("a slow reader makes its owner wait, and pays with no more than its high-water mark", () => {
+test("a slow reader causes backpressure and buffers no more than the high-water mark", () => {
   const fixture = new Http1Fixture();
   fixture.socket.isStalled = true;
   fixture.send(get());
@@ -286,7 +286,7 @@ test("a slow reader makes its owner wait, and pays with no more than its high-wa
   assert.ok(asked.exchange.send(piece));
 });
 
-test("a client that asks for much and reads nothing is not answered further", () => {
+test("a client that pipelines many requests and reads nothing is not served further", () => {
   const body = "x".repeat(100_000);
   const fixture = new Http1Fixture((exchange) => exchange.respond(200, {}, body));
   fixture.socket.isStalled = true;
@@ -299,7 +299,7 @@ test("a client that asks for much and reads nothing is not answered further", ()
   assert.equal(fixture.heard().match(/HTTP\/1.1 200/g)!.length, 200);
 });
 
-test("answers that find no memory are refused, and the greediest reader is cut off", () => {
+test("responses that exceed the memory budget are rejected, and the largest consumer is disconnected", () => {
   const fixture = new Http1Fixture(null, { maxUnsentBytes: 1_000_000 });
   fixture.send(get());
   fixture.asked[0]!.exchange.respond(200, {}, Buffer.alloc(1_000_001));
@@ -316,7 +316,7 @@ test("answers that find no memory are refused, and the greediest reader is cut o
   assert.deepEqual(fixture.reasons, ["memory"]);
 });
 
-test("an answer larger than a turn's share is written over several turns", () => {
+test("a response larger than turnBytes is written over several event-loop turns", () => {
   const fixture = new Http1Fixture();
   fixture.send(get());
   fixture.asked[0]!.exchange.respond(200, {}, Buffer.alloc(1_000_000, "y"));
@@ -327,7 +327,7 @@ test("an answer larger than a turn's share is written over several turns", () =>
   assert.equal(fixture.uses.join(" "), "asked answered");
 });
 
-test("heads and bodies have a time, and idle clients stay", () => {
+test("headers and bodies time out, but idle connections do not", () => {
   const silent = (text: string, ms: number): Http1Fixture => {
     const fixture = new Http1Fixture();
     fixture.send(text);
@@ -359,7 +359,7 @@ test("heads and bodies have a time, and idle clients stay", () => {
   assert.equal(slow.asked.length, 2);
 });
 
-test("a server that drains closes idle connections, and the others after their answers", () => {
+test("a draining server closes idle connections immediately, and busy ones after their responses", () => {
   const idle = new Http1Fixture();
   idle.send(get());
   idle.asked[0]!.exchange.respond(200, {}, "");

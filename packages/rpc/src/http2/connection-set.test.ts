@@ -4,7 +4,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { DEFAULT_LIMITS } from "../limits.ts";
 import { BudgetShare, ConnectionSet, type ManagedConnection, MemoryBudget } from "./connection-set.ts";
 
-test("after a pause of the process, what came meanwhile is read before any peer is found to be silent", () => {
+test("after a process pause, pending input is read before any peer times out", () => {
   const platform = new ManualPlatform();
   const set = new ConnectionSet<ManagedConnection>(platform, platform, DEFAULT_LIMITS);
   const swept: number[] = [];
@@ -26,7 +26,7 @@ function sharesOf(budget: MemoryBudget, names: string): { shares: BudgetShare[];
   return { shares: [...names].map((name) => new BudgetShare(budget, () => onEvicted.push(name))), givenUp: onEvicted };
 }
 
-test("the greediest gets half of a budget at most, and others find room beside it", () => {
+test("the largest consumer gets at most half of a budget, leaving memory for others", () => {
   const { shares, givenUp: onEvicted } = sharesOf(new MemoryBudget(1000), "ab");
   const [a, b] = shares as [BudgetShare, BudgetShare];
   a.change(500);
@@ -35,7 +35,7 @@ test("the greediest gets half of a budget at most, and others find room beside i
   assert.deepEqual(onEvicted, []);
 });
 
-test("a share that holds little and finds no room gets that of the greediest", () => {
+test("a small share evicts the largest consumer when the budget is exhausted", () => {
   const budget = new MemoryBudget(1000);
   const { shares, givenUp: onEvicted } = sharesOf(budget, "abcd");
   const [a, b, c, d] = shares as [BudgetShare, BudgetShare, BudgetShare, BudgetShare];

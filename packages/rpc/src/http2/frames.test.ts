@@ -34,7 +34,7 @@ function readAll(chunks: Buffer[]): Recorder {
   const recorder = new Recorder();
   const reader = new FrameReader(recorder);
   for (const chunk of chunks) {
-    // The chunk is only borrowed: its memory is used for other bytes afterwards.
+    // The reader must not retain the chunk, so its memory is overwritten afterwards.
     const lent = Buffer.from(chunk);
     reader.read(lent, 0, lent.length);
     lent.fill(0xee);
@@ -57,7 +57,7 @@ test("frames are the same wherever the bytes are split", () => {
   }
 });
 
-test("a frame whose header is wrong is refused before its payload comes", () => {
+test("a frame with an invalid header is rejected before its payload arrives", () => {
   // covers: H2-17, H2-19
   for (const [type, flags, streamId, length, expected] of [
     [FrameType.Data, 0, 1, 16_385, "6 frame larger"],
@@ -90,7 +90,7 @@ test("a frame whose header is wrong is refused before its payload comes", () => 
   assert.equal(ErrorCode.FrameSizeError, 6);
 });
 
-test("a sink that says stop gets no more, and no memory is kept", () => {
+test("a sink that returns false receives no more frames, and no memory is retained", () => {
   const recorder = new Recorder();
   recorder.stopAfter = 2;
   const reader = new FrameReader(recorder);
@@ -100,7 +100,7 @@ test("a sink that says stop gets no more, and no memory is kept", () => {
   assert.equal(reader.heldBytes, 0);
 });
 
-test("a chunk that arrives while another is read waits its turn", () => {
+test("a chunk that arrives reentrantly is queued", () => {
   const order: string[] = [];
   const ping = frame(FrameType.Ping, 0, 0, Buffer.alloc(8, 9));
   const reader: FrameReader = new FrameReader({
@@ -117,7 +117,7 @@ test("a chunk that arrives while another is read waits its turn", () => {
   assert.deepEqual(order, ["4:0", "0:5", "6:9"]);
 });
 
-test("a sink that wants no more for now is given the rest of the chunk later, and misses nothing", () => {
+test("a sink that yields receives the rest of the chunk later, without loss", () => {
   const whole = readAll([frames, frames]).seen;
   const chunk = Buffer.concat([frames, frames]);
   for (const firstBytes of [chunk.length, 4, 500, 10_000]) {

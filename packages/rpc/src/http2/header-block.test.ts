@@ -1,4 +1,4 @@
-/** A header block that is cut into pieces must give the same fields, errors and dynamic table as the whole. */
+/** A fragmented header block must yield the same fields, errors and dynamic table as the unfragmented block. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { HpackDecoder, HpackError } from "../hpack/decoder.ts";
@@ -34,7 +34,7 @@ function decoded(pieces: readonly Buffer[]): string[] {
   return [...found, `${decoder.tableEntries} entries of ${decoder.tableSizeBytes} bytes`];
 }
 
-test("a block cut anywhere gives what the whole block does", () => {
+test("a block split anywhere decodes like the whole block", () => {
   const blocks = {
     "fields of all kinds":
       "828684418cf1e3c2e5f23a6ba0ab90f4ff400a637573746f6d2d6b65790d637573746f6d2d686561646572be0001610162",

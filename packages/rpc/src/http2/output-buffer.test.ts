@@ -4,7 +4,7 @@ import test from "node:test";
 import { FakeSocket } from "../testing/client-server-pair.ts";
 import { Output, SendQueue, SlabPool } from "./output-buffer.ts";
 
-test("bytes leave a queue in the order and number they came, copied or shared, in any portions", () => {
+test("a send queue preserves the order and count of copied and shared bytes, in any batch sizes", () => {
   let seed = 21;
   const random = (below: number) => {
     seed = (Math.imul(seed, 1103515245) + 12345) >>> 0;
@@ -40,10 +40,10 @@ test("bytes leave a queue in the order and number they came, copied or shared, i
   }
 });
 
-test("connections use each other's slabs again, but none that a socket has yet to send", () => {
+test("connections reuse each other's slabs, except those that a socket has yet to send", () => {
   const spares = new SlabPool();
   const piece = (value: number): Buffer => Buffer.alloc(1000, value);
-  /** Returns what the socket has got, not copied. */
+  /** Returns the buffers that the socket received, without copying. */
   const send = (value: number, count: number, isSentAtOnce: boolean) => {
     const chunks: Buffer[] = [];
     const socket = new Duplex({

@@ -47,7 +47,7 @@ test("the table agrees with a Map through growth, gaps and removal", () => {
   }
 });
 
-test("what a stream costs does not depend on how many there are", () => {
+test("the cost per stream does not depend on the number of streams", () => {
   let looks = 0;
   /** A stream that counts how often its id was read. */
   class Watched extends Bare {

@@ -52,7 +52,7 @@ function until(condition: () => boolean): Promise<void> {
 
 describe("grpc-js's client with our server", () => {
   const holding = new Holding();
-  /** Answers with the metadata it received. */
+  /** Responds with the metadata that it received. */
   const meta: Method = {
     kind: "unary",
     handle(call) {
@@ -122,14 +122,14 @@ describe("grpc-js's client with our server", () => {
     assert.equal((await unary("Echo", Buffer.from("still alive"))).toString(), "still alive");
   });
 
-  test("metadata arrives, text and bytes", async () => {
+  test("text and binary metadata arrive", async () => {
     const metadata = new grpc.Metadata();
     metadata.set("x-text", "some text");
     metadata.set("x-bin", Buffer.from([0, 255, 7]));
     assert.match((await unary("Meta", Buffer.alloc(0), {}, metadata)).toString(), /^some text 00ff07 127\.0\.0\.1:/);
   });
 
-  test("much metadata arrives, and too much fails its call alone", async () => {
+  test("large metadata arrives, and oversized metadata fails only its own call", async () => {
     const talk = client.makeBidiStreamRequest(service.Chat.path, raw, raw);
     const heard: string[] = [];
     talk.on("data", (bytes: Buffer) => heard.push(bytes.toString()));
@@ -155,7 +155,7 @@ describe("grpc-js's client with our server", () => {
     talk.end();
   });
 
-  test("a deadline passes, and a cancelled call is heard of", async () => {
+  test("a deadline expires, and the server is notified of a cancelled call", async () => {
     await assert.rejects(unary("Hold", Buffer.alloc(1), { deadline: Date.now() + 60 }), {
       code: grpc.status.DEADLINE_EXCEEDED,
     });
@@ -204,7 +204,7 @@ describe("grpc-js's client with our server", () => {
     assert.equal(total.readUInt32BE(), (7 * 499 * 500) / 2);
   });
 
-  test("bidirectional streams talk", async () => {
+  test("bidirectional streams exchange messages", async () => {
     const stream = client.makeBidiStreamRequest(service.Chat.path, raw, raw);
     const heard: string[] = [];
     const ended = new Promise<grpc.StatusObject>((resolve) => stream.on("status", resolve));
@@ -284,7 +284,7 @@ describe("our client with grpc-js's server", () => {
       );
     });
 
-  test("unary calls, more at once than the server takes, small, empty and large", async () => {
+  test("unary calls above the server's stream limit: small, empty and large", async () => {
     const bodies = [0, 1, 100, 16_379, 16_380, 70_000, 1_900_000].map((size) => Buffer.alloc(size, size & 0xff));
     const jobs = Array.from({ length: 150 }, (_, i) => bodies[i % bodies.length]!);
     const answers = await Promise.all(jobs.map((body) => unary("Echo", body)));
@@ -309,7 +309,7 @@ describe("our client with grpc-js's server", () => {
     });
   });
 
-  test("a deadline passes, and a call can be cancelled", async () => {
+  test("a deadline expires, and a call can be cancelled", async () => {
     const deadlineMs = realClock.monotonicMs() + 50;
     await assert.rejects(unary("Hold", Buffer.alloc(1), { deadlineMs }), { code: 4 });
     await assert.rejects(
@@ -354,7 +354,7 @@ describe("our client with grpc-js's server", () => {
     assert.equal(chatted.at(-1)!.toString(), "line 299");
   });
 
-  test("a lost connection is an error, and the next call connects anew", async () => {
+  test("a lost connection is an error, and the next call reconnects", async () => {
     const held = unary("Hold", Buffer.alloc(1));
     await unary("Echo", Buffer.alloc(1));
     for (const socket of sockets) socket.destroy();

@@ -1,4 +1,4 @@
-/** Clients that people use, over HTTP/1.1 on real sockets. The tests with curl are skipped if it is not installed. */
+/** Tests with common HTTP/1.1 clients on real sockets. The curl tests are skipped if curl is not installed. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { Agent, request } from "node:http";
@@ -14,8 +14,8 @@ const LARGE = Buffer.alloc(20_000_000, "0123456789abcdefg");
 const watchEnded = Promise.withResolvers<void>();
 
 /**
- * Answers /large with {@link LARGE}, in pieces; /switch with the bytes that come; /watch without an end; and the rest with the
- * body's size.
+ * Streams {@link LARGE} for /large, echoes bytes for /switch, streams endlessly for /watch, and otherwise responds with
+ * the request body's size.
  */
 function serve(exchange: HttpExchange): void {
   const { target } = exchange.request;
@@ -75,7 +75,7 @@ async function withServer(run: (port: number, sockets: readonly Socket[]) => Pro
   }
 }
 
-test("fetch gets answers of any length, and uses its connections again", () =>
+test("fetch receives responses of any length, and reuses its connections", () =>
   withServer(async (port, sockets) => {
     const url = `http://127.0.0.1:${port}`;
     for (const body of ["", "abc", LARGE]) {
@@ -109,7 +109,7 @@ test("a connection can be switched to another protocol", () =>
     hasty.destroy();
   }));
 
-test("a client that has closed its side is missed when it goes, though nothing is sent to it", () =>
+test("the disconnect of a half-closed client is detected even if nothing is sent to it", () =>
   withServer(async (port) => {
     const client = connect({ port, host: "127.0.0.1", allowHalfOpen: true });
     client.end("GET /watch HTTP/1.1\r\nHost: a\r\n\r\n");

@@ -36,29 +36,32 @@ function output(tool: string, args: string[]): Promise<string> {
 
 const grpcHeaders = ["-H", "content-type: application/grpc", "-H", "te: trailers"];
 
-test("nghttp gets an answer with trailers, padding and odd windows included", { skip: without("nghttp") }, () =>
-  withServer(async (url, folder) => {
-    const body = join(folder, "body");
-    writeFileSync(body, message("x".repeat(60_000)));
-    for (const more of [[], ["-b", "100"], ["-w", "10", "-W", "11"], ["-n"]]) {
-      const said = await output("nghttp", [
-        "-v",
-        ...more,
-        ...grpcHeaders,
-        "-H",
-        ":method: POST",
-        "-d",
-        body,
-        `${url}/t.Test/Echo`,
-      ]);
-      assert.match(said, /recv .*:status: 200/);
-      assert.match(said, /recv .*grpc-status: 0/);
-      assert.doesNotMatch(said, /RST_STREAM|error_code=(?!NO_ERROR)/);
-    }
-  }),
+test(
+  "nghttp receives a response with trailers, including with padding and unusual windows",
+  { skip: without("nghttp") },
+  () =>
+    withServer(async (url, folder) => {
+      const body = join(folder, "body");
+      writeFileSync(body, message("x".repeat(60_000)));
+      for (const more of [[], ["-b", "100"], ["-w", "10", "-W", "11"], ["-n"]]) {
+        const said = await output("nghttp", [
+          "-v",
+          ...more,
+          ...grpcHeaders,
+          "-H",
+          ":method: POST",
+          "-d",
+          body,
+          `${url}/t.Test/Echo`,
+        ]);
+        assert.match(said, /recv .*:status: 200/);
+        assert.match(said, /recv .*grpc-status: 0/);
+        assert.doesNotMatch(said, /RST_STREAM|error_code=(?!NO_ERROR)/);
+      }
+    }),
 );
 
-test("h2load's flood is answered to the last request", { skip: without("h2load") }, () =>
+test("every request of an h2load flood is served", { skip: without("h2load") }, () =>
   withServer(async (url, folder) => {
     const body = join(folder, "body");
     writeFileSync(body, message("x".repeat(300)));

@@ -83,7 +83,7 @@ test("a large body arrives whole, and small calls do not wait for it", () =>
     assert.ok(answered >= 20, `${answered} small calls meanwhile`);
   }));
 
-test("a body is not produced for a client that stops reading, and goes on when it reads again", () =>
+test("a body is not produced while the client stops reading, and resumes when it reads again", () =>
   withPair(async (client, server, sockets) => {
     await unary(client, "/t.Test/Echo", Buffer.from("x"));
     const large = unary(client, "/t.Test/Big", Buffer.alloc(0));

@@ -1,7 +1,7 @@
 /**
- * Known attacks on HTTP/2 servers, with at least one test for each. A test shows either that the attack costs the server no
- * more than the requests it makes, or that the attacker's connection ends with the right code while a client just below the
- * limit goes on. Afterwards nothing may be left of the connection.
+ * Known attacks on HTTP/2 servers, with at least one test for each. A test shows either that the attack costs the
+ * server no more than the requests it makes, or that the attacker's connection is closed with the right code while a
+ * client just below the limit is unaffected. The connection must leak no state afterwards.
  */
 import assert from "node:assert/strict";
 import test, { describe } from "node:test";
@@ -38,7 +38,7 @@ class Scene {
     this.peer = new WirePeer(this.server, this.platform);
   }
 
-  /** Closes the socket, checks that nothing is left of the connection, and returns the reason for which it ended. */
+  /** Closes the socket, checks that the connection leaked no state, and returns its close reason. */
   end(): string {
     this.platform.pass(1500);
     this.peer.socket.destroy();
@@ -83,7 +83,7 @@ test("a client that cancels calls keeps its connection, however soon it does and
   fixture.end();
 });
 
-test("resets that cross the server's answers are normal, even several for each stream", () => {
+test("resets that race with the server's responses are legal, even several per stream", () => {
   // covers: H2-01
   const fixture = new Scene();
   const ids = Array.from({ length: 9000 }, (_, i) => 1 + 2 * i);
@@ -93,11 +93,11 @@ test("resets that cross the server's answers are normal, even several for each s
   fixture.end();
 });
 
-test("a client that gets a whole chunk's refusals may still be sending on a stream that ended before", () => {
+test("a client may still send on an earlier closed stream after a whole chunk of its streams was rejected", () => {
   // covers: H2-01
   const fixture = new Scene({ maxConcurrentStreams: 1 });
   const { peer } = fixture;
-  // Answered, and reset, before the message is whole.
+  // The server responds and resets the stream before the message is complete.
   peer.send(fixture.head(1, "/t.Test/Echo"), frame(FrameType.Data, 0, 1, Buffer.from([0, 255, 0, 0, 0])));
   assert.match(peer.verdict(), /status 1 8/);
   peer.send(fixture.head(3), ...Array.from({ length: 1100 }, (_, i) => fixture.head(5 + 2 * i)));
@@ -106,7 +106,7 @@ test("a client that gets a whole chunk's refusals may still be sending on a stre
   fixture.end();
 });
 
-test("work that goes on after a reset counts against the limit of streams", () => {
+test("work that continues after a reset counts against the stream limit", () => {
   // covers: H2-01
   const calls: ServerCall[] = [];
   const owner: CallOwner = { cancelled() {} };
@@ -133,7 +133,7 @@ test("work that goes on after a reset counts against the limit of streams", () =
   fixture.end();
 });
 
-test("making the server reset leaves nothing behind, and ends no connection for mistakes within a stream", () => {
+test("provoking server resets leaks nothing, and stream errors do not close the connection", () => {
   // covers: H2-02
   const tricks: [string, (fixture: Scene, id: number) => Buffer[]][] = [
     ["WINDOW_UPDATE of 0", (fixture, id) => [fixture.head(id), windowUpdate(id, 0)]],
@@ -190,7 +190,7 @@ test("a header block is limited in frames, in bytes, and in time", () => {
   assert.equal(many.peer.verdict(), GONE_CALM);
   assert.equal(many.end(), "header-limit");
 
-  // Fields without end, and one field without end.
+  // Endlessly many fields, and one endless field.
   const field = literalBlock([["x", "v".repeat(16_384 - 6)]]);
   for (const [first, next] of [
     [block, field],
@@ -272,13 +272,13 @@ test("malformed requests are reset, and an empty header name is malformed", () =
   const fixture = new Scene();
   fixture.peer.send(fixture.peer.headers(1, [...requestFields("/t.Test/Echo"), ["", ""]]));
   assert.equal(fixture.peer.verdict(), "reset 1 1");
-  // What follows on the stream is dropped, padding included, and the connection goes on.
+  // Further frames on the stream are discarded, padding included, and the connection stays open.
   fixture.peer.send(frame(FrameType.Data, 0, 1, message("x")), fixture.peer.request(3, "/t.Test/Echo", "y"));
   assert.equal(fixture.peer.verdict(), "status 3 0");
   fixture.end();
 });
 
-test("SETTINGS that come too often or are too long end the connection", () => {
+test("too frequent or too long SETTINGS close the connection", () => {
   // covers: H2-08
   const flood = new Scene();
   for (let i = 0; i < 99; i++) flood.peer.send(settings([1, i]));
@@ -293,7 +293,7 @@ test("SETTINGS that come too often or are too long end the connection", () => {
   long.end();
 });
 
-test("changing the windows of very many streams again and again ends the connection", () => {
+test("repeatedly changing the windows of very many streams closes the connection", () => {
   // covers: H2-08
   const fixture = new Scene({ maxConcurrentStreams: 100_000 });
   for (let i = 0; i < 60_000; i++) fixture.peer.send(fixture.head(1 + 2 * i));
@@ -304,7 +304,7 @@ test("changing the windows of very many streams again and again ends the connect
   assert.equal(fixture.end(), "settings-flood");
 });
 
-test("settings that would break the sender are refused", () => {
+test("settings that would break the sender are rejected", () => {
   // covers: H2-09
   for (const [entry, code] of [
     [[5, 0], 1],
@@ -349,7 +349,7 @@ test("pings that come too early are strikes, unless something was sent in betwee
     assert.doesNotMatch(fixture.peer.verdict(), /goaway/);
     fixture.end();
   }
-  // A client that measures its bandwidth pings after every answer.
+  // A client that estimates its bandwidth pings after every response.
   const measuring = new Scene();
   for (let id = 1; id < 200; id += 2) measuring.peer.send(measuring.peer.request(id, "/t.Test/Echo", "x"), ping);
   assert.doesNotMatch(measuring.peer.verdict(), /goaway/);
@@ -413,7 +413,7 @@ test("a client that does not read for an hour keeps its connection and gets ever
   unread.end();
 });
 
-test("a ping finds out that a client has gone, and what was queued for it is dropped", () => {
+test("a keepalive ping detects a dead client, and its queued data is discarded", () => {
   // covers: H2-12, H2-24
   const fixture = new Scene({ keepaliveIntervalMs: 60_000, keepaliveTimeoutMs: 20_000 });
   fixture.peer.send(settings([4, 0]), fixture.peer.request(1, "/t.Test/Echo", "x".repeat(50_000)));
@@ -428,7 +428,7 @@ test("a ping finds out that a client has gone, and what was queued for it is dro
   assert.equal(fixture.end(), "keepalive");
 });
 
-test("streams are told to wait while their client does not read, and told when it has read", () => {
+test("streams see backpressure while their client does not read, and are notified when it resumes", () => {
   // covers: H2-12
   const fixture = new Scene({ unsentHighWaterBytes: 200_000, streamHighWaterBytes: 50_000 });
   fixture.peer.send(settings([4, 0]));
@@ -449,7 +449,7 @@ test("streams are told to wait while their client does not read, and told when i
   fixture.end();
 });
 
-test("a large answer that finds no room among answers that wait to be read is refused, and can be asked for again", () => {
+test("a large response that exceeds the memory budget is rejected, and can be requested again", () => {
   // covers: H2-12
   const fixture = new Scene({ maxUnsentBytes: 1_000_000 });
   const answers = (peer: WirePeer, ids: readonly number[]) => {
@@ -467,7 +467,7 @@ test("a large answer that finds no room among answers that wait to be read is re
   const reading = new WirePeer(fixture.server, fixture.platform);
   reading.send(windowUpdate(0, 10_000_000), settings([4, 10_000_000]));
   assert.match(answers(reading, [1, 3]), /status 1 0, status 3 0/);
-  // The queued answers are delivered: the connection was never about to be closed.
+  // The queued responses are delivered, and the connection stays open.
   fixture.holding.calls[0]!.respond(Buffer.from("small"), 0, 5);
   fixture.peer.send(windowUpdate(0, 10_000_000), settings([4, 10_000_000]));
   assert.equal(fixture.peer.verdict().match(/status \d+ 0/g)?.length, 7);
@@ -476,7 +476,7 @@ test("a large answer that finds no room among answers that wait to be read is re
   fixture.end();
 });
 
-test("a client that goes on asking without reading is not read from until it reads", () => {
+test("the server stops reading from a client that keeps sending requests without reading responses", () => {
   // covers: H2-12
   const fixture = new Scene({ turnBytes: 50_000 });
   fixture.peer.socket.isStalled = true;
@@ -492,7 +492,7 @@ test("a client that goes on asking without reading is not read from until it rea
   fixture.end();
 });
 
-describe("clients that ask for much at once", () => {
+describe("clients that send bursts of requests", () => {
   const MS_EACH = 0.5;
   let spentMs = 0;
   /** The first letters of the requests that were read. */
@@ -523,7 +523,7 @@ describe("clients that ask for much at once", () => {
     return Buffer.concat(requests);
   }
 
-  test("one of them lets others have a turn", () => {
+  test("one such client does not starve others", () => {
     const fixture = slowScene();
     const { socket } = fixture.peer;
     socket.emit("data", chunk(fixture.peer, 1));
@@ -535,7 +535,7 @@ describe("clients that ask for much at once", () => {
     fixture.end();
   });
 
-  test("many of them are read in turns, in the order they came, and a client that asks for little does not wait", () => {
+  test("many such clients are read in FIFO order, and a client with a small request does not wait", () => {
     const fixture = slowScene();
     const peers = Array.from({ length: 6 }, () => new WirePeer(fixture.server, fixture.platform));
     const chunks = peers.map((peer, i) => chunk(peer, 1, "abcdef"[i]));
@@ -553,7 +553,7 @@ describe("clients that ask for much at once", () => {
     fixture.end();
   });
 
-  test("a chunk that asks for more than a turn has time for is read in several", () => {
+  test("a chunk that exceeds the time budget is read over several event-loop turns", () => {
     const fixture = slowScene();
     const letters = "abcdefghij".repeat(20);
     const requests = [...letters].map((letter, i) =>
@@ -571,7 +571,7 @@ describe("clients that ask for much at once", () => {
     fixture.end();
   });
 
-  test("very many small chunks share the time of a turn as well, and wait before large ones", () => {
+  test("very many small chunks share the time budget too, and are queued ahead of large ones", () => {
     const fixture = slowScene();
     const peers = Array.from({ length: 60 }, () => new WirePeer(fixture.server, fixture.platform));
     const large = chunk(fixture.peer, 1, "L");
@@ -589,7 +589,7 @@ describe("clients that ask for much at once", () => {
 });
 
 for (const mark of ["streamHighWaterBytes", "unsentHighWaterBytes"] as const) {
-  test(`a stream's client that does not read answers gets no window to ask for more (${mark})`, () => {
+  test(`a streaming client that does not read responses is granted no more window (${mark})`, () => {
     // covers: H2-12
     const fixture = new Scene({ [mark]: 100_000 });
     fixture.peer.send(settings([4, 0]), fixture.head(1, "/t.Test/Chat"));
@@ -613,7 +613,7 @@ for (const mark of ["streamHighWaterBytes", "unsentHighWaterBytes"] as const) {
   });
 }
 
-test("a connection with very many streams ends in slices, and its calls all hear of it", () => {
+test("a connection with very many streams is torn down in time slices, and all its calls are cancelled", () => {
   const fixture = new Scene({ maxConcurrentStreams: 100_000 });
   const count = 10_500;
   for (let i = 0; i < count; i++) fixture.peer.send(fixture.peer.request(1 + 2 * i, "/t.Test/Hold", "x"));
@@ -628,7 +628,7 @@ test("a connection with very many streams ends in slices, and its calls all hear
   assert.equal(fixture.end(), "peer");
 });
 
-test("a drain waits for the streams of what it cuts", () => {
+test("a drain waits for the streams of the connections that it destroys", () => {
   const fixture = new Scene({ maxConcurrentStreams: 100_000 });
   for (let i = 0; i < 2500; i++) fixture.peer.send(fixture.peer.request(1 + 2 * i, "/t.Test/Hold", "x"));
   let heard = -1;
@@ -657,7 +657,7 @@ test("a window opened byte by byte gets a frame a second, not a frame a byte", (
   fixture.end();
 });
 
-test("window overflows end the stream or the connection, and ten thousand such connections leave nothing", () => {
+test("window overflows close the stream or the connection, and ten thousand such connections leak nothing", () => {
   // covers: H2-14
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
@@ -700,7 +700,7 @@ test("WINDOW_UPDATEs are allowed in proportion to what we send", () => {
   fair.end();
 });
 
-test("PRIORITY is ignored, and too much of it ends the connection", () => {
+test("PRIORITY frames are ignored, and too many close the connection", () => {
   // covers: H2-16
   const fixture = new Scene();
   const cycle = (a: number, b: number) =>
@@ -712,7 +712,7 @@ test("PRIORITY is ignored, and too much of it ends the connection", () => {
   assert.equal(fixture.end(), "glitches");
 });
 
-test("every frame type, with every sort of flags and stream, is survived", () => {
+test("the server survives every frame type with any flags and stream ID", () => {
   // covers: H2-17, H2-18, H2-19, H2-20
   for (let type = 0; type < 256; type++) {
     for (const flags of [0, 0xff, EndHeaders]) {
@@ -728,7 +728,7 @@ test("every frame type, with every sort of flags and stream, is survived", () =>
   }
 });
 
-test("unknown frames by the thousand are too many", () => {
+test("thousands of unknown frames close the connection", () => {
   // covers: H2-20
   const fixture = new Scene();
   for (let i = 0; i < 10_000; i++) fixture.peer.send(frame(0xf0, 0, 0));
@@ -755,7 +755,7 @@ test("PUSH_PROMISE of a client is an error, and so are too many GOAWAYs", () => 
   storm.end();
 });
 
-test("streams above the limit are refused, however many they are, and the client goes on", () => {
+test("any number of streams above the limit are rejected, and the connection stays open", () => {
   // covers: H2-22
   const fixture = new Scene({ maxConcurrentStreams: 5 });
   for (let id = 1; id <= 9; id += 2) fixture.peer.send(fixture.peer.request(id, "/t.Test/Hold", "x"));
@@ -780,7 +780,7 @@ test("the limit of streams is announced", () => {
   assert.deepEqual([...greeting!.payload.subarray(0, 6)], [0, 3, ...uint32(100_000)]);
 });
 
-test("a connection that never greets is closed", () => {
+test("a connection that never sends its preface is closed", () => {
   // covers: H2-23
   for (const greeting of [Buffer.alloc(0), Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Buffer.from("PRI")]) {
     const platform = new ManualPlatform();
@@ -798,7 +798,7 @@ test("a connection that never greets is closed", () => {
   }
 });
 
-test("an idle connection stays unless there is a limit, a silent one is sent a ping and then closed", () => {
+test("an idle connection stays open unless there is an idle timeout; an unresponsive one is pinged and then closed", () => {
   // covers: H2-24
   const pooled = new Scene();
   pooled.platform.pass(7_199_000);
@@ -828,7 +828,7 @@ test("an idle connection stays unless there is a limit, a silent one is sent a p
   assert.equal(silent.end(), "keepalive");
 });
 
-test("content-length that lies is a malformed request", () => {
+test("a content-length that does not match the body makes the request malformed", () => {
   // covers: H2-25
   const fixture = new Scene();
   fixture.peer.send(
@@ -839,7 +839,7 @@ test("content-length that lies is a malformed request", () => {
   fixture.end();
 });
 
-test("a drain takes two steps: it accepts no new calls, lets running ones finish, and cuts those that do not", () => {
+test("a two-step drain accepts no new calls, lets running calls finish, and aborts those that do not", () => {
   // covers: H2-26
   const fixture = new Scene();
   fixture.peer.send(fixture.peer.request(1, "/t.Test/Hold", "x"), fixture.peer.request(3, "/t.Test/Hold", "x"));
@@ -847,7 +847,7 @@ test("a drain takes two steps: it accepts no new calls, lets running ones finish
   fixture.server.drain(10_000, () => done++);
   const [goaway, asked] = fixture.peer.frames();
   assert.equal(goaway!.payload.readUInt32BE(0), 0x7fff_ffff);
-  // A stream that crossed the first GOAWAY is still served.
+  // A stream that raced with the first GOAWAY is still served.
   fixture.peer.send(fixture.peer.request(5, "/t.Test/Echo", "x"), frame(FrameType.Ping, 1, 0, asked!.payload));
   const answered = fixture.peer.frames();
   assert.equal(answered.find(({ type }) => type === FrameType.GoAway)!.payload.readUInt32BE(0), 5);
@@ -863,7 +863,7 @@ test("a drain takes two steps: it accepts no new calls, lets running ones finish
   assert.deepEqual(fixture.holding.reasons, ["connection"]);
   assert.equal(fixture.server.connectionCount, 0);
 
-  // Without running calls it takes no time, and neither without connections.
+  // A drain completes immediately if there are no running calls or no connections.
   const quiet = new Scene();
   quiet.server.drain(10_000, () => done++);
   quiet.platform.pass(1_500);
@@ -877,7 +877,7 @@ test("a drain takes two steps: it accepts no new calls, lets running ones finish
   assert.equal(done, 3);
 });
 
-test("a message above the limit is refused by its length prefix, and an announced length takes no memory", () => {
+test("an oversized message is rejected by its length prefix, and an announced length allocates no memory", () => {
   // covers: GR-01
   const fixture = new Scene();
   const prefix = Buffer.from([0, 0, 0x20, 0, 1]);
@@ -899,7 +899,7 @@ test("a message above the limit is refused by its length prefix, and an announce
   fixture.end();
 });
 
-test("messages whose end never comes may only hold so many bytes", () => {
+test("the memory for incomplete messages is limited", () => {
   // covers: GR-01
   const fixture = new Scene({ maxMessageBytes: 100_000, maxTornBytes: 1_000_000 });
   const begun = frame(FrameType.Data, 0, 0, Buffer.concat([Buffer.from([0, 0, 1, 0x80, 0]), Buffer.alloc(16_000)]));
@@ -913,14 +913,14 @@ test("messages whose end never comes may only hold so many bytes", () => {
   const other = new WirePeer(fixture.server, fixture.platform);
   begin(other, 1);
   assert.equal(other.verdict(), "", "there is room for others");
-  // Messages that are cut off make room again.
+  // Resetting the streams frees their memory.
   for (let id = 1; id < 100; id += 2) fixture.peer.send(reset(id));
   assert.equal(fixture.peer.connection.torn.heldBytes, 0);
   other.socket.destroy();
   fixture.end();
 });
 
-test("a compressed bomb is stopped at the limit, broken gzip and unknown encodings are refused", () => {
+test("a decompression bomb is stopped at the limit; corrupt gzip and unknown encodings are rejected", () => {
   // covers: GR-01
   const fixture = new Scene();
   const send = (id: number, encoding: string, body: Uint8Array) => {

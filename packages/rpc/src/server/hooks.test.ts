@@ -1,4 +1,4 @@
-/** Tests that hooks are told enough to trace every call. */
+/** Tests that hooks receive enough information to trace every call. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
@@ -6,7 +6,7 @@ import { joined } from "../testing/client-server-pair.ts";
 import { Holding, testMethods } from "../testing/services.ts";
 import type { ObservedCall, RpcHooks } from "./method.ts";
 
-/** Keeps a span in each call's slot. */
+/** Stores a span in each call's `trace` field. */
 class Tracer implements RpcHooks {
   readonly ended: string[] = [];
   readonly #platform: ManualPlatform;
@@ -28,7 +28,7 @@ class Tracer implements RpcHooks {
   }
 }
 
-test("hooks hear of every call once: its slot, path, status, sizes and time", () => {
+test("hooks see every call once, with its trace field, path, status, sizes and time", () => {
   const platform = new ManualPlatform();
   const tracer = new Tracer(platform);
   const holding = new Holding();

@@ -1,6 +1,6 @@
 /**
- * Requests with much metadata, as real clients send them. Header lists up to the size announced in SETTINGS are served, and
- * larger ones refused; the connection's other calls must not notice either.
+ * Requests with large metadata, as real clients send them. Header lists up to the size announced in SETTINGS are served
+ * and larger ones are rejected, without affecting the connection's other calls.
  */
 import assert from "node:assert/strict";
 import test from "node:test";
@@ -26,7 +26,7 @@ const filling = (path: string, listBytes: number): Fields => [
   ["authorization", "j".repeat(listBytes - sizeOf(requestFields(path)) - 32 - "authorization".length)],
 ];
 
-/** A server whose method /t.Test/Size answers with the length of the headers that it is asked about, and an open stream. */
+/** A server with one open stream, and a method /t.Test/Size that returns the length of the requested headers. */
 class Scene {
   readonly platform: ManualPlatform = new ManualPlatform();
   readonly peer: WirePeer;
@@ -53,7 +53,7 @@ class Scene {
     this.peer.send(this.peer.headers(1, requestFields("/t.Test/Chat")));
   }
 
-  /** The stream that was open before anything else still gets its answers. */
+  /** Asserts that the stream opened at the start still receives responses. */
   assertWatchLives(): void {
     const text = `event ${++this.#watched}`;
     this.peer.send(frame(FrameType.Data, 0, 1, message(text)));
@@ -87,7 +87,7 @@ class Scene {
   }
 }
 
-test("metadata as real clients send it is served, beside a watch on the same connection", () => {
+test("realistic metadata is served alongside a watch on the same connection", () => {
   const fixture = new Scene();
   const kinds: [what: string, fields: Fields][] = [
     ["a token of 40 KB", [["authorization", `Bearer ${"ey".repeat(20_000)}`]]],
@@ -110,7 +110,7 @@ test("metadata as real clients send it is served, beside a watch on the same con
   }
 });
 
-test("a request is served up to the very size that was announced, and refused alone beyond it", () => {
+test("a request is served up to exactly the announced size, and only that request is rejected beyond it", () => {
   const fixture = new Scene();
   const exact = filling("/t.Test/Size", ANNOUNCED);
   assert.equal(sizeOf([...requestFields("/t.Test/Size"), ...exact]), ANNOUNCED);
@@ -135,7 +135,7 @@ test("a request is served up to the very size that was announced, and refused al
   fixture.assertWatchLives();
 });
 
-test("however much too large a request is, and in however many frames, it is refused alone", () => {
+test("an oversized request of any size and frame count is rejected without affecting others", () => {
   const fixture = new Scene();
   const fields = requestFields("/t.Test/Size");
   const kinds: [what: string, block: Buffer, frameBytes?: number][] = [
@@ -182,7 +182,7 @@ test("a client whose every request is too large keeps its connection", () => {
   fixture.assertWatchLives();
 });
 
-test("a request that is refused for its size leaves the table as the client believes it to be", () => {
+test("a request rejected for its size keeps the dynamic table in sync with the client", () => {
   const fixture = new Scene();
   const encoder = new HpackEncoder();
   const into = Buffer.alloc(400_000);
@@ -212,7 +212,7 @@ test("a request that is refused for its size leaves the table as the client beli
   }
 });
 
-test("what open calls keep of their metadata has a limit, and makes room again", () => {
+test("the memory for the metadata of open calls is limited, and is freed when they complete", () => {
   const fixture = new Scene(undefined, { maxTornBytes: 1_000_000, maxMessageBytes: 1000 });
   const open = (streamId: number): string => {
     fixture.block(streamId, literalBlock([...requestFields("/t.Test/Hold"), ...filling("/t.Test/Hold", 50_000)]));
@@ -227,7 +227,7 @@ test("what open calls keep of their metadata has a limit, and makes room again",
   fixture.assertWatchLives();
 });
 
-test("a plain request that is too large is answered 431 and told the limit", () => {
+test("an oversized non-gRPC request receives status 431 with the limit", () => {
   let asked = 0;
   const fixture = new Scene((exchange) => {
     asked++;

@@ -1,4 +1,4 @@
-/** Paused streams on a connection: what the handler gets, and how much the client can send meanwhile. */
+/** Tests paused streams: what the handler receives, and how much the client can send meanwhile. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
@@ -9,7 +9,9 @@ import type { Method, ServerCall } from "./method.ts";
 
 const HALF_CLOSED = -1;
 
-/** A stream that its method pauses at once. Messages are numbers, and `got` is called with each that the handler gets. */
+/**
+ * Opens a stream that its method pauses immediately. Messages are numbers, and `got` is called for each one delivered.
+ */
 function pausedStream(got: (call: ServerCall, number: number) => void = () => {}) {
   const platform = new ManualPlatform();
   const calls: ServerCall[] = [];
@@ -48,7 +50,7 @@ function pausedStream(got: (call: ServerCall, number: number) => void = () => {}
   return { call: calls[0] as Call, asked, heard, send, settle };
 }
 
-test("a paused stream takes one window of messages, and passes all on in order when it is resumed", () => {
+test("a paused stream buffers one window of messages, and delivers them in order when resumed", () => {
   const { call, asked, heard, send, settle } = pausedStream();
   const numbers = send(50_000);
   asked.halfClose();
@@ -62,7 +64,7 @@ test("a paused stream takes one window of messages, and passes all on in order w
   assert.equal(call.connection.torn.heldBytes, 0);
 });
 
-test("a handler that pauses again gets nothing more, nor the half-close, until every pause has ended", () => {
+test("a handler that pauses again receives no message or half-close until every pause is undone", () => {
   const { call, asked, heard, send, settle } = pausedStream((each) => each.pauseMessages());
   send(2);
   asked.halfClose();
@@ -75,7 +77,7 @@ test("a handler that pauses again gets nothing more, nor the half-close, until e
   assert.deepEqual(heardAfterEachResume, [[], [0], [0, 1], [0, 1, HALF_CLOSED]]);
 });
 
-test("a handler that ends the call gets none of the messages behind", () => {
+test("a handler that completes the call receives no further messages", () => {
   const { call, asked, heard, send, settle } = pausedStream((each, number) => number === 1 && each.end());
   send(5);
   asked.halfClose();

@@ -8,7 +8,7 @@ import { frame, message, requestFields, WirePeer } from "../testing/raw-client.t
 import { testMethods } from "../testing/services.ts";
 import { RpcServer } from "./server.ts";
 
-/** What a stream that sends each message back answers, when each piece is a DATA frame. */
+/** Returns the response of an echo stream when each piece is sent as one DATA frame. */
 function echoOf(pieces: readonly Buffer[]): { data: Buffer; status: string | undefined } {
   const platform = new ManualPlatform();
   const peer = new WirePeer(new RpcServer({ methods: testMethods(), clock: platform, timers: platform }), platform);

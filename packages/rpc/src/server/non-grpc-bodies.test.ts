@@ -1,4 +1,4 @@
-/** Bodies of requests that are not gRPC, and answers in pieces, frame by frame. */
+/** Frame-level tests of non-gRPC request bodies and streamed responses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
@@ -53,7 +53,7 @@ class Scene {
     }
   }
 
-  /** How much more the server lets the client send on a stream since the last look. */
+  /** Returns the window granted on a stream since the last call. */
   granted(id: number): number {
     const updates = this.peer.frames().filter((one) => one.type === FrameType.WindowUpdate && one.streamId === id);
     return updates.reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);
@@ -64,7 +64,7 @@ function sizeOf(frames: readonly WireFrame[]): number {
   return frames.reduce((sum, { type, payload }) => sum + (type === FrameType.Data ? payload.length : 0), 0);
 }
 
-test("a body waits for its reader, and the client with the rest of it", () => {
+test("a body is buffered until it has a reader, and the client is granted no more window", () => {
   const fixture = new Scene();
   fixture.ask(1, "PUT");
   fixture.upload(1, WINDOW);
@@ -92,7 +92,7 @@ test("a body waits for its reader, and the client with the rest of it", () => {
   fixture.peer.socket.destroy();
 });
 
-test("a body that is complete before its reader comes ends at once", () => {
+test("a body that is complete before readBody ends immediately", () => {
   const fixture = new Scene();
   fixture.ask(1, "PUT");
   fixture.upload(1, 10, true);
@@ -102,7 +102,7 @@ test("a body that is complete before its reader comes ends at once", () => {
   fixture.peer.socket.destroy();
 });
 
-test("bodies that wait for a reader share the memory for what has not ended", () => {
+test("bodies without a reader count against the budget for incomplete messages", () => {
   const fixture = new Scene(undefined, { maxTornBytes: 300_000, maxMessageBytes: 1000 });
   for (let id = 1; id < 11; id += 2) {
     fixture.ask(id, "PUT");
@@ -115,7 +115,7 @@ test("bodies that wait for a reader share the memory for what has not ended", ()
   fixture.peer.socket.destroy();
 });
 
-test("a client may finish what it sends after its answer, unless that is long", () => {
+test("a client may finish a short request body after the response, but not a long one", () => {
   const fixture = new Scene((exchange) => exchange.respond(403, {}, "no"));
   fixture.ask(1, "PUT");
   fixture.upload(1, 40_000, true);
@@ -129,7 +129,7 @@ test("a client may finish what it sends after its answer, unless that is long", 
   fixture.peer.socket.destroy();
 });
 
-test("an answer in pieces goes no faster than its client reads", () => {
+test("a streamed response is sent no faster than its client reads", () => {
   const fixture = new Scene(undefined, { streamHighWaterBytes: 50_000 });
   fixture.peer.send(settings([4, 0]));
   fixture.ask(1);
@@ -160,7 +160,7 @@ test("an answer in pieces goes no faster than its client reads", () => {
   fixture.peer.socket.destroy();
 });
 
-test("answers in pieces that are not read keep others waiting only when they are many", () => {
+test("stalled streamed responses block other requests only when there are many", () => {
   const fixture = new Scene(
     (exchange) => {
       exchange.begin(200, {});
@@ -178,7 +178,7 @@ test("answers in pieces that are not read keep others waiting only when they are
   fixture.peer.socket.destroy();
 });
 
-test("a client that leaves is told of, and one whose answer is cut off notices", () => {
+test("the owner is notified when a client cancels, and the client detects an aborted response", () => {
   const fixture = new Scene((exchange) => exchange.begin(200, {}));
   fixture.ask(1);
   fixture.peer.send(frame(FrameType.RstStream, 0, 1, uint32(8)));
@@ -194,7 +194,7 @@ test("a client that leaves is told of, and one whose answer is cut off notices",
   fixture.peer.socket.destroy();
 });
 
-test("an answer has its own headers and those common to all, even of one name", () => {
+test("a response has its own headers and the common headers, even with the same name", () => {
   const fixture = new Scene((exchange) => {
     exchange.commonHeaders = { vary: "origin" };
     exchange.respond(200, { vary: "accept-encoding" }, "");
@@ -205,7 +205,7 @@ test("an answer has its own headers and those common to all, even of one name", 
   fixture.peer.socket.destroy();
 });
 
-test("answers without a body have none, and no length but that of a HEAD", () => {
+test("bodiless responses have no body, and no content-length except for HEAD", () => {
   const fixture = new Scene((exchange) => exchange.respond(Number(exchange.request.header("x-status")), {}, "body"));
   const said: string[] = [];
   for (const [i, [method, status]] of [
@@ -221,7 +221,7 @@ test("answers without a body have none, and no length but that of a HEAD", () =>
   fixture.peer.socket.destroy();
 });
 
-test("a port for gRPC alone refuses other requests, and one for HTTP alone knows no gRPC", () => {
+test("a gRPC-only port rejects other requests, and an HTTP-only port does not serve gRPC", () => {
   const answer: HttpHandler = (exchange) => exchange.respond(404, {}, exchange.request.header("content-type") ?? "");
   const call: [string, string][] = [["content-type", "application/grpc"]];
   const grpc = new Scene(answer, {}, { traffic: "grpc" });
@@ -235,7 +235,7 @@ test("a port for gRPC alone refuses other requests, and one for HTTP alone knows
   for (const { peer } of [grpc, http]) peer.socket.destroy();
 });
 
-test("several headers of a name are one, and Host stands in for :authority", () => {
+test("repeated headers are joined, and Host substitutes for :authority", () => {
   const fixture = new Scene();
   const head: [string, string][] = [
     [":method", "PUT"],

@@ -12,7 +12,10 @@ import { RpcServer } from "./server.ts";
 
 const BODY = "x".repeat(200_000);
 
-/** Calls `run` with the port of a server that answers every plain request with {@link BODY}, and with what it was asked. */
+/**
+ * Calls `run` with the port of a server that responds to every non-gRPC request with {@link BODY}, and with the
+ * requests it received.
+ */
 async function withServer(run: (port: number, seen: HttpRequest[], server: RpcServer) => Promise<void>): Promise<void> {
   const seen: HttpRequest[] = [];
   const server = new RpcServer({
@@ -90,7 +93,7 @@ test("a HEAD has no body, and a POST is gRPC only by its content type", async ()
   });
 });
 
-test("what is left of a refused request is read, up to a window", () => {
+test("the rest of a rejected request is read, up to one window", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({ methods: new Map(), clock: platform, timers: platform });
   const peer = new WirePeer(server, platform);
@@ -102,14 +105,14 @@ test("what is left of a refused request is read, up to a window", () => {
   assert.equal(peer.verdict(), "");
   peer.send(piece);
   assert.equal(peer.verdict(), "reset 1 0", "without an error: nobody needs the rest");
-  // A short one ends by itself.
+  // A short request completes without a reset.
   peer.send(peer.headers(3, post), frame(FrameType.Data, FrameFlag.EndStream, 3, Buffer.alloc(100)));
   assert.equal(peer.verdict(), "status 3 3");
   assert.equal(server.streamCount, 0);
 });
 
-test("answers on a TCP socket are right whether or not the peer keeps up", async () => {
-  // The slab is reused after a write that the kernel took whole, and given away after any other.
+test("responses on a TCP socket are correct whether or not the peer keeps up", async () => {
+  // The slab is reused if the kernel accepted the whole write, and otherwise handed to the socket.
   await withServer(async (port) => {
     const socket = connect(port, "127.0.0.1");
     const session = connectH2("http://127.0.0.1", {
@@ -147,7 +150,7 @@ test("answers on a TCP socket are right whether or not the peer keeps up", async
   });
 });
 
-test("plain requests share the time of a turn, and those cancelled meanwhile are not answered", () => {
+test("non-gRPC requests share the time budget, and those cancelled while waiting are not handled", () => {
   const platform = new ManualPlatform();
   let handled = 0;
   const standing = platform.monotonicMs.bind(platform);
@@ -188,7 +191,7 @@ const getMetrics: readonly [string, string][] = [
   [":authority", "localhost"],
 ];
 
-test("no more bodies are made for a client than it reads, and all when it reads", () => {
+test("response bodies are produced only as fast as the client reads them", () => {
   const platform = new ManualPlatform();
   let made = 0;
   const server = new RpcServer({
@@ -214,7 +217,7 @@ test("no more bodies are made for a client than it reads, and all when it reads"
   peer.socket.destroy();
 });
 
-test("a client that holds most of the memory for answers loses it to one that finds none", () => {
+test("the client that holds most of the response memory is evicted when another client needs memory", () => {
   const platform = new ManualPlatform();
   const echo: Method = {
     kind: "unary",
@@ -229,7 +232,7 @@ test("a client that holds most of the memory for answers loses it to one that fi
     hooks: { connectionClosed: (reason) => reasons.push(reason) },
     plainHandler: (exchange) => exchange.respond(200, {}, "x".repeat(20_000)),
   });
-  // Small answers are queued without asking for memory.
+  // Small responses are queued without a memory budget check.
   const greedy = new WirePeer(server, platform);
   greedy.send(settings([4, 0]));
   for (let i = 0; i < 500; i++) greedy.send(greedy.request(1 + 2 * i, "/t.T/Echo", "x".repeat(1000)));

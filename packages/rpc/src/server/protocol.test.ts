@@ -1,6 +1,6 @@
 /**
- * The rules of gRPC for requests, one row each: what a client sends after its preface and SETTINGS, and what the server must
- * answer. Each row is played a second time byte by byte. The rules of HTTP/2 and HPACK are in ../conformance.
+ * Table-driven tests of gRPC's rules for requests: what a client sends after its preface and SETTINGS, and the expected
+ * response. Each row is replayed byte by byte. The rules of HTTP/2 and HPACK are tested in ../conformance.
  */
 import assert from "node:assert/strict";
 import test from "node:test";
@@ -62,7 +62,7 @@ function play(sent: Buffer[], split: boolean): { verdict: string; hooks: Countin
   else peer.send(bytes);
   const verdict = peer.verdict();
   platform.pass(2000);
-  // Whatever happened: when the socket goes, nothing is left.
+  // In every case, closing the socket must release all state.
   peer.socket.destroy();
   assert.equal(server.connectionCount, 0);
   assert.equal(server.streamCount, 0);
@@ -81,7 +81,7 @@ for (const [claim, sent, expected] of rows) {
   });
 }
 
-test("the greeting comes first and is checked byte by byte", () => {
+test("the connection preface comes first and is checked byte by byte", () => {
   // covers: H2-23
   for (const [greeting, expected] of [
     [Buffer.from("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), "goaway 1"],
@@ -99,7 +99,7 @@ test("the greeting comes first and is checked byte by byte", () => {
   }
 });
 
-test("bytes read before the server took over count", () => {
+test("bytes read before the server accepted the socket are processed", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
   const peer = new WirePeer(server, platform, false);
@@ -141,7 +141,7 @@ test("a call knows the name in the client's certificate, which is looked up once
   assert.deepEqual(names, [null, null]);
 });
 
-test("a stream whose client sends what is no message is cancelled for its service, once", () => {
+test("a stream with an invalid message is cancelled for its service, once", () => {
   const broken = [
     data(1, message("x", 2)),
     data(1, message("x", 1)),
@@ -164,7 +164,7 @@ test("a stream whose client sends what is no message is cancelled for its servic
   }
 });
 
-test("the refusal of something that is not gRPC is HTTP's as well as gRPC's", () => {
+test("the rejection of a non-gRPC request has both an HTTP status and a gRPC status", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform });
   const peer = new WirePeer(server, platform);
@@ -223,7 +223,7 @@ test("equal bytes are the same request only while the dynamic table is the same"
   assert.equal(send(13, newest), "status 13 0");
 });
 
-test("a stream that its handler ended in the middle of a message gets no more window", () => {
+test("a stream that its handler completed in the middle of a message is granted no more window", () => {
   const platform = new ManualPlatform();
   const server = new RpcServer({
     methods: new Map([

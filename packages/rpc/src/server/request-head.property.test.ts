@@ -16,7 +16,7 @@ import { RpcServer } from "./server.ts";
 const limits = { maxHeaderListBytes: 1000, maxHeaderBlockBytes: 12_000 };
 const names = ["a", "cookie", "x-b3-traceid", "authorization", "a-name-of-some-length"];
 
-/** Answers with the headers in `names` that it received. */
+/** Responds with the received headers whose names are in `names`. */
 const tell: Method = {
   kind: "unary",
   handle(call) {
@@ -30,7 +30,7 @@ const field = fc.record({
   value: fc.oneof(
     { weight: 9, arbitrary: fc.stringMatching(/^[!-~]{0,30}$/) },
     { weight: 3, arbitrary: fc.integer({ min: 100, max: 1500 }).map((length) => "v".repeat(length)) },
-    // More than is kept while its end has not come; no shorter in Huffman's code, so that it counts as much passed over.
+    // Too large to buffer while incomplete, and no shorter when Huffman-coded, so it counts the same when skipped.
     { weight: 1, arbitrary: fc.integer({ min: 4000, max: 9000 }).map((length) => "X".repeat(length)) },
   ),
   sensitive: fc.boolean(),
@@ -92,7 +92,7 @@ property("a request is served, refused or the end of its connection by the size 
 
 const SERVED = "200 undefined";
 
-/** The HTTP status and the gRPC status of the first answer. */
+/** Returns the expected HTTP status and gRPC status of the response. */
 function outcomeOf(listBytes: number, isGrpc: boolean): string {
   if (listBytes > limits.maxHeaderBlockBytes) return "ended";
   if (listBytes > limits.maxHeaderListBytes) return isGrpc ? "200 8" : "431 undefined";

@@ -10,7 +10,7 @@ function drawn(pairs: readonly (LinePair | number)[]): string[] {
   });
 }
 
-/** Numbers that look like chance but are the same each time. */
+/** A deterministic pseudo-random number generator. */
 function* numbers(seed: number): Generator<number> {
   for (let state = seed; ; yield state >>> 16) state = (Math.imul(state, 1103515245) + 12345) & 0x7fffffff;
 }

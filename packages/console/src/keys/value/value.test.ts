@@ -33,7 +33,7 @@ describe("a value", () => {
     assert.equal(readValue(Uint8Array.of(0xff)).kind, "bytes");
   });
 
-  it("in JSON is laid out without a change to names, numbers and texts", () => {
+  it("in JSON is pretty-printed without changing names, numbers or strings", () => {
     const stored = '{"a":12345678901234567890,"a":1.0,"b":[],"c":{},"d":["x, y: {\\"z\\"}",null,[true]]}';
     const lines = [
       "{",
@@ -55,14 +55,14 @@ describe("a value", () => {
     assert.equal(layOutJson(`["${"x".repeat(5_000_000)}"]`).length, 5_000_008);
   });
 
-  it("comes back from the editor as it was", () => {
+  it("round-trips through the editor", () => {
     const values = ["", "a\nb", "a\r\nb\r\n", "a\r\nb\n", "a\rb", "\ufeffa", "\0"].map(bytes);
     const forms = values.map((value) => editedForm(value).form);
     assert.deepEqual(forms, ["text", "text", "crlf", "hex", "hex", "text", "hex"]);
     for (const value of [...values, Uint8Array.of(0xff, 0)]) assert.deepEqual(bytesOfEdited(editedForm(value)), value);
   });
 
-  it("shows as hexadecimal digits with the text beside", () => {
+  it("is shown as a hex dump with its text", () => {
     assert.deepEqual(hexLines(bytes("Hello\n"), 4, 16), ["00000010  48 65 6c 6c  Hell", "00000014  6f 0a        o·"]);
     assert.deepEqual(bytesOfHex("48 6\n5"), bytes("He"));
     assert.deepEqual([bytesOfHex("486"), bytesOfHex("zz")], [null, null]);
@@ -108,7 +108,7 @@ describe("an object of Kubernetes", () => {
 });
 
 describe("a time to live", () => {
-  it("is written as people write it", () => {
+  it("is parsed from common duration formats", () => {
     const texts = ["90", "30s", "5m", "1h 30m", "2 d", "0", "", "x", "5 weeks", "1.5h"];
     assert.deepEqual(texts.map(secondsOf), [90, 30, 300, 5400, 172_800, null, null, null, null, null]);
   });
