@@ -18,7 +18,7 @@ async function subjectsAt(server: Server, t: TestContext): Promise<string[]> {
 
 for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
   for (const requestCert of [false, true]) {
-    test(`an expired certificate can be inspected in ${maxVersion}${requestCert ? " of a server that lets nobody in" : ""}`, async (t) => {
+    test(`an expired certificate can be inspected in ${maxVersion}${requestCert ? " of a server that requires a client certificate" : ""}`, async (t) => {
       const own = { cert: ended.pem + authority.pem, key: ended.keyPem };
       const server = createServer({ ...own, maxVersion, requestCert, rejectUnauthorized: true });
       assert.deepEqual(await subjectsAt(server, t), ["CN=ended", "CN=authority"]);

@@ -161,7 +161,7 @@ const deep = (top: BuiltCertificate): Chain => {
  */
 export const rows: readonly (readonly [
   what: string,
-  isGoodAs: "both" | "client" | "server" | "neither",
+  acceptedAs: "both" | "client" | "server" | "neither",
   shown: Chain,
 ])[] = [
   ["plain", "both", [leaf(root)]],

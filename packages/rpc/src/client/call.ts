@@ -311,9 +311,9 @@ export class ClientStream extends GrpcStream {
   aborted(reason: AbortReason, code: number): void {
     this.dropPartial();
     if (reason === "connection") {
-      const { closeMessage: goodbye, neverConnected: isStillborn } = this.connection;
-      const error = new RpcError(StatusCode.Unavailable, goodbye);
-      this.#call.finish(isStillborn ? unseen(error) : error);
+      const { closeMessage, neverConnected } = this.connection;
+      const error = new RpcError(StatusCode.Unavailable, closeMessage);
+      this.#call.finish(neverConnected ? unseen(error) : error);
     } else {
       const text = `stream terminated by RST_STREAM with error code: ${code}`;
       const error = new RpcError(statusOfReset(code), text);

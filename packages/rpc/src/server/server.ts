@@ -10,7 +10,7 @@
  *   kind: "unary",
  *   handle(call, buffer, start, end) { call.respond(buffer, start, end); },
  * }]]), clock, timers });
- *   net.createServer((socket) => server.accept(socket)).listen(2379);
+ * net.createServer((socket) => server.accept(socket)).listen(2379);
  */
 import type { Duplex } from "node:stream";
 import { type Clock, type Log, silentLog, type Timer, type Timers } from "@quorate/platform";
