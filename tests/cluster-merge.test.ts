@@ -1,4 +1,7 @@
-/** `quorate cluster merge` with the data directory of a member whose cluster has gone another way. tests/operations has the findings. */
+/**
+ * Tests `quorate cluster merge` with the data directory of a member whose history has diverged from its cluster.
+ * tests/operations covers the related findings.
+ */
 import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -45,7 +48,7 @@ class Histories {
     await this.start();
   }
 
-  /** The copy gets the writes of `lose`, and the member goes on without them. */
+  /** Makes the histories diverge: the copy gets the writes of `lose`, and the member continues without them. */
   async diverge(lose: () => Promise<unknown>): Promise<void> {
     const earlier = join(this.directory, "earlier");
     await this.restart(earlier);
@@ -60,7 +63,10 @@ class Histories {
     return (await answer.json()) as never;
   }
 
-  /** Each is "key=value", with "@lease" behind it, or "key" for a deletion. Resolves with the last revision. */
+  /**
+   * Applies writes of the form "key=value", optionally followed by "@lease", or "key" for a deletion. Resolves with the
+   * last revision.
+   */
   async write(writes: string): Promise<number> {
     let revision = 0;
     for (const each of writes.split(" ")) {

@@ -1,11 +1,11 @@
 /**
- * Kill -9 of a real process under load, again and again, on a real disk: whatever was acknowledged is there afterwards,
- * at the revision the client was told, and watchers hear of it once. Moments and work are drawn from a seed, which a
- * failure names; QUORATE_KILL_SEED repeats it (the machine's own timing aside).
+ * Repeatedly kills a real member with SIGKILL under load, on a real disk. Every acknowledged write must survive at its
+ * reported revision, and watchers must see it once. Kill times and the workload come from a seed that failures print.
+ * QUORATE_KILL_SEED replays it, apart from the machine's timing.
  *
- *   writers ──put──▶ member ──ack──▶ the book: key → revision
+ *   writers ──put──▶ member ──ack──▶ ledger: key → revision
  *                      ╳ kill -9 at a random moment
- *                    member again ──▶ compare: the book, the history, the hash
+ *                    restarted member ──▶ compare: ledger, history, hash
  *
  * covers: AP-01, AP-06, WA-07, ST-01, WT-07
  */
@@ -39,7 +39,7 @@ const WRITERS = 16;
 const FIRST_BOOTS = 5;
 
 describe(`kill -9, seed ${SEED}`, () => {
-  // Not in the temporary directory, which may be in memory: a kill there says nothing about a disk.
+  // Avoid the temporary directory, which may be a tmpfs and so would not test a real disk.
   const disk = join(import.meta.dirname, "../node_modules/.cache");
   mkdirSync(disk, { recursive: true });
   const root = mkdtempSync(join(disk, "kill-"));
@@ -55,7 +55,7 @@ describe(`kill -9, seed ${SEED}`, () => {
     const server = await ServerProcess.quorate({
       directory: place.directory,
       ports: place.ports,
-      // Small segments of work, so that cuts of the log, flushes and slices of a compaction are met as well.
+      // Use small thresholds, so that kills also hit log truncations, flushes and compaction batches.
       flags: ["--snapshot-count=500", "--snapshot-catchup-entries=100", "--backend-batch-interval=20ms", ...flags],
     });
     running.add(server);
@@ -97,7 +97,7 @@ describe(`kill -9, seed ${SEED}`, () => {
   });
 
   // covers: WA-15 (etcd#12751)
-  it("a member that forces nothing to the disk loses nothing when its process alone ends", async () => {
+  it("a member without fsync loses nothing when only its process is killed", async () => {
     const place = await newPlace(root, "unsynced");
     const ledger = new Ledger();
     for (let round = 0; round < 3; round++) {
@@ -112,20 +112,20 @@ describe(`kill -9, seed ${SEED}`, () => {
       calls.close();
     }
     assert.ok(ledger.acknowledged.size > WRITERS);
-    // Nor does it matter to a start that does sync.
+    // A restart with fsync enabled must find the data too.
     const server = await start(place);
     await verify(place, ledger, "at the end");
     await end(server, "SIGKILL");
   });
 
-  it("a kill during a compaction loses nothing above it, and the compaction is carried out in the end", async () => {
+  it("a kill during a compaction loses no later revision, and the compaction eventually completes", async () => {
     const place = await newPlace(root, "compaction");
     let server = await start(place);
     for (let round = 0; round < 2; round++) {
       const ledger = new Ledger();
       const calls = new Calls(place.ports.client);
       for (let batch = 0; batch < 20; batch++) {
-        // The same keys over and over: most of this is for the compaction to remove.
+        // Overwrite the same keys repeatedly, to give the compaction work.
         await Promise.all(
           Array.from({ length: 100 }, (_, i) =>
             calls.put(`c/${i}`, `${round}.${batch}`).then((at) => ledger.note(`c/${i}`, at)),
@@ -161,7 +161,7 @@ describe(`kill -9, seed ${SEED}`, () => {
     await end(server, "SIGKILL");
   });
 
-  it("a kill while leases expire leaves each lease whole or gone with all its keys", async () => {
+  it("a kill while leases expire leaves each lease either intact or deleted with all its keys", async () => {
     const place = await newPlace(root, "leases");
     let server = await start(place);
     let calls = new Calls(place.ports.client);
@@ -231,9 +231,9 @@ async function newPlace(root: string, name: string): Promise<MemberLocation> {
   };
 }
 
-/** What the member has promised. */
+/** Records the writes that the member has acknowledged. */
 class Ledger {
-  /** Key to the revision its last put was acknowledged at. Keys of a kill under load are put once. */
+  /** The revision of each key's last acknowledged put. Under load, each key is put once. */
   readonly acknowledged: Map<string, number> = new Map();
   readonly deleted: Map<string, number> = new Map();
   highest = 0;
@@ -244,7 +244,7 @@ class Ledger {
   }
 }
 
-/** Every other kill comes after some writes however slow the machine is, so that there is something to lose. */
+/** In every other round, waits for some writes before the kill, so that even a slow machine has data to lose. */
 async function untilWritten(ledger: Ledger, round: number): Promise<void> {
   const goal = ledger.acknowledged.size + (round % 2) * WRITERS * 3;
   await until("enough is acknowledged", () => ledger.acknowledged.size >= goal);
@@ -279,7 +279,7 @@ async function write(calls: Calls, ledger: Ledger, prefix: string): Promise<void
   }
 }
 
-/** Everything in the book is there, at its revision; nothing acknowledged as deleted is. */
+/** Asserts that every acknowledged put exists at its revision, and that no acknowledged delete was undone. */
 async function verify(place: MemberLocation, ledger: Ledger, when: string): Promise<void> {
   const calls = new Calls(place.ports.client);
   const { kvs, header } = await range(calls, "\0", "\0");
@@ -291,7 +291,7 @@ async function verify(place: MemberLocation, ledger: Ledger, when: string): Prom
     if (ledger.deleted.has(key)) {
       assert.equal(kv, undefined, `${when}: ${key} was deleted`);
     } else if (kv === undefined) {
-      // A delete may have been carried out whose answer the kill took.
+      // A delete may have been applied although the kill prevented its response.
       const [, writer, n] = /^(.*)\/(\d+)$/.exec(key)!;
       assert.ok(ledger.acknowledged.has(`${writer}/${Number(n) + 2}`), `${when}: ${key} was lost`);
       assert.ok((Number(n) + 2) % 5 === 4, `${when}: ${key} was lost`);
@@ -302,7 +302,7 @@ async function verify(place: MemberLocation, ledger: Ledger, when: string): Prom
   }
 }
 
-/** A watch from the beginning hears each acknowledged change exactly once, in the order of revisions. */
+/** Asserts that a watch from the first revision delivers each acknowledged change exactly once, in revision order. */
 async function verifyHistory(place: MemberLocation, ledger: Ledger): Promise<void> {
   const calls = new Calls(place.ports.client);
   const { header } = await range(calls, "\0", "\0");
@@ -348,7 +348,7 @@ function range(calls: Calls, key: string, rangeEnd: string): Promise<RangeRespon
   return calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
 }
 
-/** Waits until reads below the revision are refused: the compaction is accepted, its work perhaps still under way. */
+/** Waits until reads below the revision are rejected. The compaction is then accepted, but may still be running. */
 async function compactRevisionSeen(calls: Calls, revision: number): Promise<boolean> {
   for (let i = 0; i < 200; i++) {
     try {
@@ -370,7 +370,7 @@ async function hash(place: MemberLocation): Promise<HashKVResponse> {
   return { ...answer, header: undefined };
 }
 
-/** Numbers in [0, 1) that a seed repeats (mulberry32). */
+/** Returns a seeded generator of numbers in [0, 1) (mulberry32). */
 function seeded(seed: number): () => number {
   let state = seed;
   return () => {

@@ -1,4 +1,7 @@
-/** A database of more than 2^32 bytes goes to S3 and to a folder, and comes back. It needs 25 GB of disk, and Linux for the memory's peaks. */
+/**
+ * Backs up a database of more than 2^32 bytes to S3 and to a directory, and restores it. Needs 25 GB of disk, and Linux
+ * to measure peak memory.
+ */
 import assert from "node:assert/strict";
 import { createCipheriv } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
@@ -33,7 +36,7 @@ async function forAllKeys(work: (i: number) => Promise<unknown>): Promise<void> 
   await Promise.all(Array.from({ length: 4 }, working));
 }
 
-/** What Linux tells of a process; empty once it has exited. */
+/** Reads a process's file in /proc. Returns "" once the process has exited. */
 function told(path: string): string {
   try {
     return readFileSync(`/proc/${path}`, "latin1");
@@ -46,7 +49,7 @@ function peakMibOf(pid: number | string | undefined): number {
   return Math.round(Number(/VmHWM:\s*(\d+)/.exec(told(`${pid}/status`))?.[1] ?? 0) / 1024);
 }
 
-test("a backup of more than 4 GiB is restored from S3 with every value, and is written to a folder whole", {
+test("a backup over 4 GiB is restored from S3 with every value, and is written completely to a directory", {
   skip: isSlow ? without("minio") : "takes minutes and 25 GB of disk; QUORATE_SLOW_TESTS=1 runs it",
   timeout: 4 * STEP_MS,
 }, async (t) => {

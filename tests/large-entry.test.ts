@@ -1,7 +1,6 @@
 /**
- * One cluster of two of our members and a real etcd, all of which may be asked for more than 1.5 MiB at once: what one of them
- * puts into the log, the others can log, apply, and read again when they start. Needs an etcd that may be such a member (ETCD names
- * it; 3.6 or newer).
+ * A mixed cluster of two Quorate members and one etcd, all with a request limit above 1.5 MiB: each must be able to
+ * log, apply and replay the entries that the others propose. Needs etcd 3.6 or newer (set ETCD to its path).
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -13,12 +12,12 @@ import { allocateMembers, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
-/** More than a segment of the log holds beside anything else. */
+/** Too large to share a WAL segment with other entries. */
 const VALUE_BYTES = 40_000_000;
 const FLAGS: readonly string[] = [
   "--max-request-bytes=67108864",
   "--quota-backend-bytes=4294967296",
-  // With requests that wait for 13 s: a slow machine needs more than the usual 7 s.
+  // These timings give requests a 13 s timeout. The usual 7 s is too short on a slow machine.
   "--heartbeat-interval=400",
   "--election-timeout=4000",
 ];
@@ -28,7 +27,7 @@ async function put(server: ServerProcess, key: string, value: Buffer): Promise<v
   await calls.put(key, value).finally(() => calls.close());
 }
 
-/** Sends bytes as they are: the answer is not looked at. */
+/** Sends a raw request and ignores the response body. */
 async function send(server: ServerProcess, path: string, request: Uint8Array): Promise<void> {
   const calls = new Calls(server.ports.client);
   try {
@@ -43,7 +42,7 @@ async function send(server: ServerProcess, path: string, request: Uint8Array): P
 
 const UNKNOWN_GROUP = Buffer.from("a3060801a406", "hex");
 
-/** A put of the key in as many txns inside each other. */
+/** Encodes a put nested in `depth` txns. */
 function nestedPut(key: string, depth: number): Uint8Array {
   let txn: Init<TxnRequest> = { success: [{ requestPut: { key: Buffer.from(key), value: Buffer.from("deep") } }] };
   for (let i = 1; i < depth; i++) txn = { success: [{ requestTxn: txn }] };
@@ -62,7 +61,7 @@ async function read(server: ServerProcess, key: string): Promise<Uint8Array | un
 }
 
 // covers: WA-05 (etcd#14127)
-test("what etcd's clients may ask for is applied by us, and an entry of 40 MB survives a kill", {
+test("Quorate applies the largest requests that etcd accepts, and a 40 MB entry survives a kill", {
   skip: without("etcd 3.6"),
   timeout: 300_000,
 }, async () => {

@@ -22,7 +22,7 @@ before(async () => {
 });
 after(() => rmSync(root, { recursive: true, force: true }));
 
-test("after a restore on a new machine, a watch that Lua asks for sees every change", {
+test("after a restore on a new machine, a watch requested from Lua sees every change", {
   skip: without("lua-cjson"),
 }, async (t) => {
   const [directory, ports] = [join(root, "restored"), await freePorts()];
@@ -50,7 +50,7 @@ test("after a restore on a new machine, a watch that Lua asks for sees every cha
   assert.deepEqual(values(), ["1", "2", "3"]);
 });
 
-test("status names a revision of 15 digits, and its command copies the keys to a cluster with small ones", async (t) => {
+test("status reports a 15-digit revision, and its suggested command copies the keys to a cluster with small revisions", async (t) => {
   const [directory, ports] = [join(root, "raised"), await freePorts()];
   const peerUrl = `http://127.0.0.1:${ports.peer}`;
   await quorate(

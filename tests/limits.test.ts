@@ -1,7 +1,6 @@
 /**
- * What one client may ask for, in bytes, operations, streams and pings, with the flags that say so: by one script against a
- * Quorate process and, where one is installed (ETCD names it), a real etcd under the same identity, whose answers have to be
- * the same.
+ * Tests the per-client limits on bytes, operations, streams and pings, and their flags. The same script runs against
+ * Quorate and, if installed (see ETCD), a real etcd with the same identity, and the responses must match.
  *
  * covers: H2-10, H2-22, MV-01
  */
@@ -25,7 +24,7 @@ import { Calls } from "./harness/rpc.ts";
 const REQUEST_BYTES_MAX = 4096;
 const TXN_OPS_MAX = 3;
 const STREAMS_MAX = 4;
-/** etcd takes messages that are this much larger than --max-request-bytes. */
+/** etcd accepts gRPC messages that exceed --max-request-bytes by this much. */
 const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
 const FLAGS = [
   `--max-request-bytes=${REQUEST_BYTES_MAX}`,
@@ -34,9 +33,11 @@ const FLAGS = [
   "--grpc-keepalive-min-time=200ms",
 ];
 
-/** Both subjects use the same ports: the size of an entry depends on the member's id, and that on its URLs. */
+/**
+ * Both servers use the same ports, because an entry's size depends on the member ID, which is derived from the URLs.
+ */
 const ports = await freePorts();
-/** The longest value that each subject took: they must agree to the byte. */
+/** The longest value that each server accepted. These must be equal. */
 const longestValues = new Map<string, number>();
 
 function subject(name: string, start: () => Promise<ServerProcess>, skip: string | false): void {
@@ -71,7 +72,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       return outcome(calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, request));
     }
 
-    /** A connection of its own, and why the server ended it. */
+    /** Opens a new connection. `ended` resolves with the server's reason for closing it. */
     function session(): { client: ClientHttp2Session; ended: Promise<string> } {
       const client = connect(`http://${server.endpoint}`);
       sessions.push(client);
@@ -107,7 +108,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       await sleep(5);
     }
 
-    it("a request is too large from exactly one byte on", async () => {
+    it("the request size limit is exact to the byte", async () => {
       let fits = 0;
       let tooLarge = REQUEST_BYTES_MAX;
       while (tooLarge - fits > 1) {
@@ -132,7 +133,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       assert.equal(await put(limit - head + 1), `8 ${message}`);
     });
 
-    it("a txn has so many operations in each of its parts, and what is nested counts", async () => {
+    it("the operation limit applies to each part of a txn, and includes nested operations", async () => {
       const op = (i: number): Init<RequestOp> => ({ requestRange: { key: Buffer.from(`k${i}`) } });
       const ops = (count: number): Init<RequestOp>[] => Array.from({ length: count }, (_, i) => op(i));
       const tooMany = "3 etcdserver: too many operations in txn request";
@@ -146,7 +147,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       assert.equal(await txn({ success: [nested(TXN_OPS_MAX)] }), tooMany);
     });
 
-    it("a connection has so many streams, and another one as many again", async () => {
+    it("the stream limit applies per connection", async () => {
       for (let i = 0; i < 2; i++) {
         const { client } = session();
         await new Promise((resolve) => client.once("remoteSettings", resolve));
@@ -157,7 +158,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       }
     });
 
-    it("a client that pings without a stream, or too often, is told to calm down and sent away", async () => {
+    it("a client that pings without a stream, or too often, is disconnected with ENHANCE_YOUR_CALM", async () => {
       const idle = session();
       for (let i = 0; i < 10; i++) await ping(idle.client);
       assert.equal(await idle.ended, "11 too_many_pings");
@@ -167,7 +168,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       assert.equal(await busy.ended, "11 too_many_pings");
     });
 
-    it("a client that pings no more often than it may stays", async () => {
+    it("a client that pings at the permitted rate stays connected", async () => {
       const { client } = session();
       await openWatch(client);
       for (let i = 0; i < 6; i++) {
@@ -178,7 +179,7 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
     });
 
     const isOld = name === "etcd" && without("etcd 3.5");
-    it("a version of the client's API that is no text is refused", { skip: isOld }, async () => {
+    it("a client API version that is not valid text is rejected", { skip: isOld }, async () => {
       const { client } = session();
       const stream = client.request({
         ":method": "POST",
@@ -204,6 +205,6 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
 subject("Quorate", () => ServerProcess.quorate({ flags: FLAGS, ports }), false);
 subject("etcd", () => ServerProcess.etcd({ flags: FLAGS, ports }), without("etcd"));
 
-it("both take requests of the same size", { skip: without("etcd") }, () => {
+it("both servers accept the same maximum request size", { skip: without("etcd") }, () => {
   assert.equal(longestValues.get("Quorate"), longestValues.get("etcd"));
 });

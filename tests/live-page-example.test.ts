@@ -16,7 +16,7 @@ import { enableUsers } from "./harness/rpc.ts";
 
 const PAGE = readFileSync(join(import.meta.dirname, "../examples/feature-flags/live.html"), "utf8");
 const ADDRESS = "http://localhost:2379";
-/** Runs before the page, and notes what its streams bring. */
+/** A script that runs before the page and records the events from its streams. */
 const SPY = `
   globalThis.told = [];
   globalThis.EventSource = class extends EventSource {
@@ -79,7 +79,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
 
   let headers: Record<string, string> = {};
 
-  /** Asks the voter's JSON API, as root once there is one. */
+  /** Calls the voter's JSON API, as root once that user exists. */
   async function ask(path: string, request: object): Promise<unknown> {
     const body = JSON.stringify(request);
     const answer = await fetch(`${voter.clientUrl}/v3/${path}`, { method: "POST", headers, body });
@@ -97,7 +97,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
     return (await root.put(key, value)).revision;
   }
 
-  /** Waits until the page shows exactly these flags and is connected. Returns what its streams have brought since the last time. */
+  /** Waits until the page is connected and shows exactly these flags. Returns the stream events since the last call. */
   async function untilShown(...flags: readonly string[]): Promise<unknown[]> {
     const wanted = `live\n\n${flags.join("\n")}`;
     await page.until(`it shows ${wanted}`, async () => (await page.text()) === wanted);
@@ -147,12 +147,12 @@ describe("a web page that follows flags through an observer", { skip: without("c
       for (let i = 1; i <= 300; i++) revisions.push(await put("flags/dark", `${i} ${isWiped}`));
       await observer.start();
       assert.deepEqual(await untilShown(`flags/dark = 300 ${isWiped}`), revisions);
-      // The token that the observer had got for this password has ended with it.
+      // The token that the observer cached for this password was lost when it was killed.
       assert.equal(await fetched(`/kv/flags/dark?wait&revision=${revisions[0]}`, asMia), `200 2 ${isWiped}`);
     }
   });
 
-  it("lists anew if changes were compacted while it was away", async () => {
+  it("lists the flags again if changes were compacted while it was disconnected", async () => {
     await observer.end("SIGKILL");
     await root.delete("flags/dark");
     await put("flags/shop", "old");
@@ -161,7 +161,7 @@ describe("a web page that follows flags through an observer", { skip: without("c
     assert.deepEqual(await untilShown("flags/shop = new"), ["compacted", "stream"]);
   });
 
-  it("sees nothing once its user has lost the right, and goes on when that is back", async () => {
+  it("sees nothing once its user has lost the permission, and resumes when it is granted again", async () => {
     await ask("auth/user/revoke", { name: "pages", role: "flags" });
     await put("flags/shop", "unseen");
     await page.untilText('"pages", who may not read');

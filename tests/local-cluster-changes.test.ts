@@ -9,7 +9,7 @@ import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
-/** The check would ask for seconds of patience before each change. */
+/** Disables the strict reconfiguration check, which would add seconds before each change. */
 const QUICK = ["--", "--strict-reconfig-check=false", "--heartbeat-interval=50", "--election-timeout=500"];
 
 /** A cluster in the default directory below `cwd`, so that commands find it without flags. */
@@ -87,7 +87,7 @@ for (const [server, flags] of [
   });
 }
 
-test("a change that was cut short is finished by the same command, also after the cluster was killed", async (t) => {
+test("an interrupted change is completed by repeating the command, even after the cluster was killed", async (t) => {
   const { cwd, directory, file, names, up, does, ctl } = place(t);
   const first = await up("--members=1");
   const adding = new RunningCommand(NODE, [MAIN, "cluster", "add", "--yes"], { cwd });
@@ -99,7 +99,7 @@ test("a change that was cut short is finished by the same command, also after th
   assert.match(second.output, /m2 +\| has no vote yet; .* cluster add m2/);
   assert.match(await does("add", "--yes"), /1\. give m2 its vote(.|\n)*Done: 2 of 2/);
 
-  // The cluster removes a member that cannot hear of it, and nobody tells `cluster up`.
+  // The cluster removes a member that cannot learn of it, and `cluster up` is not notified.
   assert.match(await does("resize", "m1,m2", "m3", "--yes"), /Done: 3 of 3/);
   await does("stop", "m3");
   const id = /^(\w+), started, m3,/m.exec(await ctl("m1", "member", "list"))![1]!;
@@ -112,7 +112,7 @@ test("a change that was cut short is finished by the same command, also after th
   assert.equal(readdirSync(join(directory, "aside")).length, 1);
 });
 
-test("a new member that cannot start is taken back, and names that are none change nothing", async (t) => {
+test("a new member that cannot start is removed again, and unknown names change nothing", async (t) => {
   const { names, up, does, refuses } = place(t);
   // The second member finds this port taken by the first.
   await up("--members=1", ...QUICK, `--listen-metrics-urls=http://127.0.0.1:${await freePort()}`);
@@ -155,7 +155,7 @@ test("a cluster is rescued only if most of its data is gone, whether it runs or 
   assert.equal(await ctl("m3", "get", "k"), "k\nv\n");
 });
 
-test("a backup is put on a cluster that runs, is partly stopped, is stopped, or has lost all its data", async (t) => {
+test("a backup is restored to a cluster that is running, partly stopped, stopped, or has lost all its data", async (t) => {
   const { directory, lose, up, does, ctl } = place(t);
   let running = await up();
   await ctl("m1", "put", "k", "saved");
@@ -167,7 +167,7 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
     if (isStopped) await running.dispose();
     if (state === "lost") lose("m1", "m2", "m3");
     if (state === "stopped") {
-      // Only the others can tell then how far two restores have raised the revision.
+      // Without this WAL, only the other members know how far two restores have raised the revision.
       const log = join(directory, "m1/member/wal");
       for (const name of readdirSync(log).filter((each) => each.endsWith(".wal")))
         writeFileSync(join(log, name), "damaged".repeat(1000));
@@ -185,7 +185,7 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
   }
 });
 
-test("remove does not turn to another cluster if the local one is stopped or mistyped, and add names the commands for others", async (t) => {
+test("remove does not fall back to another cluster if the local one is stopped or mistyped, and add suggests commands for other clusters", async (t) => {
   const cwd = dirname(freshDirectory(t));
   const environment = { ETCDCTL_ENDPOINTS: `127.0.0.1:${await freePort()}` };
   const failure = async (...args: string[]): Promise<string> => {

@@ -1,7 +1,7 @@
 /**
- * Locks and elections end to end: both services through real gRPC, step by step beside a real etcd where one is installed
- * (ETCD names it; v3.4 and newer answer alike); and the same recipes as etcdctl runs them itself, over ranges, txns, leases
- * and watches. The last test shows what a lock cannot prevent: a paused client that writes after it has lost the lock.
+ * Tests locks and elections end to end: the Lock and Election services over gRPC, compared step by step with a real
+ * etcd if installed (see ETCD; 3.4 or newer), and etcdctl's client-side recipes built on ranges, txns, leases and
+ * watches. The last test shows what a lock cannot prevent: a paused client that writes after losing the lock.
  *
  * covers: LO-02
  */
@@ -41,11 +41,11 @@ import { without } from "./harness/programs.ts";
 import { Calls, machineClock, send } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
 
-/** Long enough for a call that waits to have said so. */
+/** A call that has not returned after this time is considered blocked. */
 const WAITS_MS = 150;
 const GIVEN_UP = /^context deadline exceeded$|^stream terminated by RST_STREAM/;
 
-/** One server and what a script hears from it, in words without what differs from run to run. */
+/** Runs a script against one server, and records the responses in a transcript without run-specific values. */
 class Scene {
   readonly transcript: string[] = [];
   readonly #calls: Calls;
@@ -79,7 +79,7 @@ class Scene {
     await this.#calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, { success });
   }
 
-  /** Waits until there are `count` keys: a client that waits for a lock soon has a key, but no answer says when. */
+  /** Waits until `count` keys exist. A lock waiter creates a key, but no response signals when. */
   async keys(prefix: string, count: number): Promise<void> {
     const end = `${prefix.slice(0, -1)}${String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)}`;
     const request = { key: Buffer.from(prefix), rangeEnd: Buffer.from(end) };
@@ -91,7 +91,7 @@ class Scene {
     this.transcript.push(`keys: ${kvs.map((kv) => `${kv.key}=${kv.value}`).join(" ")}`);
   }
 
-  /** An answer's place in the transcript is where the script awaits it: two calls may be answered in either order. */
+  /** Records a response at the point where the script awaits it, because two calls may complete in either order. */
   async hears(answer: Promise<string>): Promise<void> {
     this.transcript.push(await answer);
   }
@@ -138,7 +138,7 @@ class Scene {
     return this.#heard("leader", answer, told);
   }
 
-  /** What is observed goes into the transcript as it comes; `news` waits for that many more. */
+  /** Observes an election and records its updates in the transcript. `news` waits for that many more updates. */
   observe(name: string): { news(count: number): Promise<void>; cancel(): void } {
     const seen: string[] = [];
     let taken = 0;
@@ -189,7 +189,7 @@ interface Script {
   readonly name: string;
   readonly run: (scene: Scene) => Promise<void>;
   readonly expected: readonly string[];
-  /** etcd answers so from this version on. */
+  /** The first etcd version that responds this way. */
   readonly since?: "3.5";
 }
 
@@ -371,7 +371,7 @@ describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () =
     }
   }
 
-  it("a lock is held until its holder is interrupted, and goes to who waits", async () => {
+  it("a lock is held until its holder is interrupted, then passes to the waiter", async () => {
     const first = ctl.start(["lock", "l"]);
     const [key] = await first.lines(1);
     assert.match(key!, /^l\/[0-9a-f]+$/);
@@ -387,7 +387,7 @@ describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () =
     assert.deepEqual(await keysUnder("l/", 0), []);
   });
 
-  it("a command runs under a lock and knows its key and revision; its end is the lock's", async () => {
+  it("a command run under a lock gets its key and revision, and the lock is released when the command exits", async () => {
     const script = 'echo "$ETCD_LOCK_KEY $ETCD_LOCK_REV"';
     assert.match(await ctl.ok(["lock", "cmd", "--", "sh", "-c", script]), /^cmd\/[0-9a-f]+ [0-9]+\n$/);
     const failed = await ctl.run(["lock", "cmd", "--", "sh", "-c", "exit 7"]);
@@ -404,7 +404,7 @@ describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () =
     await second.stop();
   });
 
-  it("the elect command campaigns, proclaims and resigns, and listeners hear of it", async () => {
+  it("the elect command campaigns, proclaims and resigns, and listeners are notified", async () => {
     const listener = ctl.start(["elect", "e", "--listen"]);
     const first = ctl.start(["elect", "e", "one"]);
     const [firstKey, firstValue] = await first.lines(2);

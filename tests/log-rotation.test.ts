@@ -1,4 +1,4 @@
-/** The log file makes way for a new one when it is full, in Quorate as in etcd. */
+/** The log file is rotated when it is full, in Quorate as in etcd. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +14,7 @@ const members: readonly [string, typeof ServerProcess.quorate, string | false][]
 ];
 
 for (const [program, start, skip] of members) {
-  test(`${program} begins a new log where the old one is full, and its last words are in it`, { skip }, async () => {
+  test(`${program} rotates a full log file, and writes its final lines to the new one`, { skip }, async () => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-test-"));
     const path = join(directory, "etcd.log");
     const full = "x".repeat(MEGABYTE);

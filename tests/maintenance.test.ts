@@ -1,6 +1,6 @@
 /**
- * Upkeep among real processes: a downgrade, a database that was altered on disk and the automatic compaction, in clusters of
- * Quorate alone and, where ETCD names one of 3.6 or newer, beside etcd; and what Maintenance answers beside it.
+ * Tests maintenance with real processes: downgrades, detection of an altered database, automatic compaction, and the
+ * Maintenance RPCs. They run on Quorate-only clusters and, if ETCD names version 3.6 or newer, with etcd.
  */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -39,7 +39,7 @@ const { VALIDATE, ENABLE, CANCEL } = DowngradeAction;
 
 type Program = "quorate" | "etcd";
 
-/** Timings and log of an ordinary cluster, in place of those that the harness gives for faults. */
+/** Normal timings and Raft log sizes, overriding the harness's settings for fault tests. */
 const ORDINARY = [
   "--heartbeat-interval=100",
   "--election-timeout=1000",
@@ -47,7 +47,7 @@ const ORDINARY = [
   "--snapshot-catchup-entries=5000",
 ];
 
-/** Members m1, m2, … of these programs, told apart by their place in the list. */
+/** A cluster whose members m1, m2, … run the given programs and are addressed by index. */
 class Group {
   readonly programs: readonly Program[];
   readonly #cluster: Cluster;
@@ -84,7 +84,7 @@ class Group {
     return this.member(at).status();
   }
 
-  /** Hands over to the member at this place, also if one of them is not healthy. */
+  /** Transfers leadership to the member at this index, even if some member is unhealthy. */
   async lead(at: number): Promise<void> {
     const leads = async (): Promise<boolean> => (await this.#cluster.leader()) === this.member(at);
     if (await leads()) return;
@@ -120,7 +120,7 @@ class Group {
     }
   }
 
-  /** The version the cluster runs at, or the refusal. */
+  /** Sends a Downgrade request. Returns the cluster version, or the error. */
   async downgrade(at: number, action: number, version: string): Promise<string> {
     try {
       const request = { action, version };
@@ -139,7 +139,7 @@ class Group {
     return alarms.map(({ memberID, alarm }) => `m${ids.indexOf(memberID) + 1} ${alarm}`);
   }
 
-  /** Ends an alarm of the member at this place, if there is one. */
+  /** Clears an alarm of the member at this index, if it has one. */
   async disarm(at: number, alarm: number): Promise<void> {
     const request = { action: AlarmAction.DEACTIVATE, memberID: await this.member(at).id(), alarm };
     await this.calls(0).unary("etcdserverpb.Maintenance/Alarm", AlarmRequest, AlarmResponse, request);
@@ -163,12 +163,12 @@ async function withGroup(
   }
 }
 
-/** A member that does not answer yet is asked again. */
+/** Polls a condition, and retries while a member does not respond yet. */
 function until(claim: string, isSo: () => Promise<boolean>): Promise<boolean> {
   return untilTrue(claim, () => isSo().catch(() => false));
 }
 
-/** Replaces a text in a stopped member's database, with checksums that fit: as a fault in the member's memory would. */
+/** Replaces text in a stopped member's database and fixes up the checksums, to simulate memory corruption. */
 async function alterDatabase(directory: string, from: string, to: string): Promise<void> {
   assert.equal(from.length, to.length);
   const machine = storageMachine();
@@ -188,12 +188,12 @@ async function alterDatabase(directory: string, from: string, to: string): Promi
   );
 }
 
-/** A downgrade of an older one would be another call, and its cluster another version. */
+/** An older etcd has a different Downgrade call and cluster version. */
 const INCOMPARABLE = without("etcd 3.7");
 const QUORATE: readonly Program[] = ["quorate", "quorate", "quorate"];
 const MIXED: readonly Program[] = ["quorate", "etcd", "quorate"];
 
-// Side by side, because members look at each other's versions every few seconds only.
+// These run concurrently, because members check each other's versions only every few seconds.
 describe("a downgrade", { timeout: 300_000, concurrency: true }, () => {
   // covers: LI-06
   const both = async (group: Group): Promise<void> => {
@@ -231,7 +231,9 @@ describe("a downgrade", { timeout: 300_000, concurrency: true }, () => {
 
   it("goes down to 3.6 and up again, and the members serve all the while", () => withGroup(QUORATE, [], both));
 
-  it("the same beside etcd, whichever of the two leads", { skip: INCOMPARABLE }, () => withGroup(MIXED, [], both));
+  it("works the same in a mixed cluster with etcd, whichever of the two leads", { skip: INCOMPARABLE }, () =>
+    withGroup(MIXED, [], both),
+  );
 });
 
 describe("a member whose database was altered", { timeout: 300_000 }, () => {
@@ -248,14 +250,14 @@ describe("a member whose database was altered", { timeout: 300_000 }, () => {
     await alterDatabase(group.member(2).directory, VALUE, VALUE.toUpperCase());
   };
 
-  /** Starts the altered member. Whoever of `leaders` leads finds out, each by itself. */
+  /** Starts the altered member, and asserts that each of `leaders` detects the corruption when it leads. */
   const found = async (group: Group, leaders: readonly number[]): Promise<void> => {
-    // The alarm may come before it was seen ready, and with the alarm it is not healthy.
+    // Do not wait for readiness: the alarm may come first, and makes the member unhealthy.
     await group.member(2).start();
     await until("m3 answers", async () => (await group.status(2)).leader !== 0n);
     for (const leader of leaders) {
       await group.lead(leader);
-      // The alarm that the leader before has raised.
+      // Clear the alarm that the previous leader raised.
       await group.disarm(2, AlarmType.CORRUPT);
       await until("somebody is alarmed", async () => (await group.alarms(0)).length > 0);
       assert.deepEqual(await group.alarms(1), [`m3 ${AlarmType.CORRUPT}`]);
@@ -267,7 +269,7 @@ describe("a member whose database was altered", { timeout: 300_000 }, () => {
   };
 
   // covers: ST-07
-  it("does not start if it is to compare itself first; else the leader names it, and the cluster takes no more writes", () =>
+  it("fails the initial corruption check, and without that check the leader reports it and the cluster rejects writes", () =>
     withGroup(QUORATE, ["--corrupt-check-time=1s"], async (group) => {
       await group.put(1, "key", VALUE);
       await untilSame(group);
@@ -284,7 +286,7 @@ describe("a member whose database was altered", { timeout: 300_000 }, () => {
       await found(group, [0]);
     }));
 
-  it("is named the same in a cluster that etcd leads, and that we lead beside it", { skip: INCOMPARABLE }, () =>
+  it("is reported the same way in a mixed cluster, whether etcd or Quorate leads", { skip: INCOMPARABLE }, () =>
     withGroup(MIXED, ["--corrupt-check-time=1s"], async (group) => {
       await group.put(1, "key", VALUE);
       await untilSame(group);
@@ -309,7 +311,7 @@ describe("space", { timeout: 300_000 }, () => {
     });
   }
 
-  it("runs out, and comes back by itself when keys are deleted and compacted, over and over", () =>
+  it("runs out, and is reclaimed automatically after deletes and compaction, repeatedly", () =>
     withGroup(["quorate"], [`--quota-backend-bytes=${QUOTA}`], async (group) => {
       for (let round = 0; round < 3; round++) {
         await assert.rejects(
@@ -328,7 +330,7 @@ describe("space", { timeout: 300_000 }, () => {
     }));
 
   // covers: ST-12 (etcd#17914)
-  it("space comes back by itself, and a defragmentation takes the rest while writes and reads are answered", () =>
+  it("is reclaimed automatically, and a defragmentation frees the rest while reads and writes are served", () =>
     withGroup(["quorate"], [], async (group) => {
       for (let i = 0; i < 600; i += 20) {
         await Promise.all(Array.from({ length: 20 }, (_, j) => group.put(0, `k${i + j}`, value)));
@@ -340,7 +342,7 @@ describe("space", { timeout: 300_000 }, () => {
         return dbSize - dbSizeInUse;
       };
 
-      // Too little to be worth a rewrite.
+      // Too little free space to trigger an automatic rewrite.
       await remove(group, { key: "k50", rangeEnd: "k52" });
       await until("the database knows", async () => (await droppedBytes()) > 2_000_000);
       const path = "etcdserverpb.Maintenance/Defragment";
@@ -350,7 +352,7 @@ describe("space", { timeout: 300_000 }, () => {
       await defragmented;
       assert.equal(await droppedBytes(), 0);
 
-      // And at a start, if that would free enough.
+      // Startup also defragments, if that would free enough space.
       await remove(group, { key: "k52", rangeEnd: "k54" });
       await until("the database knows", async () => (await droppedBytes()) > 2_000_000);
       await group.member(0).end("SIGTERM");
@@ -362,8 +364,8 @@ describe("space", { timeout: 300_000 }, () => {
     }));
 });
 
-describe("Maintenance beside etcd", { timeout: 300_000, skip: INCOMPARABLE }, () => {
-  /** The answer without what two servers cannot have in common, or the refusal. */
+describe("the Maintenance service compared with etcd", { timeout: 300_000, skip: INCOMPARABLE }, () => {
+  /** Returns the response without server-specific values, or the error. */
   async function ask<Request extends object, Response extends object>(
     group: Group,
     method: string,
@@ -380,7 +382,7 @@ describe("Maintenance beside etcd", { timeout: 300_000, skip: INCOMPARABLE }, ()
     }
   }
 
-  it("Alarm, Status, HashKV, MoveLeader and Downgrade answer the same", async () => {
+  it("Alarm, Status, HashKV, MoveLeader and Downgrade give the same responses", async () => {
     const [theirs, ours] = await Promise.all([Group.start(["etcd"]), Group.start(["quorate"])]);
     const compare = async (what: string, question: (group: Group) => Promise<unknown>): Promise<void> => {
       const [their, our] = await Promise.all([question(theirs), question(ours)]);
@@ -473,7 +475,7 @@ describe("Maintenance beside etcd", { timeout: 300_000, skip: INCOMPARABLE }, ()
   });
 });
 
-/** Without ids, terms, indexes and sizes; `ownId` as "own". */
+/** Removes IDs, terms, indexes and sizes from a message, and replaces `ownId` with "own". */
 function blurred(message: object, ownId: bigint): unknown {
   const text = JSON.stringify(message, (key, value: unknown) => {
     if (["clusterId", "raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse"].includes(key)) return "";

@@ -1,6 +1,6 @@
 /**
- * The manual keeps its word: every command, program and file that the README and the pages under docs/ show is tried, page by
- * page, in the order and with the output that stand there (manual/page.ts says how they are written).
+ * Executes the documentation: every command, program and file shown in the README and under docs/ is run in page order,
+ * and its output is checked. manual/page.ts describes the format.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -11,14 +11,14 @@ import { take, withoutProgramsOf } from "./manual/steps.ts";
 import { Checkout, Terminal, withoutOwnMachines } from "./manual/terminal.ts";
 
 const ROOT = join(import.meta.dirname, "..");
-/** What developers run: the tests and checks, which run this one, and the measurements, which take long. */
+/**
+ * Matches developer commands, which are skipped: the tests and checks would run this test recursively, and benchmarks
+ * are slow.
+ */
 const FOR_DEVELOPERS =
   /^(\w+=\S+ )*(npm (test|ci|install$|run (check|format|bench|raft|test))|node (\S+ )*(--test|bench|packages)|biome|tsc)/;
 
-/**
- * Runs an example of the client's pages as it stands there. What it does not import or declare itself is global: all that the client
- * exports, and a `store`.
- */
+/** A script that runs a client docs example verbatim. The client's exports and a `store` are provided as globals. */
 const RUN_EXAMPLE = `
   import * as client from "@quorate/client";
   import * as recipes from "@quorate/client/recipes";
@@ -40,7 +40,7 @@ async function tryExample({ language, text }: Step & { kind: "program" }, termin
 }
 let exampleCount = 0;
 
-/** Their programs use the client, and take a member, the package and a variable `store` for granted. */
+/** Matches pages whose examples use the client, and assume a running member, the package and a `store` variable. */
 const OF_THE_CLIENT = /^docs\/(reference\/client(-\w+)?\.md|guides\/distributed-locks\.md|reference\/recipes\/)/;
 
 const pages = ["README.md", ...readdirSync(join(ROOT, "docs"), { recursive: true }).map((name) => `docs/${name}`)]
@@ -56,12 +56,12 @@ test("the README has commands to try", () => {
   assert.equal(pages[0]!.name, "README.md");
 });
 
-describe("the manual", { skip: withoutOwnMachines() }, () => {
+describe("the documentation", { skip: withoutOwnMachines() }, () => {
   const checkout = new Checkout();
   after(() => checkout.dispose());
 
   for (const { name, steps } of pages.filter(({ name }) => !OF_THE_CLIENT.test(name))) {
-    test(`${name} does what it says`, { skip: withoutProgramsOf(steps) }, async () => {
+    test(`${name} works as documented`, { skip: withoutProgramsOf(steps) }, async () => {
       const terminal = new Terminal(checkout);
       try {
         for (const step of steps) await take(step, terminal);

@@ -1,4 +1,4 @@
-/** The commands that look at a cluster, at an observer from which the member's client port cannot be reached. */
+/** Tests the status commands on an observer that cannot reach the member's client port. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";
@@ -25,7 +25,7 @@ describe("a member and its observer", () => {
   });
   after(() => Promise.all([member?.dispose(), observer?.dispose()]));
 
-  it("status gets the member's report through the observer, whose name stays text", async () => {
+  it("status gets the member's report through the observer, and treats the observer's name as plain text", async () => {
     const { code, stdout } = await run(observer, "cluster", "status");
     assert.equal(code, 0, stdout);
     assert.match(stdout, /^\| m1 .* Quorate \d\S+ \| leader /m);
@@ -36,14 +36,14 @@ describe("a member and its observer", () => {
     );
   });
 
-  it("top at the member has the observer's clients", async () => {
+  it("top on the member includes the observer's clients", async () => {
     await run(observer, "put", "app/k", "v");
     const { code, stdout } = await run(member, "top", "--since=1h", "--limit=20");
     assert.equal(code, 0);
     assert.match(stdout, /^quorate put .* Put +app\/\* +o1/m);
   });
 
-  it("an observer that was stopped is simply gone, and one that was killed is missed", async (t) => {
+  it("a stopped observer disappears from the report, while a killed one is reported as missing", async (t) => {
     const [stopped, killed] = await Promise.all([observe("stopped"), observe("killed")]);
     t.after(() => Promise.all([stopped.dispose(), killed.dispose()]));
     await Promise.all([stopped.end("SIGTERM"), killed.end("SIGKILL")]);
@@ -62,7 +62,7 @@ describe("a member and its observer", () => {
     assert.match(await (await get(member, "/metrics")).text(), /^quorate_observers_fed 1$/m);
   });
 
-  it("an observer without members lives, is not healthy, and does not say that the cluster is down", async () => {
+  it("an observer without members is live but unhealthy, and does not report the cluster as down", async () => {
     await member.end("SIGKILL");
     await until("it has no source", async () =>
       /^quorate_observer_has_source 0$/m.test(await (await get(observer, "/metrics")).text()),

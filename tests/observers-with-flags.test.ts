@@ -1,4 +1,4 @@
-/** Observers that are started with etcd's flags: beside members of Quorate, of etcd, and of both. */
+/** Tests observers started with etcd's flags, in clusters of Quorate members, etcd members, and both. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, truncateSync } from "node:fs";
@@ -30,7 +30,7 @@ async function untilLogged(member: ClusterMember, text: RegExp): Promise<void> {
   });
 }
 
-/** A write, a linearizable read, and a lease that is renewed and asked about. */
+/** Asserts that the observer serves a write, a linearizable read, a lease renewal and a lease query. */
 async function servesAll(observer: ClusterMember): Promise<void> {
   await observer.untilHealthy();
   const store = connect(observer.clientUrl);
@@ -55,7 +55,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
     );
   });
 
-  it("waits for its members, needs no peer port, and begins anew when they have", async () => {
+  it("waits for its members, needs no peer port, and resyncs when their cluster is recreated", async () => {
     const cluster = await Cluster.make({ size: 1 });
     try {
       const member = cluster.members[0]!;
@@ -90,7 +90,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
     }
   });
 
-  it("builds on its member's checkpoint of the key index, and does without one that is damaged", () =>
+  it("uses its member's key index checkpoint, and works without it if it is corrupt", () =>
     withCluster({ size: 1 }, async (cluster) => {
       const member = cluster.members[0]!;
       const store = connect(member.clientUrl);
@@ -116,7 +116,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       }
     }));
 
-  it("takes the place of a client at a member, and is told when there is none", () =>
+  it("occupies a client connection slot on a member, and is told when none is free", () =>
     withCluster({ size: 1, flags: ["--max-client-connections=2"] }, async (cluster) => {
       const store = connect(cluster.members[0]!.clientUrl);
       cluster.attach({ abandon: () => void store.close() });
@@ -137,7 +137,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
     }));
 
   it(
-    "is a learner among etcd, feeds the next observer, and takes a new place when its disk is lost",
+    "joins etcd as a learner, replicates to another observer, and joins as a new learner after losing its disk",
     { skip: without("etcd") },
     () =>
       withCluster({ size: 1, program: [pathOf("etcd")] }, async (cluster) => {
@@ -164,7 +164,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       }),
   );
 
-  it("gets no vote by a restore if it is a learner, and follows the new cluster", () =>
+  it("is not made a voter by a restore if it is a learner, and follows the new cluster", () =>
     withCluster({ size: 1 }, async (cluster) => {
       const member = cluster.members[0]!;
       const learner = await cluster.add({ isLearner: true });
@@ -180,7 +180,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       assert.match(await ctl(learner, "put key value"), /OK/);
     }));
 
-  it("passes through a member of Quorate to an etcd that leads", { skip: without("etcd") }, async () => {
+  it("forwards through a Quorate member to an etcd leader", { skip: without("etcd") }, async () => {
     const cluster = await Cluster.make({ size: 2 });
     try {
       const etcd = cluster.members[0]!;

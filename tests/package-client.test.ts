@@ -1,6 +1,7 @@
 /**
- * The client's package as its users get it: installed into an empty folder outside this checkout, which has no other package. There
- * it runs on every supported version of Node, by `import` and by `require()`, and its types hold in every setting of TypeScript.
+ * Tests the client package as users get it: installed alone in an empty directory outside this checkout. It must run on
+ * every supported Node version, with `import` and `require()`, and its types must compile under every TypeScript
+ * setting.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -13,7 +14,7 @@ import { ServerProcess } from "./harness/processes.ts";
 import { olderNodes, withoutOlderNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
-/** More is a sign that something got in which its users do not need. */
+/** The size limit of the tarball. Exceeding it suggests that unneeded files were packed. */
 const PACKED_BYTES_MOST = 210_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 /** The oldest TypeScript for which the types are made, and the one that this repository uses. */
@@ -69,7 +70,7 @@ describe("the client's package", { timeout: 300_000 }, () => {
     assert.match(run(process.execPath, ["program.mjs"], alone), /connect: .*lock: .*Etcd3: /s);
   });
 
-  it("has types that hold in every setting of TypeScript", () => {
+  it("has types that compile under every TypeScript setting", () => {
     const oldest = join(project, "oldest");
     mkdirSync(oldest);
     run("npm", [...INSTALL, "--prefix", oldest, `typescript@${OLDEST_TYPESCRIPT}`], oldest);
@@ -172,7 +173,7 @@ const TYPED_PROGRAM = `
   scale().catch((error: unknown) => console.log(error instanceof StoreError ? error.code : error));
 `;
 
-/** Returns what the program prints; throws with what it complains of. */
+/** Runs a program and returns its output. Throws with its error output on failure. */
 function run(program: string, args: readonly string[], cwd: string): string {
   try {
     return execFileSync(program, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });

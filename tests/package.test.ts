@@ -1,6 +1,6 @@
 /**
- * The package as its users get it: installed into an empty folder outside this checkout, from the tarball and from a git
- * URL. There it has the command, the module, and type declarations that stand alone.
+ * Tests the package as users get it: installed in an empty directory outside this checkout, from the tarball and from a
+ * git URL. It must provide the command, the module and self-contained type declarations.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -16,11 +16,11 @@ import { olderNodes, without, withoutOlderNodes } from "./harness/programs.ts";
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 /**
- * More is a sign that something got in which its users do not need. The client and the AWS SDK have a tenth of it each. `quorate ctl`,
- * `serve` and `utl` share no large files, so that each starts quickly.
+ * The size limit of the tarball. Exceeding it suggests that unneeded files were packed. The client and the AWS SDK each
+ * take a tenth. `quorate ctl`, `serve` and `utl` share no large files, so that each starts quickly.
  */
 const PACKED_BYTES_MOST = 2_400_000;
-/** With its dependencies, apart from the optional one. */
+/** The size limit of the installed package with its non-optional dependencies. */
 const INSTALLED_BYTES_MOST = 8_300_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
@@ -34,7 +34,7 @@ describe("the package", { timeout: 300_000 }, () => {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-package-"));
   after(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 
-  /** A folder with nothing but this package; returns where it is. */
+  /** Installs only this package into a new directory, and returns the directory. */
   function installed(name: string, source: string, flags: readonly string[] = []): string {
     const folder = join(scratch, name);
     mkdirSync(folder);
@@ -81,7 +81,7 @@ describe("the package", { timeout: 300_000 }, () => {
     });
   });
 
-  it("is made whole by a clone where nothing is installed", () => {
+  it("is built completely from a fresh clone", () => {
     const clone = copy("clone");
     const [packed] = JSON.parse(run("npm", ["pack", "--json"], clone)) as [Packed];
     const paths = packed.files.map(({ path }) => path);
@@ -92,7 +92,7 @@ describe("the package", { timeout: 300_000 }, () => {
       assert.ok(paths.includes(`dist/console/${name}`), `the console's ${name}`);
     }
 
-    // Where the user may not write, a sentence says so.
+    // An unwritable directory must produce a clear error.
     rmSync(join(clone, "dist"), { recursive: true });
     writeFileSync(join(clone, "dist"), "");
     const { status, stderr } = spawnSync(process.execPath, ["build/build.js"], { cwd: clone, encoding: "utf8" });
@@ -106,7 +106,7 @@ describe("the package", { timeout: 300_000 }, () => {
     tryModule(folder);
   });
 
-  /** This checkout as it is, without what is installed, and asking for no tools but those that compile it. */
+  /** Copies this checkout without installed modules, and requires only the build tools in the copy. */
   function copy(name: string): string {
     const folder = join(scratch, name);
     const names = run("git", ["ls-files", "--cached", "--others", "--exclude-standard", "-z"], ROOT).split("\0");
@@ -120,7 +120,7 @@ describe("the package", { timeout: 300_000 }, () => {
     return folder;
   }
 
-  /** Such a copy in a repository of its own. */
+  /** Creates a git repository that contains such a copy. */
   function repository(): string {
     const folder = copy("repository");
     run("git", ["init", "--quiet", "--initial-branch=released"], folder);
@@ -130,12 +130,12 @@ describe("the package", { timeout: 300_000 }, () => {
   }
 });
 
-/** What these need is compiled into the package, or used to compile it. */
+/** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
 const COMPILED: readonly string[] = ["cli", "client", "console", "sim"];
-/** The rooms themselves and the AWS SDK are compiled into the package too. */
+/** The workspace packages and the AWS SDK are bundled too. */
 const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\//;
 
-it("the package asks for the very versions that its rooms ask for", () => {
+it("the package depends on the same versions as its workspace packages", () => {
   const names = readdirSync(join(ROOT, "packages")).filter((name) => !COMPILED.includes(name));
   for (const kind of ["dependencies", "optionalDependencies"]) {
     const wanted = names.flatMap((name) =>
@@ -145,7 +145,7 @@ it("the package asks for the very versions that its rooms ask for", () => {
   }
 });
 
-it("npm has no scripts of the package to warn of", () => {
+it("the package has no install scripts for npm to warn about", () => {
   for (const name of ["preinstall", "install", "postinstall", "prepare"]) assert.ok(!(name in SETTINGS.scripts), name);
 });
 
@@ -189,7 +189,7 @@ function tryModule(folder: string): void {
   assert.equal(run(process.execPath, ["program.js"], folder), `${SETTINGS.version}\n`);
 }
 
-/** A member in a program's process prefers koffi's lock, and has to do without. */
+/** Tests an embedded member, which prefers koffi's file lock but must work without it. */
 function tryEmbedding(folder: string): void {
   const source = `
     import { startMember } from "quorate";
@@ -213,14 +213,14 @@ const TYPE_FLAGS = [
   ...["--types", "node", "--typeRoots", join(ROOT, "node_modules/@types")],
 ];
 
-/** Returns what the program prints; throws with what it complains of. */
+/** Runs a program and returns its output. Throws with its error output on failure. */
 function run(program: string, args: readonly string[], cwd: string): string {
   return execFileSync(program, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
 }
 
 /**
- * Shows that `node` and this version of Node keep each other out of a data directory, and that this one opens what `node` has
- * written before it was killed. `main` is the compiled command.
+ * Asserts that `node` and this Node version lock each other out of a data directory, and that this version opens what
+ * `node` wrote before being killed. `main` is the compiled command.
  */
 async function shareDirectory(node: string, main: string): Promise<void> {
   const older = await ServerProcess.quorate({ main, node });

@@ -1,6 +1,6 @@
 /**
- * Our transport beside a real etcd: the same wrong requests get the same answers from both, and as a learner of etcd's
- * cluster it dials, is dialled, and exchanges messages.
+ * Compares our peer transport with a real etcd: both give the same responses to invalid requests, and as a learner in
+ * etcd's cluster our transport connects in both directions and exchanges messages.
  */
 
 import assert from "node:assert/strict";
@@ -16,13 +16,13 @@ import { type PortRequest, peerHeaders, requestPeerPort } from "../packages/serv
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
-/** What a proxy between us might change, and what tells the two programs apart. */
+/** Headers that a proxy might change, or that identify the program. */
 const OWN_HEADERS = ["date", "connection", "keep-alive", "transfer-encoding", "content-length", "x-server-version"];
 
-/** 3.4 answers some of this otherwise. */
+/** etcd 3.4 responds differently to some of these requests. */
 const skip = without("etcd 3.6");
 
-describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
+describe("the peer port compared with etcd's", { skip: without("etcd") }, () => {
   let server: ServerProcess;
   let clusterId = 0n;
   let node: PeerNode;
@@ -118,7 +118,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
     "a lease request that is too large": () => ({ method: "POST", path: "/leases", body: Buffer.alloc(65537, 0x78) }),
   };
   for (const [what, request] of Object.entries(cases)) {
-    it(`${what}: the same answer`, { skip }, async () => {
+    it(`${what}: the same response`, { skip }, async () => {
       const theirs = await requestPeerPort(server.ports.peer, request());
       const ours = await requestPeerPort(Number(new URL(node.url).port), request());
       const told = (answer: typeof ours): unknown => ({
@@ -129,7 +129,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
     });
   }
 
-  it("our questions understand etcd's answers", { skip }, async () => {
+  it("our peer requests can parse etcd's responses", { skip }, async () => {
     const urls = [peerUrl()];
     const version = await client.version(urls, 5000);
     assert.ok(version.kind === "answered" && /^3\.\d+\.\d+$/.test(version.server));
@@ -141,7 +141,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
     assert.deepEqual(await leader.promote(urls, 5n, null, 5000), { kind: "not found" });
   });
 
-  it("as a learner it hears etcd's messages, and etcd hears its answers", async () => {
+  it("as a learner it receives etcd's messages, and etcd receives its responses", async () => {
     const port = await freePort();
     const added = await fetch(`http://${server.endpoint}/v3/cluster/member/add`, {
       method: "POST",
@@ -160,7 +160,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
       const answer = new Message(MessageType.HeartbeatResp, node.id, id);
       answer.term = heartbeat.term;
       learner.send(answer);
-      // Only a follower that answers is sent entries.
+      // The leader sends entries only to a follower that responds.
       await learner.until("an append", () => first(MessageType.App) !== undefined);
       const refusal = new Message(MessageType.AppResp, node.id, id);
       refusal.term = heartbeat.term;
@@ -179,7 +179,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
     }
   });
 
-  it("a member of another cluster is sent away by etcd", async () => {
+  it("etcd rejects a member of another cluster", async () => {
     const stranger = await PeerNode.start({ id: 3n, port: await freePort(), clusterId: CLUSTER_ID + 1n });
     stranger.meet({ id: node.id, url: peerUrl() });
     const line = "request sent was ignored by remote peer due to cluster ID mismatch";

@@ -19,7 +19,7 @@ after(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** A certificate of the authority, for 127.0.0.1, good for both ends of a connection. */
+/** Issues a certificate for 127.0.0.1 from the CA, valid for both client and server authentication. */
 function makeCertificate(name: string, commonName: string): { cert: string; key: string } {
   const path = (suffix: string): string => join(directory, `${name}.${suffix}`);
   const openssl = (...args: string[]): void => {
@@ -44,7 +44,7 @@ function makeCertificate(name: string, commonName: string): { cert: string; key:
 }
 
 describe("TLS between members", { skip: without("openssl") }, () => {
-  test("a cluster forms and works over it, and a certificate with another name is turned away", async () => {
+  test("a cluster forms and works over TLS, and rejects a certificate with another name", async () => {
     const authority = [
       "-keyout",
       join(directory, "ca.key"),

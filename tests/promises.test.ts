@@ -1,4 +1,4 @@
-/** Programs written for an earlier release keep working: what they rely on is recorded in tests/promises, and is still there. */
+/** Backward compatibility: every public interface recorded in tests/promises must still exist. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { differenceOf, LISTS } from "./promises/recorded.ts";

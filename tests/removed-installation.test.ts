@@ -1,4 +1,7 @@
-/** A member goes on when an upgrade removes the directory that it was started from, as `nvm uninstall` does, or replaces its files. */
+/**
+ * A member keeps running when an upgrade removes its installation directory, as `nvm uninstall` does, or replaces its
+ * files.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -30,7 +33,7 @@ async function startInstalled(t: TestContext, ownsNode: boolean, more: readonly 
   const [client, peer] = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`);
   const flags = [`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`, `--listen-peer-urls=${peer}`];
   flags.push(`--data-dir=${root}/data`, "--unsafe-no-fsync", "--bcrypt-cost=4", ...more);
-  // No commit by the clock starts a thread before or while the test changes the files.
+  // Prevent a timed commit from starting a worker thread before or while the test changes the files.
   flags.push("--backend-batch-interval=1h");
   const member = spawn(node, [join(installed, "dist/quorate.js"), "serve", ...flags], {
     env: { HOME: root, TMPDIR: root, PATH: "" },
@@ -69,7 +72,8 @@ test("backups, snapshots and passwords keep working when Node and Quorate are re
 }, async (t) => {
   const flags = ["--backup-to=~/backups", "--backup-every=1s"];
   const { root, installed, member, useWorkers } = await startInstalled(t, true, flags);
-  // The first backup has started the member's writer. A later one fails if it loses files while it loads them, and is tried again.
+  // The first backup has started the member's writer. A later backup fails if files vanish while it loads them, and is
+  // retried.
   await until(
     "a backup is made",
     () => existsSync(join(root, "backups")) && readdirSync(join(root, "backups")).some((name) => name.endsWith(".db")),

@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 
 const GOOD = 'import { test } from "node:test"; test("good", () => {});';
 
-test("a test that fails is named with its file, and so is a file that ends its process or leaves something running", (context) => {
+test("a failing test is reported with its file, as is a file that exits its process or leaves something running", (context) => {
   const { status, stdout } = runTests(context, {
     "packages/one/src/1-good.test.ts": GOOD,
     "packages/one/src/2-bad.test.ts":
@@ -35,7 +35,7 @@ test("a test that fails is named with its file, and so is a file that ends its p
   assert.match(stdout, /ℹ skipped 1\n/);
 });
 
-test("all results are reported, though the runner does not read while their process ends", (context) => {
+test("all results are reported even if the runner is not reading when their process exits", (context) => {
   // The runner is paused for a second, in which more results are written than its pipe holds.
   const many = `
     import { test } from "node:test";
@@ -50,13 +50,13 @@ test("all results are reported, though the runner does not read while their proc
   assert.match(stdout, /✖ last .*\n {2}Error: planted/);
 });
 
-test("files that never end are ended with what they have started, and named", (context) => {
+test("hanging files are killed with their child processes, and named", (context) => {
   const { status, stdout } = runTests(
     context,
     {
       "packages/one/src/busy.test.ts": "for (;;);",
       "tests/busy.test.ts": "for (;;);",
-      // What it has started holds the pipe on which the runner listens.
+      // This file's child process keeps the runner's pipe open.
       "tests/waiting.test.ts":
         'import { execFileSync } from "node:child_process"; execFileSync("sleep", ["1000"], { stdio: "inherit" });',
     },
@@ -72,7 +72,7 @@ test("files that never end are ended with what they have started, and named", (c
   }
 });
 
-/** Runs the program of `npm run test:all` in a repository of these files. */
+/** Runs the `npm run test:all` runner in a temporary repository with these files. */
 function runTests(
   context: TestContext,
   files: Readonly<Record<string, string>>,

@@ -1,20 +1,20 @@
 /**
- * `npm test`: runs the test files, several at a time, and reports them as one run of Node's test runner.
+ * `npm test`: runs the test files in parallel, and reports them as one run of Node's test runner.
  *
- *   node tests/run.ts             the tests beside the code, and those of the main features (selection.ts)
+ *   node tests/run.ts             the unit tests, and end-to-end tests of the main features (selection.ts)
  *   node tests/run.ts --all       every test
- *   node tests/run.ts --rest      those that --all adds
- *   node tests/run.ts --quick     those that start no other process, for a first look
- *   node tests/run.ts FILE…       these, by their paths from the repository's root, where all of this runs
- *   node tests/run.ts --times     also prints how long each process took, to stderr
+ *   node tests/run.ts --rest      only the tests that --all adds
+ *   node tests/run.ts --quick     only tests that start no other process
+ *   node tests/run.ts FILE…       these files, by their paths from the repository root
+ *   node tests/run.ts --times     also prints each process's duration to stderr
  *
- * Tests that start or measure processes have one for each file. The others share one for each package (harness/shared-process-runner.ts), because
- * starting Node and loading the package takes longer than most of their files. These only compute, so they run beside the former at a
- * low priority, in the time that those spend waiting.
+ * Test files that start or measure processes each get their own process. The others share one process per package
+ * (harness/shared-process-runner.ts), because starting Node and loading the package takes longer than most of them.
+ * They are CPU-bound, so they run at low priority while the former wait.
  *
- * A file that runs for too long is ended with all that its process has started, and fails under its name, while the other processes go
- * on. A test that waits for ever ends by Node's own limit before that, but a file that waits outside of its tests, or keeps its thread
- * busy, does not.
+ * A file that runs too long is killed with all its child processes and fails by name, while the other processes
+ * continue. Node's own timeout stops a hanging test earlier, but not a file that hangs outside its tests or blocks its
+ * thread.
  */
 import type { ChildProcess } from "node:child_process";
 import { subscribe } from "node:diagnostics_channel";
@@ -45,8 +45,8 @@ const COUNT = /^(\w+) ([\d.]+)$/;
 /** Long enough for a file in which one test has used up its own limit. */
 const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
 /**
- * Runs first in each process. Node queues what the runner's pipe has no room for, and `--test-force-exit` drops that queue with the
- * last results in it. A write that blocks leaves nothing queued.
+ * A preload script that makes stdout blocking. Otherwise Node queues output when the runner's pipe is full, and
+ * `--test-force-exit` drops that queue with the last results.
  */
 const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
 const LOWER_PRIORITY =
@@ -79,7 +79,7 @@ function start(files: readonly string[], concurrency: number, first: readonly st
     files,
     concurrency,
     execArgv: [
-      // As a member has them: packages/server/src/system/v8-thread-flags.ts.
+      // The same V8 flags as a member uses: packages/server/src/system/v8-thread-flags.ts.
       "--no-concurrent-sparkplug",
       "--no-maglev-build-code-on-background",
       "--test-force-exit",
@@ -97,7 +97,7 @@ function start(files: readonly string[], concurrency: number, first: readonly st
   });
 }
 
-/** The events of one run after those of the other, and in the end the sums of their counts. Sets the exit code. */
+/** Concatenates the events of several runs, and ends with their summed counts. Sets the exit code. */
 async function* asOneRun(runs: readonly AsyncIterable<TestEvent>[]): AsyncGenerator<TestEvent> {
   const totals = new Map<string, number>();
   let summary: TestEvent | undefined;

@@ -1,4 +1,4 @@
-/** Commands and members find their credentials for S3 as other AWS programs do, and MinIO takes their backups. */
+/** Commands and members find S3 credentials as other AWS programs do, and can store backups in MinIO. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,10 @@ function fileWith(contents: string): string {
   return path;
 }
 
-/** Lists a bucket that tells the first credentials that they have expired. `signers` are the first two access key ids that it has seen. */
+/**
+ * Lists a mock bucket that rejects the first credentials as expired. `signers` are the first two access key IDs that it
+ * saw.
+ */
 async function list(t: TestContext, variables: Variables): Promise<CommandResult & { signers: string[] }> {
   const s3 = await FakeS3.start(t);
   s3.faults.ListObjectsV2 = (call) => (call.count === 1 ? call.refuse(400, "ExpiredToken") : call.serve());
@@ -50,7 +53,7 @@ async function assertRenewed(t: TestContext, variables: Variables): Promise<void
   assert.deepEqual({ code, stderr, signers }, { code: 0, stderr: "", signers: ["id-1", "id-2"] });
 }
 
-/** Each call gives other credentials. */
+/** Returns a function that issues new credentials on each call. */
 function issuer(lifeMs = 3_600_000): () => Record<"AccessKeyId" | "SecretAccessKey" | "Token" | "Expiration", string> {
   let count = 0;
   return () => ({
@@ -132,7 +135,7 @@ describe("credentials for S3", { concurrency: 2 }, () => {
   });
 });
 
-test("the member's time limit for an upload begins again while the upload moves", async (t) => {
+test("the member's upload timeout is reset while the upload makes progress", async (t) => {
   const s3 = await FakeS3.start(t);
   const given = { ...MINIO_KEYS, AWS_ENDPOINT_URL_S3: s3.endpoint };
   Object.assign(process.env, given);
@@ -156,7 +159,7 @@ test("the member's time limit for an upload begins again while the upload moves"
   assert.deepEqual([s3.objects.has(name), running.size], [true, 0]);
 });
 
-test("the compiled command has the SDK in one file, with its licence, and a folder is listed without that file", {
+test("the compiled command bundles the SDK in one file with its license, and lists a directory without that file", {
   skip: withoutBuild,
 }, async () => {
   const dist = join(MAIN, "..");
@@ -182,7 +185,7 @@ test("older versions of Node use S3 without a warning", { skip: withoutBuild || 
   }
 });
 
-test("MinIO locks a backup in parts that comes with a role from its STS and the bucket in the host name", {
+test("MinIO locks a multipart backup uploaded with an STS role and a virtual-hosted bucket name", {
   skip: without("minio"),
 }, async (t) => {
   const minio = await startMinio(root, { MINIO_DOMAIN: "localhost" });

@@ -1,4 +1,4 @@
-/** The owner of a single member gets at the data of a corrupt directory, with the commands that Quorate prints. */
+/** The operator of a single member recovers the data of a corrupt directory, using the commands that Quorate prints. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import {
@@ -76,7 +76,7 @@ const flipBit = (bytes: Buffer): number =>
   bytes.writeUInt8(bytes[DICTIONARY_BYTES_MAX + 300]! ^ 4, DICTIONARY_BYTES_MAX + 300);
 const zeroBytes = (bytes: Buffer): Buffer => bytes.fill(0, DICTIONARY_BYTES_MAX + 300, DICTIONARY_BYTES_MAX + 320);
 
-/** The command with which a message ends, as arguments of `quorate`. */
+/** Returns the `quorate` arguments of the command suggested at the end of a message. */
 function advised(text: string): string[] {
   const command = /quorate (cluster rescue --data-dir [^"\n]+)/.exec(text)?.[1];
   assert.ok(command !== undefined, text);
@@ -88,7 +88,7 @@ function fingerprintOf(directory: string): string[] {
   return files.map((path) => `${path} ${statSync(path).mtimeMs}`).sort();
 }
 
-/** Makes a member whose WAL lacks the keys: a restored one. */
+/** Restores the member from a backup, so that its WAL does not contain the keys. */
 async function restoreFromBackup(member: ClusterMember): Promise<string> {
   const backup = join(member.directory, "backup.db");
   assert.equal((await ctl(member, "snapshot", "save", backup)).code, 0);
@@ -98,7 +98,7 @@ async function restoreFromBackup(member: ClusterMember): Promise<string> {
   return backup;
 }
 
-test("after one flipped bit and kill -9 every tool names the rescue, which loses nothing and keeps the corrupt files", () =>
+test("after one flipped bit and kill -9, every tool suggests the rescue, which loses nothing and keeps the corrupt files", () =>
   withCluster({ size: 1 }, async ({ members: [member] }) => {
     assert.ok(member !== undefined);
     await fill(member);
@@ -142,7 +142,7 @@ test("after one flipped bit and kill -9 every tool names the rescue, which loses
     }
 
     assert.match((await runQuorate(command)).stderr, /no terminal to ask at/);
-    // As after a crash of the first.
+    // The second run simulates a retry after the first one crashed.
     for (const _ of [1, 2])
       assert.match(
         (await runQuorate([...command, "--yes"])).stdout,
@@ -155,7 +155,7 @@ test("after one flipped bit and kill -9 every tool names the rescue, which loses
     assert.deepEqual(readFileSync(path.replace("/member/", `/aside/${aside}/member/`)), corruptBytes);
   }));
 
-test("a rescue names what neither the database nor the WAL has, and takes it from the member's backups", () =>
+test("a rescue reports what is missing from both the database and the WAL, and recovers it from the member's backups", () =>
   withCluster({ size: 1 }, async ({ members: [member] }) => {
     assert.ok(member !== undefined);
     await fill(member);
@@ -211,7 +211,7 @@ test("a store that has lost its manifest, and with it its users, opens only to t
     assert.equal(await keyCountOf(member), KEY_COUNT);
   }));
 
-test("a member is healthy again once the keys that its log names are overwritten and compacted, also after kill -9", () =>
+test("a member is healthy again once the keys named in its log output are overwritten and compacted, even after kill -9", () =>
   withCluster({ size: 1 }, async ({ members: [member] }) => {
     assert.ok(member !== undefined);
     await fill(member);
@@ -249,7 +249,7 @@ test("a member is healthy again once the keys that its log names are overwritten
     );
   }));
 
-test("of several members' directories an intact one is preferred to a salvage that lacks something", () =>
+test("among several members' directories, an intact one is preferred to an incomplete salvage", () =>
   withCluster({ size: 3 }, async (cluster) => {
     const [first, second] = cluster.members as [ClusterMember, ClusterMember];
     await fill(first);
@@ -321,7 +321,7 @@ test("a directory that cannot be verified is named, and no older copy is taken i
   }));
 
 test(
-  "a rescue asks for room and changes nothing, whichever step finds the volume full",
+  "a rescue asks for disk space and changes nothing, whichever step finds the volume full",
   { skip: withoutMounts() },
   () =>
     withCluster({ size: 1 }, async ({ members: [member] }) => {

@@ -9,7 +9,7 @@ import { SCRIPTS } from "../packages/cli/src/completion/shell-scripts.ts";
 import { MAIN, NODE } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
-/** Stands for the program that is completed, and answers as it does. */
+/** A mock of the program being completed, which answers completion requests like the real one. */
 const PROGRAM = `#!/bin/sh
 case "$*" in
   "__offer get --l") printf -- '--lease\\tWhich: one\\n--limit\\tHow many, *\\n:4\\n' ;;
@@ -20,7 +20,7 @@ case "$*" in
 esac
 `;
 
-/** Lines that are typed: the last word is a flag, a flag's value, a name of a file, and neither. */
+/** Command lines to complete. The last word is a flag, a flag's value, a file name, or none of these. */
 const LINES = ["quorate get --l", "quorate get --order=D", "quorate get -w ", "quorate get pro", "quorate version pro"];
 
 let folder = "";
@@ -59,7 +59,7 @@ test("bash completes what the program offers", { skip: without("bash") }, () => 
   );
 });
 
-test("zsh completes what the program offers, and tells what it means", { skip: without("zsh") }, () => {
+test("zsh completes what the program offers, with descriptions", { skip: without("zsh") }, () => {
   const standIns = "_describe() { print -l -- $offers; (( $#offers )) }; compset() { }; _files() { echo FILES }";
   const text = `${standIns}
     for line in ${QUOTED}; do words=("\${(@s: :)line}"); CURRENT=$#words; _quorate; done`;
@@ -67,21 +67,21 @@ test("zsh completes what the program offers, and tells what it means", { skip: w
   assert.deepEqual(printedBy("zsh", "zsh", text), offered);
 });
 
-/** What the others show, with the names of files. */
+/** The completions that fish and PowerShell show, including file names. */
 const SHOWN = ["--lease\tWhich: one", "--limit\tHow many, *", "--order=DESCEND", "json", "program"];
 
-test("fish completes what the program offers, and tells what it means", { skip: without("fish") }, () => {
+test("fish completes what the program offers, with descriptions", { skip: without("fish") }, () => {
   assert.deepEqual(printedBy("fish", "fish", `for line in ${QUOTED}; complete -C $line; end`), SHOWN);
 });
 
-test("PowerShell completes what the program offers, and tells what it means", { skip: without("pwsh") }, () => {
+test("PowerShell completes what the program offers, with descriptions", { skip: without("pwsh") }, () => {
   const text = `foreach ($line in ${QUOTED.replaceAll("' '", "', '")}) {
     foreach ($match in (TabExpansion2 $line $line.Length).CompletionMatches) {
       if ($match.ToolTip -like '*: *' -or $match.ToolTip -like '*,*') { "$($match.CompletionText)\`t$($match.ToolTip)" }
       else { $match.CompletionText }
     }
   }`;
-  // A word for which there is nothing stays as it is.
+  // A word without completions stays unchanged.
   assert.deepEqual(printedBy("pwsh", "powershell", text), [...SHOWN.slice(0, -1), "./program", "pro"]);
 });
 

@@ -9,12 +9,12 @@ import { Calls } from "./harness/rpc.ts";
 
 type Line = Readonly<Record<string, unknown>>;
 
-/** The first line with this message that `isMeant`. */
+/** Waits for the first log line with this message that matches `isMeant`. */
 function logged(server: ServerProcess, message: string, isMeant: (line: Line) => boolean): Promise<Line> {
   return until(`the log says ${message}`, () => server.logged(message).find(isMeant));
 }
 
-test("a slow call is logged with its client, sizes and time, and without what was in it", async () => {
+test("a slow call is logged with its client, sizes and duration, but not its contents", async () => {
   const server = await ServerProcess.quorate({ flags: ["--warning-unary-request-duration=1ns"] });
   const calls = new Calls(server.ports.client);
   try {
@@ -33,7 +33,7 @@ test("a slow call is logged with its client, sizes and time, and without what wa
   }
 });
 
-test("at level debug every request between members is logged, those that come and those that go", async () => {
+test("at debug level every incoming and outgoing peer request is logged", async () => {
   const other = createServer((_request, response) => response.writeHead(404).end());
   await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
   const url = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;

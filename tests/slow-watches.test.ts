@@ -1,6 +1,6 @@
 /**
- * Watches that are not read for a while, through @grpc/grpc-js, whose streams stop giving windows back when they are
- * paused: everything written meanwhile comes when they go on. With QUORATE_TEST_SUBJECT=etcd the same is asked of etcd.
+ * Tests watches that are not read for a while. @grpc/grpc-js stops sending flow-control window updates for a paused
+ * stream, and every event must arrive once it resumes. QUORATE_TEST_SUBJECT=etcd runs the same test against etcd.
  *
  * covers: WT-07, WT-16
  */
@@ -33,7 +33,7 @@ describe("watches that are not read for a while", { timeout: 300_000 }, () => {
     await server.dispose();
   });
 
-  it("get every event once and in order when they are read again, and keep nobody else waiting", async () => {
+  it("get every event once and in order when they resume, and block no other client", async () => {
     const watches = await Promise.all(Array.from({ length: WATCHES }, () => openWatch()));
     const reader = await openWatch();
     for (const { stream } of watches) stream.pause();
@@ -57,7 +57,7 @@ describe("watches that are not read for a while", { timeout: 300_000 }, () => {
     until(count: number): Promise<void>;
   }
 
-  /** Resolves when it is created. */
+  /** Opens a watch, and resolves once the server has created it. */
   function openWatch(): Promise<Watch> {
     const stream = client.makeBidiStreamRequest(
       "/etcdserverpb.Watch/Watch",

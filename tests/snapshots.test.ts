@@ -1,6 +1,6 @@
 /**
- * Snapshots both ways with etcd: what either saves, either's tools restore, and the other serves, to the last revision, hash
- * and lease. With etcd, etcdctl and etcdutl.
+ * Tests snapshot compatibility with etcd in both directions: a snapshot from either server is restored by either tool
+ * set and served by the other server, with identical revisions, hashes and leases. Uses etcd, etcdctl and etcdutl.
  *
  * covers: SN-10, SN-11, SN-12
  */
@@ -54,7 +54,7 @@ import {
 import { pathOf, SNAPSHOT_TOOL, without } from "./harness/programs.ts";
 import { Calls, send } from "./harness/rpc.ts";
 
-/** What must come through, one thing to a line so that a difference is read. */
+/** The state that a snapshot must preserve, one item per line for readable diffs. */
 interface Contents {
   readonly revision: number;
   readonly keys: readonly string[];
@@ -135,7 +135,7 @@ async function contentsOf(server: ServerProcess, atRevision = 0): Promise<Conten
       keys: range.kvs.map(lineOf),
       leases: lines.sort(),
       hash: hashed.hash,
-      // etcd 3.4 does not say it.
+      // etcd 3.4 does not report the hash revision.
       hashRevision: hashed.hashRevision || atRevision || range.header!.revision,
       compactRevision: hashed.compactRevision,
     };
@@ -165,7 +165,7 @@ async function utl(args: readonly string[]): Promise<string> {
   return stdout;
 }
 
-/** Saved by etcdctl, as an operator does. */
+/** Saves a snapshot with etcdctl and returns its path. */
 async function save(server: ServerProcess): Promise<string> {
   const path = freshPath("saved");
   await ok(pathOf("etcdctl"), [`--endpoints=${server.endpoint}`, "snapshot", "save", path]);
@@ -217,7 +217,7 @@ function start(
   return ServerProcess[program]({ ...member, cluster: members, flags });
 }
 
-/** Restored from the file and served, until `use` is done. */
+/** Restores the snapshot file, and serves it while `use` runs. */
 async function served<Result>(
   program: Program,
   path: string,
@@ -234,7 +234,7 @@ async function served<Result>(
   }
 }
 
-describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) }, () => {
+describe("a Quorate snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) }, () => {
   let ours: ServerProcess;
   let path: string;
   let contents: Contents;
@@ -274,7 +274,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
     assert.equal(lists.get("quorate"), lists.get("etcd"));
   });
 
-  it("has the hash that the member says, at whatever revision, of the file and of a directory restored from it", async () => {
+  it("has the member's hash at any revision, both as a file and as a restored directory", async () => {
     // At the compacted revision itself a member answers with the hash of the compaction.
     for (const revision of [0, contents.compactRevision + 1, contents.revision - 10]) {
       const { hash, hashRevision, compactRevision } = await contentsOf(ours, revision);
@@ -296,13 +296,13 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
     assert.ok(readFileSync(copy).equals(readFileSync(path)));
   });
 
-  it("saved while writes go on is one revision, whole", async () => {
+  it("saved during writes is consistent at one revision", async () => {
     await withCalls(ours, async (calls) => {
       let isDone = false;
       let written = 0;
       const writing = (async () => {
         while (!isDone) {
-          // Two keys in one transaction would do; two puts in a row let a torn cut show as well.
+          // Two consecutive puts reveal an inconsistent snapshot, as two keys in one transaction would.
           const value = String(++written);
           for (const key of ["pair/a", "pair/b"]) await calls.put(key, value);
         }
@@ -321,7 +321,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
     });
   });
 
-  it("begins a cluster of three, which goes on from there and takes in a fourth", async () => {
+  it("bootstraps a three-member cluster that continues from it and adds a fourth member", async () => {
     const members = await Promise.all(["m1", "m2", "m3"].map((name) => freshMember(name)));
     for (const member of members) await restore("quorate", path, member, members);
     const servers = await Promise.all(members.map((member) => start("quorate", member, members)));
@@ -358,7 +358,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
     }
   });
 
-  it("raises the revision and forgets what was before, if asked to, here as in etcd", async () => {
+  it("can bump the revision and compact earlier history on request, as in etcd", async () => {
     const flags = ["--bump-revision=1000000", "--mark-compacted"];
     const { restored, raised } = await served(
       "quorate",
@@ -420,7 +420,7 @@ async function membersOf(server: ServerProcess): Promise<string> {
   });
 }
 
-describe("a snapshot of etcd's", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) }, () => {
+describe("an etcd snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) }, () => {
   let etcd: ServerProcess;
   let path: string;
   let contents: Contents;
@@ -433,7 +433,7 @@ describe("a snapshot of etcd's", { skip: without("etcd", "etcdctl", SNAPSHOT_TOO
   });
   after(() => etcd.dispose());
 
-  it("goes to us and back again with the same keys, revisions, leases and hash", async () => {
+  it("survives a round trip through Quorate with the same keys, revisions, leases and hash", async () => {
     const back = await served("quorate", path, async (ours) => {
       assert.deepEqual(await contentsOf(ours), contents);
       return save(ours);
@@ -453,7 +453,7 @@ describe("a snapshot of etcd's", { skip: without("etcd", "etcdctl", SNAPSHOT_TOO
     }
   });
 
-  it("is restored to a directory with the log elsewhere, and to an empty one that is there", async () => {
+  it("is restored with a separate WAL directory, and into an existing empty directory", async () => {
     const member = await freshMember();
     const walDirectory = freshPath("wal");
     await restore("quorate", path, member, [member], [`--wal-dir=${walDirectory}`]);
@@ -466,7 +466,7 @@ describe("a snapshot of etcd's", { skip: without("etcd", "etcdctl", SNAPSHOT_TOO
     }
   });
 
-  it("that was cut short or altered is refused by restore with a reason, and nothing is left", async () => {
+  it("that was truncated or altered is rejected by restore with a reason, leaving nothing behind", async () => {
     const whole = readFileSync(path);
     const damaged = freshPath("damaged");
     const target = freshPath("target");
@@ -495,7 +495,7 @@ describe("users and roles", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) },
     ["quorate", "etcd"],
     ["etcd", "quorate"],
   ] as const) {
-    it(`go from ${from} to ${to} with their passwords and what they may do`, async () => {
+    it(`go from ${from} to ${to} with their passwords and permissions`, async () => {
       const path = freshPath("users");
       const server = await ServerProcess[from]();
       try {
@@ -541,7 +541,7 @@ function altered(bytes: Buffer, at: number): Buffer {
 }
 
 describe("a stopped member's directory", () => {
-  it("is defragmented, and its contents are marked for another version; not while a member uses it", async () => {
+  it("can be defragmented and marked for another version, but not while a member uses it", async () => {
     const member = await freshMember();
     const server = await start("quorate", member);
     const data = `${member.directory}/data`;
@@ -551,7 +551,7 @@ describe("a stopped member's directory", () => {
     try {
       await withCalls(server, async (calls) => {
         const value = Buffer.from(randomBytes(50_000).toString("hex"));
-        // Too little for the member to give the space back by itself.
+        // Too little garbage for the member to reclaim the space automatically.
         for (let i = 0; i < 30; i++) {
           await calls.put("k", value);
         }

@@ -1,4 +1,7 @@
-/** A database fills up, `quorate cluster status` and `quorate space` name the cause, and `space free` mends it; also beside etcd. */
+/**
+ * A database fills up, `quorate cluster status` and `quorate space` name the cause, and `space free` fixes it, also in
+ * a mixed cluster with etcd.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Cluster } from "./harness/cluster.ts";
@@ -52,7 +55,7 @@ test("the commands name what fills the quota and the history, and free it", asyn
   assert.equal(total.keyCount, 2, "the write that is tried leaves no key");
 });
 
-test("asked at a member of etcd's, it finds one that can tell, and defragments etcd's", {
+test("on an etcd endpoint, it finds a member that can report usage, and defragments the etcd member", {
   skip: without("etcd 3.6"),
 }, async (t) => {
   const cluster = await Cluster.make({ size: 2, flags: [QUOTA] });

@@ -13,11 +13,11 @@ import { without } from "./harness/programs.ts";
 
 const isPossible = process.platform === "linux" && (process.arch === "x64" || process.arch === "arm64");
 
-describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout: 600_000 }, () => {
+describe("the standalone archive", { skip: !isPossible || without("tar"), timeout: 600_000 }, () => {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-standalone-"));
   const arch = process.arch === "arm64" ? "arm64" : "x64";
   const folder = join(scratch, "else where", standaloneName(arch));
-  /** What the script needs, and no Node. */
+  /** A PATH directory with the script's tools, but no Node. */
   const path = join(scratch, "path");
   after(() => rmSync(scratch, { recursive: true, force: true }));
 
@@ -61,10 +61,10 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
 
   describe("as packaging/Dockerfile lays it out", () => {
     const packaging = join(import.meta.dirname, "../packaging");
-    /** In place of /var/lib, where this machine may have an etcd. */
+    /** Replaces /var/lib, where this machine may have real etcd data. */
     const volumes = join(scratch, "volumes");
 
-    /** What a member would run with, by the names of the flags. `variables`: the container's. */
+    /** Returns a member's effective settings by flag name. `variables` are the container's environment variables. */
     function settings(words: readonly string[], variables: Readonly<Record<string, string>> = {}): Map<string, string> {
       const [program, ...args] = words;
       const { status, stdout, stderr } = spawnSync(join(scratch, "image", program!), [...args, "--print-config"], {
@@ -111,10 +111,10 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
       assert.equal(own.get("listen-client-urls"), "http://0.0.0.0:2379");
     });
 
-    it("looks for the data where etcd's image has it, if a volume stands there", () => {
+    it("uses the data path of etcd's image if a volume is mounted there", () => {
       mkdirSync(join(volumes, "etcd"));
       try {
-        // The member's own default, NAME.etcd in the folder where it works.
+        // The member's own default applies: NAME.etcd in its working directory.
         assert.equal(settings(["etcd", "--name", "s1"]).get("data-dir"), undefined);
         writeFileSync(join(volumes, "etcd/etcd.yml"), "name: s2\n");
         assert.equal(settings(["etcd", "--config-file=etcd.yml"]).get("name"), "s2", "paths are those of that folder");
@@ -123,12 +123,12 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
       }
     });
 
-    it("leaves ports that nobody asked for alone, so that several members fit into one network", () => {
+    it("opens no unrequested ports, so that several members can share one network", () => {
       const one = settings(["etcd", "--listen-client-urls=http://0.0.0.0:12379"]);
       assert.notEqual(one.get("listen-metrics-urls"), "http://127.0.0.1:2381");
     });
 
-    it("takes the flags of kubeadm, and what Compose files of Milvus and APISIX have", () => {
+    it("accepts kubeadm's flags, and the settings in the Compose files of Milvus and APISIX", () => {
       assert.equal(settings(["etcd", ...storeFlags("/pki", "/data", 2379)]).get("data-dir"), "/data");
       const milvus = ["-advertise-client-urls=http://etcd:2379", "-listen-client-urls", "http://0.0.0.0:2379"];
       const tuning = { ETCD_AUTO_COMPACTION_MODE: "revision", ETCD_SNAPSHOT_COUNT: "50000" };
@@ -141,7 +141,7 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
       assert.equal(settings(["quorate", "serve"], apisix).get("listen-client-urls"), "http://[::]:2379");
     });
 
-    it("finds out whether a member lives, however that was told where to listen", async () => {
+    it("checks a member's liveness, however its listen address was configured", async () => {
       const server = await ServerProcess.quorate();
       const check = (): number | null => {
         return spawnSync(process.execPath, [join(packaging, "health.ts"), String(server.pid)]).status;

@@ -91,7 +91,7 @@ class Machine {
     return server;
   }
 
-  /** The log of a start that fails. */
+  /** Returns the log output of a start that must fail. */
   async refusal(program: "etcd" | "quorate", options: StartOptions = {}): Promise<string> {
     const server = await this.start(program, { ...options, waitUntilReady: false });
     await until("the start fails", () => server.hasExited);
@@ -127,7 +127,7 @@ function withoutMounts(): string | false {
 const IMPORT: StartOptions = { flags: ["--import-etcd"] };
 
 describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdutl"), concurrency: 2 }, () => {
-  test("takes consent, keeps etcd off the stale files, and goes back with the later writes", async (context) => {
+  test("requires consent, keeps etcd off the stale files, and converts back with the later writes", async (context) => {
     const machine = await Machine.make(context);
     const running = await machine.start("etcd");
     assert.match(await machine.refusal("quorate", IMPORT), /an etcd is running on it, stop it first/);
@@ -164,7 +164,7 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdut
     await machine.run("etcd", ["a", "b"], "c");
   });
 
-  test("converts what etcdutl has restored, with its --wal-dir, by a variable", async (context) => {
+  test("converts a directory restored by etcdutl, with its --wal-dir, when enabled by an environment variable", async (context) => {
     const machine = await Machine.make(context);
     const etcd = await machine.start("etcd");
     const [snapshot, wal] = [join(machine.directory, "snapshot.db"), `--wal-dir=${machine.directory}/wal`];
@@ -189,7 +189,7 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdut
     await machine.run("etcd", ["a", "b"], "c");
   });
 
-  test("discards what an interrupted conversion has built, by a configuration file and a link named etcd", async (context) => {
+  test("discards the output of an interrupted conversion, when started with a configuration file and a link named etcd", async (context) => {
     const machine = await Machine.make(context);
     await machine.run("etcd", [], "a");
     mkdirSync(join(machine.data, "member/conversion/built/db"), { recursive: true });
@@ -278,7 +278,7 @@ test("no copy for etcd is made of a member with a stale history", async (context
 });
 
 for (const marker of ["superseded", "diverged"]) {
-  test(`the way back refuses a member that is ${marker} while the command waits for it`, async (context) => {
+  test(`the export to etcd rejects a member that is ${marker} while the command waits for it`, async (context) => {
     const machine = await Machine.make(context);
     const member = await machine.start("quorate");
     // The call inspects the directory before it returns.

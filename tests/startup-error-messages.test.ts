@@ -1,4 +1,4 @@
-/** The log of a member that cannot start, or was removed, tells its operator what to do. */
+/** The log output of a member that cannot start, or was removed, tells the operator what to do. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -10,7 +10,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 
-describe("a refused start", () => {
+describe("a failed start", () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-words-"));
   let other: Server;
   let takenPort: number;
@@ -43,7 +43,7 @@ describe("a refused start", () => {
     return (JSON.parse(lines.at(-1)!) as { msg: string }).msg;
   }
 
-  it("ends with etcd's line only if the bootstrap failed", async () => {
+  it("ends with etcd's log message only if the bootstrap failed", async () => {
     const url = `http://127.0.0.1:${await freePort()}`;
     assert.equal(await wordsOf(url, "--name=not-in-the-initial-cluster"), "discovery failed");
   });
@@ -70,22 +70,22 @@ describe("a refused start", () => {
     );
   });
 
-  it("names the flag of a certificate that is not there", async () => {
+  it("names the flag of a missing certificate", async () => {
     const missing = join(root, "none.pem");
     const words = await wordsOf(`https://127.0.0.1:${takenPort}`, `--cert-file=${missing}`, `--key-file=${missing}`);
     assert.match(words, /^cannot start: cannot read TLS file .*none\.pem: ENOENT.* \(--cert-file\)$/);
   });
 });
 
-describe("a member of three", () => {
-  /** How its log ends, once it has ended. */
+describe("a member of a three-member cluster", () => {
+  /** Waits for the member to exit, and returns the end of its log output. */
   async function endOf(member: ClusterMember): Promise<string> {
     await until(`${member.name} has ended`, () => member.hasExited);
     return member.log;
   }
 
   it("that lost its data names the commands that replace it, and that was removed says so", async () => {
-    // The check would ask for seconds of patience before each change.
+    // The strict check would add seconds before each membership change.
     await withCluster({ size: 3, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
       const member = await cluster.follower();
       await member.end("SIGTERM");

@@ -1,6 +1,6 @@
 /**
- * How the process ends: what it refuses at start and with which words and exit code, that refusing touches nothing, and
- * how signals, a full disk and damaged files are met.
+ * Tests how the process exits: startup errors with their messages and exit codes, that a rejected start changes
+ * nothing, and the handling of signals, a full disk and corrupt files.
  *
  * covers: WA-02, WA-10, WA-14, WA-17, SA-06
  */
@@ -33,7 +33,7 @@ import { type CommandResult, freePorts, runQuorate, ServerProcess, sleep, until 
 import { without } from "./harness/programs.ts";
 import { Calls, send } from "./harness/rpc.ts";
 
-/** Sooner than any of a member's own limits for others to go. A busy machine may need seconds for an end in order. */
+/** Shorter than any of a member's own shutdown timeouts, but long enough for a graceful shutdown on a busy machine. */
 const SOON_MS = 20_000;
 
 describe("the process", () => {
@@ -69,7 +69,7 @@ describe("the process", () => {
     return runQuorate(["serve", ...args], { environment, cwd: root });
   }
 
-  /** The start was refused: exit 1, and the reason in the field `error` of the last line. */
+  /** Asserts that startup failed with exit code 1, and returns the `error` field of the last log line. */
   function reasonOf(end: CommandResult, message?: string): string {
     assert.equal(end.code, 1, end.stderr);
     const line = JSON.parse(end.stderr.trimEnd().split("\n").at(-1)!) as { msg: string; error: string; level: string };
@@ -81,7 +81,7 @@ describe("the process", () => {
   }
 
   describe("--print-config", () => {
-    it("shows what a start would go by, ends with 0, and touches nothing", async () => {
+    it("prints the effective configuration, exits 0, and changes nothing", async () => {
       const directory = mkdtempSync(join(root, "printed-"));
       const log = `--log-outputs=${directory}/log`;
       const { code, stdout, stderr } = await serve([...(await flags(directory)), log, "--print-config"], {
@@ -93,7 +93,7 @@ describe("the process", () => {
       assert.match(stdout, /^# heartbeat-interval: 100$/m);
     });
 
-    it("refuses what a start refuses, in the same words", async () => {
+    it("rejects the same settings as a real start, with the same messages", async () => {
       const args = ["--heartbeat-interval=0"];
       const reason = reasonOf(await serve([...args, "--print-config"]), "failed to verify flags");
       assert.equal(reason, reasonOf(await serve(args), "failed to verify flags"));
@@ -101,7 +101,7 @@ describe("the process", () => {
   });
 
   describe("bad arguments", () => {
-    it("an unknown flag exits 2 with etcd's words and the usage", async () => {
+    it("an unknown flag exits 2 with etcd's message and the usage", async () => {
       const { code, stderr } = await serve(["--no-such-flag"]);
       assert.equal(code, 2);
       assert.match(stderr, /^flag provided but not defined: -no-such-flag\nUsage:\n/);
@@ -125,7 +125,7 @@ describe("the process", () => {
       assert.equal(reasonOf(await serve(["stray"]), "failed to verify flags"), '"stray" is not a valid flag');
     });
 
-    it("flags that contradict each other exit 1 with etcd's words", async () => {
+    it("contradictory flags exit 1 with etcd's message", async () => {
       const refused = async (...args: string[]): Promise<string> =>
         reasonOf(await serve(args), "failed to verify flags");
       assert.equal(
@@ -146,7 +146,7 @@ describe("the process", () => {
       );
     });
 
-    it("a flag that has no effect here is taken, with one warning", async () => {
+    it("a flag that has no effect in Quorate is accepted with one warning", async () => {
       const server = await start({ flags: ["--memory-mlock"] });
       const warnings = server.log.split("\n").filter((line) => line.includes('"level":"warn"'));
       assert.equal(warnings.filter((line) => line.includes("--memory-mlock has no effect")).length, 1);
@@ -161,7 +161,7 @@ describe("the process", () => {
       assert.equal(line["environment-variable"], "ETCD_NAME");
     });
 
-    it("a bad variable exits 1", async () => {
+    it("an invalid environment variable exits 1", async () => {
       const { code, stderr } = await serve([], { ETCD_SNAPSHOT_COUNT: "many" });
       assert.equal(code, 1);
       assert.match(stderr, /invalid value \\"many\\" for ETCD_SNAPSHOT_COUNT: parse error/);
@@ -266,7 +266,7 @@ describe("the process", () => {
   });
 
   describe("data directories it must not use", () => {
-    it("a place that cannot be written is named", async () => {
+    it("an unwritable path is named in the error", async () => {
       const file = join(root, "a-file");
       writeFileSync(file, "");
       assert.match(
@@ -278,7 +278,7 @@ describe("the process", () => {
       assert.equal(statSync(file).size, 0);
     });
 
-    it("one in use by another process is refused with its id, and that process is unharmed", async () => {
+    it("a directory in use is rejected with the other process's ID, and that process is unaffected", async () => {
       const server = await start();
       const calls = new Calls(server.ports.client);
       await calls.put("a", "1");
@@ -295,7 +295,7 @@ describe("the process", () => {
       await again.kill("SIGTERM");
     });
 
-    it("etcd's own is refused untouched", { skip: without("etcd") }, async () => {
+    it("etcd's own directory is rejected and left untouched", { skip: without("etcd") }, async () => {
       const etcd = await ServerProcess.etcd();
       const calls = new Calls(etcd.ports.client);
       await calls.put("a", "1");
@@ -308,7 +308,7 @@ describe("the process", () => {
       await etcd.dispose();
     });
 
-    it("one of another version is refused untouched, which the database says", async () => {
+    it("a directory whose database has another version is rejected and left untouched", async () => {
       const server = await start();
       await server.kill("SIGTERM");
       const member = join(server.directory, "data/member");
@@ -322,7 +322,7 @@ describe("the process", () => {
       writeFileSync(version, own);
     });
 
-    it("a directory with strangers' files in it is used all the same", async () => {
+    it("a directory that contains unrelated files is still used", async () => {
       const directory = join(root, "strangers");
       mkdirSync(join(directory, "data/lost+found"), { recursive: true });
       writeFileSync(join(directory, "data/note.txt"), "hello");
@@ -331,7 +331,7 @@ describe("the process", () => {
       assert.equal(readFileSync(join(directory, "data/note.txt"), "utf8"), "hello");
     });
 
-    it("an open directory stays as it is, and what is made in it is closed to other users", async () => {
+    it("a world-accessible directory keeps its mode, and new files in it are private", async () => {
       const open = join(root, "open");
       mkdirSync(join(open, "data"), { recursive: true, mode: 0o777 });
       chmodSync(join(open, "data"), 0o777);
@@ -342,7 +342,7 @@ describe("the process", () => {
     });
   });
 
-  describe("damaged logs", () => {
+  describe("corrupt WALs", () => {
     let server: ServerProcess;
     let wal: string;
 
@@ -372,7 +372,7 @@ describe("the process", () => {
       writeAt(wal, at, Buffer.from([byte]));
     });
 
-    it("a zeroed stretch in the middle is refused, not taken for the end", async () => {
+    it("a zeroed range in the middle is rejected, not mistaken for the end of the WAL", async () => {
       const at = 20_480;
       const bytes = readAt(wal, at, 8192);
       writeAt(wal, at, Buffer.alloc(8192));
@@ -381,7 +381,7 @@ describe("the process", () => {
       writeAt(wal, at, bytes);
     });
 
-    it("mended, it starts with everything that was acknowledged", async () => {
+    it("once repaired, the member starts with every acknowledged write", async () => {
       const again = await start({ directory: server.directory, ports: server.ports });
       const calls = new Calls(again.ports.client);
       for (let i = 0; i < 50; i++) assert.equal((await calls.get(`k${i}`))?.length, 2000, `k${i}`);
@@ -404,7 +404,7 @@ describe("the process", () => {
       other.close();
     });
 
-    it("so is an address that this machine does not have", async () => {
+    it("an address that this machine does not have is rejected too", async () => {
       const args = (await flags(join(root, "port"))).map((flag) =>
         flag.startsWith("--listen-client-urls") ? "--listen-client-urls=http://192.0.2.1:2379" : flag,
       );
@@ -413,7 +413,7 @@ describe("the process", () => {
   });
 
   describe("signals", () => {
-    it("SIGTERM and SIGINT end it by that signal, also with open watches, and lose nothing", async () => {
+    it("SIGTERM and SIGINT terminate it with that signal, even with open watches, and lose nothing", async () => {
       for (const signal of ["SIGTERM", "SIGINT"] as const) {
         const server = await start();
         const calls = new Calls(server.ports.client);
@@ -441,7 +441,7 @@ describe("the process", () => {
       }
     });
 
-    it("SIGTERM right after the start ends it too, whenever it comes", async () => {
+    it("SIGTERM at any moment of startup terminates it too", async () => {
       const directory = join(root, "early");
       mkdirSync(directory);
       const ports = await freePorts();
@@ -513,11 +513,14 @@ describe("the process", () => {
   });
 });
 
-/** Names and contents of everything below a directory, but for the lock that even a refused start takes and gives back. */
+/**
+ * Returns the names and contents of all files in a directory, except the lock, which even a rejected start takes and
+ * releases.
+ */
 function digest(directory: string): Record<string, string> {
   const found: Record<string, string> = {};
   for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
-    // Locks come and go.
+    // Skip lock files, which are transient.
     if (!entry.isFile() || entry.name === "db-lock" || entry.name.startsWith("lock")) continue;
     const path = join(entry.parentPath, entry.name);
     found[path] = createHash("sha256").update(readFileSync(path)).digest("hex");

@@ -1,6 +1,7 @@
 /**
- * Data folders that earlier releases have written are opened by this one, whole. Each was recorded by the release itself
- * (stored-data/record.ts), with what it told its clients; docs/reference/compatibility.md names the formats.
+ * This release opens data directories written by earlier releases without loss. Each was recorded by that release
+ * (stored-data/record.ts), together with the state that its clients saw. docs/reference/compatibility.md lists the
+ * formats.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -21,10 +22,10 @@ const RECORDED = join(import.meta.dirname, "stored-data");
 
 const isObservers = ({ name }: { readonly name: string }): boolean => name.endsWith("-observer");
 
-describe("a data folder of an earlier release is opened whole", () => {
+describe("a data directory of an earlier release opens without loss", () => {
   const folders = readdirSync(RECORDED, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   assert.ok(folders.length >= 8, "formats 1 and 2 were recorded");
-  // An observer that is started calls the members that it knew, so its folder is read as a rescue reads a copy.
+  // A started observer would contact its old members, so its directory is read offline, as a rescue reads it.
   for (const { name } of folders.filter(isObservers)) {
     it(name, async (t) => {
       const { revision, hash } = JSON.parse(readFileSync(join(RECORDED, name, "contents.json"), "utf8"));
@@ -42,12 +43,12 @@ describe("a data folder of an earlier release is opened whole", () => {
   for (const { name } of folders.filter((each) => !isObservers(each))) {
     it(name, async () => {
       const expected = JSON.parse(readFileSync(join(RECORDED, name, "contents.json"), "utf8"));
-      // A member tells the others its name at each start, and ends an alarm that has no reason.
+      // At each start a member publishes its name and clears a stale alarm, so these flags keep both unchanged.
       const flags = [`--name=${expected.members[0].split(" ")[1]}`, "--auto-disarm-nospace=false"];
       const directory = mkdtempSync(join(tmpdir(), "quorate-stored-"));
       try {
         unpackFolder(join(RECORDED, name, "data"), join(directory, "data"));
-        // Twice: what the first start has made of the folder must be as good.
+        // Start twice: the directory must still be intact after the first start has modified it.
         for (const signal of ["SIGTERM", "SIGKILL"] as const) {
           const server = await ServerProcess.quorate({ directory, flags });
           const calls = new Calls(server.ports.client);

@@ -1,4 +1,7 @@
-/** What a member tells systemd (`Type=notify`), and when, as the service manager's socket receives it. */
+/**
+ * Tests the notifications that a member sends to systemd (`Type=notify`), and their timing, as received on the notify
+ * socket.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -26,7 +29,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
   }
 
   for (const address of [join(root, "notify"), `@quorate-test-${process.pid}`]) {
-    it(`at ${address.startsWith("@") ? "an address without a file" : "a path"} hears that clients may come, and of the end`, async () => {
+    it(`at ${address.startsWith("@") ? "an address without a file" : "a path"} is notified of readiness and of shutdown`, async () => {
       const manager = new NotifySocket(address);
       await withMember({ NOTIFY_SOCKET: address }, async (server) => {
         await manager.untilReceived("READY=1");
@@ -39,7 +42,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     });
   }
 
-  it("hears what a member waits for, not that it is ready; the port for metrics says that it lives", async () => {
+  it("is told what a member waits for instead of readiness, while the metrics port reports it live", async () => {
     const address = join(root, "waiting");
     const manager = new NotifySocket(address);
     const peers = await freePorts();
@@ -64,7 +67,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     manager.close();
   });
 
-  it("that asks for it hears that the member lives", async () => {
+  it("with a watchdog receives keep-alive notifications", async () => {
     const address = join(root, "watchdog");
     const manager = new NotifySocket(address);
     await withMember({ NOTIFY_SOCKET: address, WATCHDOG_USEC: "200000" }, async () => {
@@ -73,7 +76,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     manager.close();
   });
 
-  it("that has gone is no reason to end", async () => {
+  it("that has gone away does not make the member exit", async () => {
     await withMember({ NOTIFY_SOCKET: join(root, "gone") }, async (server) => {
       await server.untilReady();
       assert.equal(await server.kill("SIGTERM"), "SIGTERM");
@@ -81,7 +84,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     });
   });
 
-  it("that cannot be reached, because an optional dependency is missing, is warned of with what to do", async () => {
+  it("that is unreachable because an optional dependency is missing causes a warning with advice", async () => {
     const missing =
       'import { registerHooks } from "node:module"; registerHooks({ resolve(name, context, next) { ' +
       'if (name === "koffi") throw new Error("Cannot find package"); return next(name, context); } });';

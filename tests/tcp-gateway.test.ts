@@ -1,4 +1,7 @@
-/** etcd's two proxies: the gateway as a process, ours and etcd's, and what is said in place of the gRPC proxy. */
+/**
+ * Tests etcd's two proxies: the TCP gateway (ours and etcd's), and the advice that Quorate prints in place of a gRPC
+ * proxy.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -24,7 +27,7 @@ const GATEWAYS = [
 
 for (const { name, command, skip } of GATEWAYS) {
   describe(name, { skip }, () => {
-    it("takes the endpoints in turn, skips a dead one until it is back, and ends by a signal", async (t) => {
+    it("uses the endpoints round-robin, skips a dead one until it is back, and exits on a signal", async (t) => {
       const servers = [..."ab"].map((word) => createServer((socket) => socket.on("error", () => {}).end(word)));
       for (const server of servers) {
         t.after(() => server.close());
@@ -67,7 +70,7 @@ describe("in front of a member", () => {
     await assertServes(gateway.port, "gateway");
   });
 
-  it("grpc-proxy names an observer and etcd's own proxy", async () => {
+  it("grpc-proxy suggests an observer or etcd's own proxy", async () => {
     for (const words of [["grpc-proxy"], ["serve", "grpc-proxy"]]) {
       const { code, stderr } = await runQuorate([...words, "start", `--endpoints=${member.endpoint}`]);
       assert.equal(code, 1);

@@ -1,4 +1,7 @@
-/** TestCluster (packages/library) with real processes: what a test may do to its cluster, and that nothing of it is left. */
+/**
+ * Tests TestCluster (packages/library) with real processes: the faults that a test can inject, and that it leaves
+ * nothing behind.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from "node:fs";
@@ -16,7 +19,7 @@ type TestMember = testing.TestMember;
 /** How long to wait for an answer that is not expected. */
 const IN_VAIN_MS = 300;
 
-test("a test cluster's observer serves, can be cut off, and counts for no majority", async () => {
+test("a test cluster's observer serves, can be partitioned, and does not count toward the quorum", async () => {
   await using cluster = await TestCluster.start({ members: 1, observers: 1 });
   const [member, observer] = [cluster.members[0]!, cluster.observers[0]!];
   assert.deepEqual(cluster.endpoints, [member.clientUrl]);
@@ -59,7 +62,7 @@ describe("a test cluster", () => {
     assert.equal(await get(first, "k"), "after");
   });
 
-  test("does without a paused leader, which answers nobody until it goes on", async () => {
+  test("replaces a paused leader, which serves nothing until it is resumed", async () => {
     const paused = await cluster.leader();
     await paused.pause();
     await assert.rejects(get(paused, "k", { withinMs: IN_VAIN_MS }));
@@ -70,7 +73,7 @@ describe("a test cluster", () => {
     assert.equal(await get(paused, "k"), "while paused");
   });
 
-  test("elects another leader where a majority is when its leader is cut off, which still answers what it knows", async () => {
+  test("elects a new leader on the majority side when its leader is partitioned, and the old one still serves stale reads", async () => {
     const alone = await cluster.leader();
     await put(alone, "k", "before the cut");
     await cluster.partition([alone]);
@@ -101,19 +104,19 @@ describe("a test cluster", () => {
     assert.equal(await get(b, "k"), "behind the cut");
   });
 
-  test("refuses to part what is not its own, instead of parting nothing", async () => {
+  test("rejects a partition of members that are not its own, instead of ignoring it", async () => {
     const stranger = { ...cluster.members[0]! };
     for (const group of [[stranger], [0], cluster.members[0]]) {
       await assert.rejects(cluster.partition(group as TestMember[]), /^TypeError: partition takes lists of/);
     }
   });
 
-  test("passes flags on, and tells what its members log", async () => {
+  test("passes flags to its members, and exposes their log output", async () => {
     assert.match(await cluster.members[0]!.log(), /--max-txn-ops=7/);
   });
 });
 
-test("a cluster that cannot be is refused in a sentence", async () => {
+test("an invalid cluster configuration is rejected with a clear message", async () => {
   await assert.rejects(
     TestCluster.start({ members: 8 }),
     /^RangeError: a test cluster has from 1 to 7 members, not 8$/,
@@ -167,7 +170,7 @@ describe("nothing is left of a test cluster", () => {
     });
   }
 
-  test("whose keeper is killed, and the test hears of it", async () => {
+  test("whose supervisor process is killed, and the test is notified", async () => {
     const cluster = await TestCluster.start({ members: 1 });
     const member = processesIn(tmpdir()).find(({ command }) => command.includes(cluster.members[0]!.clientUrl))!;
     await cluster.members[0]!.pause();
@@ -206,7 +209,7 @@ function processesIn(directory: string): { pid: number; directory: string; comma
         const command = readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
         return [{ pid: Number(pid), directory: readlinkSync(`/proc/${pid}/cwd`), command }];
       } catch {
-        // It has ended, or belongs to somebody else.
+        // The process has exited, or belongs to another user.
         return [];
       }
     })

@@ -1,4 +1,4 @@
-/** `quorate top` and the finding about greedy clients, with real members and every face that they have. */
+/** Tests `quorate top` and the finding about heavy hitters, with real members and all of their APIs. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { RangeRequest, RangeResponse } from "@quorate/api/messages";

@@ -1,4 +1,7 @@
-/** On Windows, every way of starting a member says that none runs there, and writes nothing. A Node that calls itself "win32" stands in. */
+/**
+ * On Windows, every way of starting a member fails with an explanation and writes nothing. The tests simulate Windows
+ * with a Node that reports the platform "win32".
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -45,14 +48,14 @@ describe("on Windows", () => {
     assert.equal((await run("--input-type=module", "--eval", program)).stdout, `${NOT_ON_WINDOWS}\n`.repeat(2));
   });
 
-  it("npm start ends in its first step, which cmd.exe can run", async () => {
+  it("npm start fails in its first step, which cmd.exe can run", async () => {
     const { scripts } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
     const [, script] = /^node ([\w/.]+) && exec node /.exec(scripts.start) ?? assert.fail(scripts.start);
     const { code, stderr } = await run(join(ROOT, script!));
     assert.deepEqual([code, stderr], [1, `quorate: ${NOT_ON_WINDOWS}\n`]);
   });
 
-  it("a command that has lost its lock is ended by its own process id, since there are no process groups", async (t) => {
+  it("a command that has lost its lock is killed by process ID, since there are no process groups", async (t) => {
     const member = await ServerProcess.quorate();
     t.after(() => member.dispose());
     const groups = 'kill -s 0 -- -$$ 2>/dev/null && echo "group: own" || echo "group: none"; exec sleep 600';

@@ -1,4 +1,4 @@
-/** A member starts where address space is short, corruption checks are weeks apart, or IPv6 is used beside IPv4. */
+/** A member starts with limited address space, with corruption checks weeks apart, and with IPv6 alongside IPv4. */
 import assert from "node:assert/strict";
 import { networkInterfaces } from "node:os";
 import { test } from "node:test";

@@ -18,13 +18,13 @@ interface Message {
   readonly message?: string;
 }
 
-/** A WebSocket that keeps what it hears. */
+/** A WebSocket client that records the messages it receives. */
 class Talk {
   readonly heard: string[] = [];
   readonly socket: WebSocket;
   closeCode: number | null = null;
   readonly #opened: Promise<unknown>;
-  /** Called whenever something has happened. */
+  /** Called on every socket event, to wake a waiter. */
   #wake: () => void = () => {};
 
   constructor(endpoint: string, path: string, protocols: readonly string[] = []) {
@@ -49,7 +49,7 @@ class Talk {
     return this;
   }
 
-  /** Resolves when it has heard that many messages. */
+  /** Resolves when `count` messages have been received. */
   async hears(count: number): Promise<Message[]> {
     await this.#until(`${count} messages`, () => this.heard.length >= count);
     return this.heard.map((text) => JSON.parse(text) as Message);
@@ -86,7 +86,7 @@ async function watcherCount(endpoint: string): Promise<number> {
   return Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(metrics)![1]);
 }
 
-/** Watches and renews leases. Returns everything that was heard, without what differs between clusters. */
+/** Watches keys and renews leases. Returns all received messages, without cluster-specific values. */
 async function conversation(endpoint: string): Promise<string[]> {
   const watch = new Talk(endpoint, "watch");
   await watch.say({ create_request: { key: btoa("w"), prev_kv: true } });
@@ -123,7 +123,7 @@ describe("WebSockets", { timeout: 300_000 }, () => {
   });
   after(() => server.dispose());
 
-  it("hear the same from Quorate as from etcd", { skip: without("etcd") }, async () => {
+  it("receive the same messages from Quorate as from etcd", { skip: without("etcd") }, async () => {
     const [etcd, quorate] = await Promise.all([ServerProcess.etcd(), ServerProcess.quorate()]);
     try {
       assert.deepEqual(await conversation(quorate.endpoint), await conversation(etcd.endpoint));
@@ -142,7 +142,7 @@ describe("WebSockets", { timeout: 300_000 }, () => {
     assert.equal(await read.closed(), 1000);
   });
 
-  it("say that a message is too large", async () => {
+  it("report a message that is too large", async () => {
     const talk = await new Talk(server.endpoint, "kv/put").say({ key: btoa("k"), value: "A".repeat(16_000_000) });
     const [answer] = await talk.hears(1);
     assert.match(answer!.message!, /larger than/);
@@ -205,7 +205,9 @@ describe("WebSockets", { timeout: 300_000 }, () => {
   });
 });
 
-/** Run by a page: watches a key, stores it and renews a lease over WebSockets. Returns the stored value as the watch saw it. */
+/**
+ * Runs in a page: watches a key, writes it and renews a lease over WebSockets. Returns the value that the watch saw.
+ */
 async function useFromPage(endpoint: string, protocols: readonly string[]): Promise<string> {
   const ask = (
     path: string,
@@ -233,8 +235,8 @@ async function useFromPage(endpoint: string, protocols: readonly string[]): Prom
   return /"value":"([^"]*)"/.exec(event)?.[1] ?? event;
 }
 
-describe("WebSockets of pages", { skip: without("chromium"), timeout: 300_000 }, () => {
-  it("are for the member's own pages and those that --cors names, with a token as protocol or cookie", async (t) => {
+describe("WebSockets from web pages", { skip: without("chromium"), timeout: 300_000 }, () => {
+  it("are allowed for the member's own origin and those in --cors, with a token as subprotocol or cookie", async (t) => {
     const port = await freePort();
     const pages = createServer((_request, response) => response.setHeader("content-type", "text/html").end("a page"));
     await new Promise<void>((resolve) => pages.listen(port, "127.0.0.1", resolve));

@@ -43,7 +43,7 @@ export class ModelStore {
     this.#history.set(revision, next);
   }
 
-  /** The selected keys, sorted as UTF-8 sorts them, at a revision of the past or now. */
+  /** Returns the selected entries at a revision, sorted by the UTF-8 bytes of their keys. */
   select(isSelected: (key: string) => boolean, revision: number = this.revision): [string, ModelEntry][] {
     const entries = [...this.#history.get(revision)!].filter(([key]) => isSelected(key));
     return entries.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));

@@ -1,4 +1,4 @@
-/** Finds what a user would click, by its name. */
+/** Locates page elements by their visible name or label, as a user would. */
 
 /** The kind of element to find. "field" is any input, select or editable element. */
 export type Role = "any" | "button" | "link" | "field" | "row" | "tab" | "treeitem" | "option";

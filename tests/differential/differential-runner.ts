@@ -47,7 +47,7 @@ export interface DifferentialOptions {
   readonly steps: number;
   /** Both servers are stopped and started again after so many steps. Default: never. */
   readonly restartEvery?: number;
-  /** Makes the client of a server, given as host:port. Default: one that speaks gRPC. */
+  /** Creates the client for a server at host:port. Default: a gRPC client. */
   readonly connect?: (endpoint: string) => Connection;
 }
 
@@ -245,7 +245,7 @@ export class DifferentialRunner {
     this.#connections = connections;
     this.#watching = Array.from({ length: Generator.streams }, () => new WatchPair(connections, this.#known));
     this.#keepAlive = [connections[0].stream(KEEP_ALIVE), connections[1].stream(KEEP_ALIVE)];
-    // etcd raises its storage's version some seconds after its first start.
+    // etcd upgrades its storage version a few seconds after its first start.
     this.#known.version = await until("etcd's storage has etcd's version", async () => {
       const status = await connections[0].unary("/etcdserverpb.Maintenance/Status", StatusRequest.encode({}));
       const { version, storageVersion } = StatusResponse.decode(status.messages[0]!);

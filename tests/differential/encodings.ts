@@ -12,7 +12,10 @@ const UNKNOWN_FIELDS: readonly Buffer[] = ["c03e05", "c33e0805c43e", "ca3e020102
   Buffer.from(hex, "hex"),
 );
 
-/** Another encoding of a canonical message. `mayMistype`: also fields of another wire type than theirs, which Go's decoder skips since etcd 3.7 and refused before. */
+/**
+ * Returns a non-canonical encoding of a message. `mayMistype` also allows fields with the wrong wire type, which etcd
+ * skips since 3.7 and rejected before.
+ */
 export function distort(bytes: Uint8Array, seeded: Seeded, mayMistype: boolean): Uint8Array {
   const fields = fieldsOf(bytes);
   switch (seeded.below(5)) {

@@ -18,7 +18,7 @@ export class KnownState {
   /** etcd's version, such as "3.4.23". */
   version = "";
   revision = 1;
-  /** As etcd has it: -1 until the first compaction. */
+  /** The compacted revision, or -1 before the first compaction, as in etcd. */
   compactRevision = -1;
   /** Data below the compact revision has been removed, or nothing was compacted: hashes are settled. */
   isCompactionSettled = true;
@@ -36,7 +36,7 @@ export class KnownState {
     else this.live.delete(key);
   }
 
-  /** TTLs of leases that are to stay: a thousand seconds apart, from ten thousand. */
+  /** Returns the next TTL for a long-lived lease: from 10,000 seconds upward, 1000 seconds apart. */
   nextTtlSeconds(): number {
     this.#leaseCount++;
     return 10_000 + this.#leaseCount * 1000;

@@ -1,4 +1,4 @@
-/** One request, to be sent to both servers, and how it and its answers are shown. */
+/** Describes a request to be sent to both servers, and formats requests and responses as text. */
 import type { Init, MessageType } from "@quorate/api/messages";
 
 export type CallKind = "unary" | "serverStream";

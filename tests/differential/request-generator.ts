@@ -355,7 +355,10 @@ export class Generator {
 
   // --- leases
 
-  /** Never distorted: a grant without its id would make a lease of another id on each server. */
+  /**
+   * Generates a lease grant. Its encoding is never distorted, because without its ID each server would pick a different
+   * one.
+   */
   #grant(): Operation {
     const ID = this.#seeded.pick(LEASE_IDS);
     return operation("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, {
@@ -482,7 +485,7 @@ export class Generator {
       [20, compactRevision],
       [40, this.#revision()],
     ]);
-    // The answer repeats it, and the codec reads revisions exactly.
+    // The response echoes the revision, so it must be small enough for the codec to read exactly.
     const request: Init<HashKVRequest> = { revision: Math.max(drawn, -1_000_000) };
     return operation("/etcdserverpb.Maintenance/HashKV", HashKVRequest, HashKVResponse, request);
   }
@@ -528,7 +531,10 @@ export class Generator {
     ])();
   }
 
-  /** Mostly distinct, so that orders by value are total; sometimes one of a few, so that compares hit. */
+  /**
+   * Returns a value that is usually unique, so that sorting by value has no ties, and sometimes a common one, so that
+   * compares match.
+   */
   #value(): Buffer {
     const seeded = this.#seeded;
     if (seeded.chance(40)) return Buffer.from(seeded.pick(["", "0", "1", "v", "\u0000", "é"]));

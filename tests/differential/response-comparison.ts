@@ -124,7 +124,7 @@ function comparableRange(request: RangeRequest, { kvs, more }: RangeResponse): {
   return { kvs: rows };
 }
 
-/** What a request sorts by; null if that is the key. */
+/** Returns the function that extracts a request's sort value, or null if it sorts by key. */
 function sortKey({ sortOrder, sortTarget, keysOnly }: RangeRequest): ((kv: KeyValue) => string) | null {
   switch (sortTarget) {
     case SortTarget.KEY:

@@ -43,7 +43,7 @@ export class WatchPair {
   readonly #watchers = new Map<bigint, Watcher>();
   #controls = 0;
 
-  /** etcd first. */
+  /** `connections` are to etcd and to Quorate, in that order. */
   constructor(connections: readonly [Connection, Connection], known: KnownState) {
     this.#known = known;
     this.#sides = [new Side("etcd", connections[0]), new Side("Quorate", connections[1])];

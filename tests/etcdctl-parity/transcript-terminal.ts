@@ -30,7 +30,7 @@ export async function differencesIn(
   return differences.join("\n");
 }
 
-/** How long a command that prints nothing gets to do its work. */
+/** How long a command without output runs before it is interrupted. */
 const QUIET_MS = 3000;
 
 export class Terminal {
@@ -98,7 +98,7 @@ export class Terminal {
 class Transcript {
   readonly #endpoint: string;
   readonly #directory: string;
-  /** Ids in hex as they were printed, in the order of their first appearance. */
+  /** The hexadecimal IDs seen so far, in order of first appearance. */
   readonly #ids: string[] = [];
 
   constructor(endpoint: string, directory: string) {

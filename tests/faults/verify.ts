@@ -5,7 +5,7 @@ import { checkAgainstEvents, checkKv, checkRevisions, checkWatchers, type WatchE
 import type { Cluster, ClusterMember } from "../harness/cluster.ts";
 import { eventsOf, type KeySpace, type Load } from "./load.ts";
 
-/** A load with fewer answers than this proves nothing. */
+/** The minimum number of successful operations for a meaningful check. */
 const ANSWERS_MIN = 200;
 /** The number of attempts for a scenario that should cause no election. */
 const TRIES = 3;
@@ -44,7 +44,7 @@ export async function verify(cluster: Cluster, load: Load): Promise<void> {
   assert.deepEqual(checkWatchers(events, load.watchers, through), ok);
 }
 
-/** All voters have the same hash over the history up to a revision. Default: what the leader has now. */
+/** Asserts that all voters have the same history hash up to a revision. Default: the leader's current revision. */
 export async function sameHash(cluster: Cluster, through?: number): Promise<void> {
   const revision = through ?? (await (await cluster.leader()).status()).header!.revision;
   const [first, ...others] = (await votersOf(cluster)) as [ClusterMember, ...ClusterMember[]];

@@ -170,7 +170,7 @@ export class WatcherLoad {
     else await store.deleteAll(`${random.below(GROUPS)}/`, { timeout: WRITE_TIMEOUT });
   }
 
-  /** Gives all keys this value at one revision, and resolves with that. */
+  /** Puts this value under all keys in one revision, and resolves with the revision. */
   async #put(store: Store, keys: readonly string[], value: string, timeout: Duration = WRITE_TIMEOUT): Promise<number> {
     const { revision } =
       keys.length === 1

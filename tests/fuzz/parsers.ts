@@ -1,4 +1,7 @@
-/** What `npm run fuzz` tries: a name for each test file that has properties (platform/src/testing/property.ts), and its path in packages/. */
+/**
+ * The targets of `npm run fuzz`: the name and the path in packages/ of each test file with property tests
+ * (platform/src/testing/property.ts).
+ */
 export const PARSERS: Readonly<Record<string, string>> = {
   // Bytes from clients and from other members.
   http2: "rpc/src/fuzz.test.ts",

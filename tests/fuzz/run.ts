@@ -67,7 +67,7 @@ function tryFile(path: string, seed: number, shareMs: number): Outcome {
   writeFileSync(reportPath, "");
   const asked = { FUZZ_SEED: `${seed}`, FUZZ_SECONDS: `${shareMs / 1000}`, FUZZ_REPORT: reportPath };
   const child = spawnSync(process.execPath, ["--test-only", "--test-force-exit", "--test-reporter=spec", path], {
-    // Below another test runner Node would report to that one, in its binary form.
+    // Under another test runner, Node would report in that runner's binary format.
     env: { ...process.env, ...asked, NODE_TEST_CONTEXT: undefined },
     encoding: "utf8",
     timeout: Math.ceil(shareMs) + HANG_TIMEOUT_MS,

@@ -1,7 +1,7 @@
 /**
- * A cluster of real processes for the fault tests: members are started, stopped, killed, paused, wiped, added and removed
- * while others talk to them. The program is Quorate, or etcd if FAULTS_PROGRAM=etcd (ETCD names the binary, v3.6 or newer),
- * which takes the same flags; nothing else here depends on which it is.
+ * A cluster of real processes for fault tests, whose members can be started, stopped, killed, paused, wiped, added and
+ * removed under load. The program is Quorate, or etcd if FAULTS_PROGRAM=etcd (ETCD names the binary, 3.6 or newer).
+ * Both take the same flags, and nothing else here depends on the choice.
  */
 import { execFileSync } from "node:child_process";
 import { closeSync, cpSync, mkdirSync, mkdtempSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
@@ -122,7 +122,7 @@ export class SharedCluster {
 }
 
 export class Cluster {
-  /** How many members it began with. */
+  /** The initial number of members. */
   readonly size: number;
   /** The current members, running or not, including learners. */
   readonly members: ClusterMember[] = [];
@@ -132,7 +132,7 @@ export class Cluster {
   readonly #root: string;
   readonly #flags: readonly string[];
   readonly #program: Program;
-  /** Every member there ever was. */
+  /** All members and observers ever created, including removed ones. */
   readonly #all: ClusterMember[] = [];
   readonly #clients: { abandon(): void }[] = [];
   /** Kills what is left when the test process ends, because a test that times out does not clean up. */
@@ -145,7 +145,7 @@ export class Cluster {
     this.size = size;
     this.network = network ?? new LoopbackNetwork();
     this.#flags = [...FLAGS, ...(flags ?? [])];
-    // Not in the temporary directory, which may be in memory: faults there say nothing about disks.
+    // Avoid the temporary directory, which may be a tmpfs and so would not test a real disk.
     const disk = join(import.meta.dirname, "../../node_modules/.cache");
     mkdirSync(disk, { recursive: true });
     this.#root = mkdtempSync(join(disk, "faults-"));
@@ -272,7 +272,7 @@ export class Cluster {
     return member;
   }
 
-  /** Makes a voter of a learner, as soon as the cluster allows it. */
+  /** Promotes a learner to a voter, as soon as the cluster allows it. */
   async promote(member: ClusterMember): Promise<void> {
     const request = { ID: await member.id() };
     const method = "etcdserverpb.Cluster/MemberPromote";
@@ -350,7 +350,7 @@ export class ClusterMember extends MemberProcess {
   readonly directory: string;
   /** The RPC client for the test's own requests. Workloads have their own connections. */
   readonly calls: Calls;
-  /** What it runs from its next start on. */
+  /** The program to run from the next start on. */
   program: Program = THIS_PROGRAM;
   readonly #flags: readonly string[];
   #initialCluster = "";

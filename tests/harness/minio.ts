@@ -15,7 +15,10 @@ export interface Minio {
   readonly client: S3Client;
 }
 
-/** Keeps its files below `folder`. It has the bucket "vault", whose objects are locked for a day. The caller stops `process`. */
+/**
+ * Starts MinIO with its files in `folder`, and a bucket "vault" whose objects are locked for a day. The caller must
+ * stop `process`.
+ */
 export async function startMinio(folder: string, variables: Readonly<Record<string, string>> = {}): Promise<Minio> {
   const port = await freePort();
   const endpoint = `http://127.0.0.1:${port}`;

@@ -46,7 +46,7 @@ export interface LinkConditions {
   /** Every chunk of bytes takes this long, plus up to `jitterMs`. Order is kept. */
   readonly delayMs: number;
   readonly jitterMs: number;
-  /** The share of chunks, in [0, 1], that take `stallMs` more: the time TCP needs to send again what was lost. */
+  /** The fraction of chunks, in [0, 1], that are delayed by an extra `stallMs`, to simulate TCP retransmission. */
   readonly stallShare: number;
   readonly stallMs: number;
 }
@@ -163,7 +163,7 @@ export class NamespacedNetwork implements Network {
   static #count = 0;
   readonly #atExit = (): void => this.dispose();
 
-  /** Throws if this may not be done here. */
+  /** Throws if network namespaces cannot be created here. */
   constructor() {
     // Names and subnets must be unique, even across concurrent test files, because deleted interfaces may linger.
     const number = NamespacedNetwork.#count++;
@@ -180,7 +180,7 @@ export class NamespacedNetwork implements Network {
     ip("link", "set", this.#name, "up");
   }
 
-  /** Where hosts reach the test. */
+  /** The address at which hosts reach the test process. */
   get ownAddress(): string {
     return `${this.#subnet}.254`;
   }
@@ -276,7 +276,7 @@ export function withoutNamespaces(): string | false {
   return unless(() => new NamespacedNetwork().dispose(), "no network can be made here");
 }
 
-/** For the option `skip`: false if packets can be delayed and lost here, else why not. */
+/** For the `skip` option: false if netem can delay and drop packets here, else the reason. */
 export async function withoutNetem(): Promise<string | false> {
   const missing = withoutNamespaces();
   if (missing !== false) return missing;

@@ -14,8 +14,9 @@ import "../../packages/server/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 
 /**
- * The Node that runs `quorate`: this one, which runs the sources, or the one that QUORATE_TEST_NODE names, which may be too old for
- * that and runs what `npm run build` has compiled. `npm test` names one, because what is compiled starts in half the processor time.
+ * The Node binary that runs `quorate`. By default it is the current one, running the sources. If QUORATE_TEST_NODE is
+ * set, that binary runs the output of `npm run build`, so it may be an older version. `npm test` sets it, because the
+ * build starts in half the CPU time.
  */
 export const NODE: string = process.env.QUORATE_TEST_NODE ?? process.execPath;
 const COMMAND = process.env.QUORATE_TEST_NODE === undefined ? "packages/cli/src/main.ts" : "dist/quorate.js";
@@ -56,7 +57,7 @@ export function allocateMembers(count: number): Promise<InitialMember[]> {
 }
 
 export interface StartOptions {
-  /** The caller removes it. Default: a fresh one, which `dispose` removes. */
+  /** The server's directory, which the caller removes. Default: a temporary one that `dispose` removes. */
   readonly directory?: string;
   /** The ports of an earlier start, to restart a member at the same addresses. Default: free ports. */
   readonly ports?: Ports;
@@ -68,7 +69,7 @@ export interface StartOptions {
   readonly hasPeerTls?: boolean;
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** Default true: wait until /health says so. */
+  /** Whether to wait until /health reports ready. Default: true. */
   readonly waitUntilReady?: boolean;
   /** The main file of another release. Default: this repository's. */
   readonly main?: string;
@@ -90,7 +91,7 @@ export class ServerProcess extends MemberProcess {
   readonly directory: string;
   readonly ports: Ports;
   readonly #ownsDirectory: boolean;
-  /** The child is not the server but `unshare`, which started it as process 1. */
+  /** True if the child process is `unshare`, which runs the server as PID 1. */
   readonly #isParent: boolean;
 
   private constructor(directory: string, ports: Ports, { name, directory: given, isProcess1 = false }: StartOptions) {
@@ -207,7 +208,7 @@ export class RunningCommand implements Disposable {
   constructor(program: string, args: readonly string[], options: SpawnOptions = {}) {
     const child = spawn(program, args, { ...options, stdio: "pipe" });
     this.child = child;
-    // A command that ends before it has read its input is no failure of the test's.
+    // Ignore EPIPE from a command that exits before reading its input.
     child.stdin!.on("error", () => {});
     child.stdout!.setEncoding("utf8").on("data", (chunk: string) => {
       this.#stdout += chunk;
@@ -246,7 +247,7 @@ export class RunningCommand implements Disposable {
     return lines;
   }
 
-  /** The first of all its lines that begins with `word`. */
+  /** Waits for the first output line that starts with `word`. */
   untilLineStartsWith(word: string): Promise<string> {
     return this.until(`it says ${word}`, () => this.printed.find((line) => line.startsWith(word)));
   }

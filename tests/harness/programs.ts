@@ -76,7 +76,7 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
 
 interface Found {
   readonly path: string;
-  /** Major and minor; null if it tells none. */
+  /** The major and minor version, or null if the program prints none. */
   readonly version: readonly [number, number] | null;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Calls to a member by our own RPC client, typed by the API's messages: for tests that need what no ready-made client
- * offers, such as thousands of writes under way when the server is killed.
+ * A typed wrapper around our own RPC client, for tests that need more control than ready-made clients offer, such as
+ * thousands of writes in flight when the server is killed.
  */
 import assert from "node:assert/strict";
 import { connect } from "node:net";

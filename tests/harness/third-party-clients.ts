@@ -74,7 +74,7 @@ export function startPython(
 const GO_SOURCES = join(import.meta.dirname, "../go");
 const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
 
-/** Where the program of tests/go is, or will be. */
+/** Returns the cache path of the compiled tests/go program. */
 function compiledGo(): string {
   const hash = createHash("sha256");
   for (const name of readdirSync(GO_SOURCES).sort()) hash.update(readFileSync(join(GO_SOURCES, name)));

@@ -1,4 +1,4 @@
-/** What the Helm chart makes of its values, without a cluster. scaling.test.ts runs it. */
+/** Tests how the Helm chart renders its values, without a cluster. scaling.test.ts deploys the chart. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -41,7 +41,7 @@ describe("the chart", { skip: without("helm") }, () => {
     assert.match(statefulSet('--set-json=env={"ETCD_QUOTA_BACKEND_BYTES":8589934592}'), /value: "8589934592"\n/);
   });
 
-  it("names no ids on OpenShift, unless it is given some", () => {
+  it("sets no user or group IDs on OpenShift unless they are given", () => {
     const openShift = "--api-versions=security.openshift.io/v1";
     assert.match(statefulSet(), /"fsGroup":2379,.*"runAsGroup":2379,.*"runAsUser":2379/);
     assert.doesNotMatch(statefulSet(openShift), /"(fsGroup|runAsGroup|runAsUser)"/);
@@ -51,22 +51,22 @@ describe("the chart", { skip: without("helm") }, () => {
     );
   });
 
-  it("has the volume that the manual works out, or one of the given size", () => {
+  it("requests the volume size that the docs calculate, or the given size", () => {
     assert.match(statefulSet(), /storage: "24Gi"/);
     assert.match(statefulSet("--set=storage.size=10Gi"), /storage: "10Gi"/);
   });
 
-  it("has no hook for a tool that only renders it, which would apply the hook's Role for good", () => {
+  it("omits its hook for render-only tools, which would apply the hook's Role permanently", () => {
     assert.doesNotMatch(helm(["template", "quorate", CHART]), /helm.sh\/hook/);
   });
 
-  it("makes no secret if it is given one", () => {
+  it("creates no Secret if one is given", () => {
     const objects = helm(["template", "quorate", CHART, "--set=existingSecret=ours"]);
     assert.doesNotMatch(objects, /kind: Secret/);
     assert.match(objects, /secretKeyRef: { name: "ours"/);
   });
 
-  it("refuses a value that it does not know, too many members, and a name that pods cannot have", () => {
+  it("rejects unknown values, too many members, and a name that is invalid for pods", () => {
     assert.match(helm(["template", "quorate", CHART, "--set=replicaCount=5"], 1), /replicaCount/);
     assert.match(helm(["template", "quorate", CHART, "--set=replicas=8"], 1), /replicas/);
     assert.match(helm(["template", "my.store", CHART], 1), /my.store-quorate cannot be the name of the pods/);

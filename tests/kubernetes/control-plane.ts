@@ -1,6 +1,6 @@
 /**
- * Kubernetes without nodes: a real API server with RBAC, which keeps its data in a Quorate, and the real controllers that a StatefulSet
- * needs. kubelet.ts runs the pods.
+ * A Kubernetes control plane without nodes: a real API server with RBAC, backed by Quorate, and the real controllers
+ * that a StatefulSet needs. kubelet.ts runs the pods.
  */
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";

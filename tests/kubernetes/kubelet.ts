@@ -17,7 +17,7 @@ const NODE_NAME = "node";
 const POLL_INTERVAL_MS = 250;
 const RESTART_AFTER_MS = 1000;
 const ADMISSION_ATTEMPTS = 100;
-/** A pod that names no ids gets these, as from OpenShift's restricted SCC. */
+/** The IDs assigned to a pod that specifies none, as OpenShift's restricted SCC does. */
 const ASSIGNED = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
 
 export interface RunningPod {
@@ -34,7 +34,7 @@ export class Kubelet {
   readonly execScripts: string;
   /** All pods started so far, including exited ones, oldest first. */
   readonly pods: RunningPod[] = [];
-  /** The same for pods that run once. The API server deletes these by itself when they have completed. */
+  /** All run-once pods started so far. The API server deletes them when they complete. */
   readonly hooks: RunningPod[] = [];
   /** Unexpected failures. Tests assert that there are none. */
   readonly problems: string[] = [];
@@ -48,7 +48,7 @@ export class Kubelet {
   readonly #network: Network;
   readonly #directory: string;
   readonly #tasks: Promise<unknown>[] = [];
-  /** By the pod's uid. */
+  /** The number of failed admissions, by pod UID. */
   readonly #failedAdmissions = new Map<string, number>();
   readonly #atExit = (): void => this.#killAll();
   #isStopped = false;

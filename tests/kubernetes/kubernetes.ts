@@ -11,7 +11,7 @@ import { ControlPlane } from "./control-plane.ts";
 import { Kubelet } from "./kubelet.ts";
 import type { StatefulSet } from "./objects.ts";
 
-/** A rollout is several starts, one after the other. */
+/** The timeout for a rollout, which restarts several pods in sequence. */
 const ROLLOUT_MS = 180_000;
 const LOG_CHARACTERS_SHOWN = 3000;
 
@@ -52,7 +52,7 @@ export class Kubernetes {
 
   /** Runs a shell command and resolves with its output. Throws unless it exits with `code`. */
   async type(command: string, code = 0): Promise<string> {
-    // The kubelet's stand-in has no port at which the API server could ask it to run a command.
+    // Emulate `kubectl exec`, because the mock kubelet has no exec endpoint.
     const programs = `
       helm() { command ${line(pathOf("helm"))} "$@"; }
       kubectl() {

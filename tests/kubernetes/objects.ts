@@ -1,4 +1,4 @@
-/** What the tests read of Kubernetes' objects. */
+/** The fields of Kubernetes objects that the tests read. */
 
 export interface Metadata {
   readonly name: string;

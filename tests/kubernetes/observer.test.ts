@@ -1,6 +1,6 @@
 /**
- * Kubernetes' API server knows one address of its store, and that is an observer's. The tests share it, one after the other, and one
- * watch of its client lasts through all of them.
+ * Runs the Kubernetes API server with an observer as its only storage endpoint. The tests share the server and run in
+ * sequence, and one client watch stays open through all of them.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -27,7 +27,7 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
   let cluster: Cluster;
   let observer: ClusterMember;
   let plane: ControlPlane;
-  /** What the watch has told, and what it has to. */
+  /** The events that the watch has delivered, and those expected. */
   const told: string[] = [];
   const due: string[] = [];
 
@@ -52,7 +52,7 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
     await until("the API server is ready", async () => (await text(await plane.open("GET", "/readyz"))) === "ok");
   }
 
-  /** Asks until the map is there, since a write may fail while a member does. */
+  /** Creates a ConfigMap with retries, since a write may fail during a member failure. */
   async function create(name: string): Promise<void> {
     await until(`${name} is created`, () =>
       plane.call("POST", MAPS, { metadata: { name } }).catch(({ message }: Error) => /already exists/.test(message)),
@@ -69,7 +69,9 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
     assert.deepEqual(told, due);
   }
 
-  /** How many lists of maps the API server's cache has answered after waiting for the store's revision. */
+  /**
+   * Returns how many ConfigMap lists the API server has served from its cache after waiting for the store's revision.
+   */
   async function cachedLists(): Promise<number> {
     const lines = (await text(await plane.open("GET", "/metrics"))).split("\n");
     const marks = [
@@ -82,7 +84,10 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
     return Number(line?.split(" ")[1] ?? 0);
   }
 
-  /** The cache of maps hears of other objects' revisions only by a progress notification. */
+  /**
+   * Asserts that lists come from the cache. The ConfigMap cache learns of other objects' revisions only through
+   * progress notifications.
+   */
   async function assertListsFromCache(name: string): Promise<void> {
     const before = await cachedLists();
     const secret = await plane.call<Named>("POST", `${NAMESPACE}/secrets`, { metadata: { name } });
@@ -112,7 +117,7 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
 
   it("answers consistent lists from its cache", () => assertListsFromCache("first"));
 
-  it("lets events end with their leases, and compacts the history of the voters", async () => {
+  it("expires events with their leases, and compacts the voters' history", async () => {
     const event = { metadata: { name: "brief" }, involvedObject: { namespace: "default" } };
     const { metadata } = (await plane.call<Named>("POST", `${NAMESPACE}/events`, event))!;
     await until("the event has ended", async () => (await plane.call("GET", `${NAMESPACE}/events/brief`)) === null);
@@ -122,7 +127,7 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
     }
   });
 
-  it("goes on when the observer's source is killed, and then the leader", async () => {
+  it("keeps working when the observer's upstream member is killed, and then the leader", async () => {
     const followed = [...observer.log.matchAll(/following a member.*"remote-peer-id":"(\w+)"/g)].at(-1)![1];
     const ids = await Promise.all(cluster.members.map((member) => member.id()));
     const source = cluster.members[ids.indexOf(BigInt(`0x${followed}`))]!;
@@ -138,7 +143,7 @@ describe("Kubernetes' API server on an observer alone", { skip: without("kube-ap
     await assertListsFromCache("second");
   });
 
-  it("goes on when the observer is killed and starts again", async () => {
+  it("keeps working when the observer is killed and restarted", async () => {
     await observer.end("SIGKILL");
     await observer.start();
     await create("restarted");

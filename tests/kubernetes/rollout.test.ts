@@ -13,7 +13,7 @@ import { release, withoutReleases } from "../upgrades/release-builder.ts";
 import { line } from "./container.ts";
 import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
-/** The last release whose pods stop whenever they are told to. */
+/** The last release whose pods stop without protecting the quorum. */
 const UNGUARDED = "f942494b";
 const UPGRADE = `helm upgrade quorate ${CHART} --reuse-values`;
 
@@ -59,7 +59,7 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
 
   let hasFailed = false;
 
-  /** After `scene` all pods may run again, and the rollout has to finish by itself. */
+  /** Defines a test. After `scene`, all pods may run again, and the rollout must finish unaided. */
   function step(name: string, scene: () => Promise<unknown>): void {
     it(name, async (t) => {
       if (hasFailed) return t.skip("an earlier step has failed");

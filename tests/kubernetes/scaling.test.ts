@@ -1,6 +1,6 @@
 /**
- * The Helm chart in a Kubernetes of the test's own, by the commands of docs/guides/kubernetes.md, one day after the other. A client writes through
- * the Service all the while, and no acknowledged write is lost.
+ * Runs a sequence of scenarios on the Helm chart in a test Kubernetes, using the commands of docs/guides/kubernetes.md.
+ * A client writes through the Service throughout, and no acknowledged write is lost.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
   const scale = (count: number): Promise<string> => type(`kubectl scale statefulset quorate --replicas ${count}`);
   const loss = (pod: string): string => `kubectl delete --wait=false pvc/data-${pod} pod/${pod}`;
 
-  /** The ids of the members by their names, once these are the first `count` pods and all vote. */
+  /** Waits until the members are the first `count` pods and all are voters. Returns their IDs by name. */
   async function untilMembers(count: number): Promise<Map<string, string>> {
     await kubernetes.untilSettled("quorate");
     const wanted = Array.from({ length: count }, (_, ordinal) => `quorate-${ordinal}`);
@@ -42,7 +42,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     });
   }
 
-  /** Does `what`, and waits until each of these pods has a successor. */
+  /** Runs `what`, and waits until each of these pods has been replaced. */
   async function replacing(names: readonly string[], what: () => Promise<unknown>): Promise<void> {
     const old = names.map((name) => kubernetes.kubelet.pod(name));
     await what();
@@ -52,7 +52,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
   let members: Map<string, string>;
   let hasFailed = false;
 
-  /** In the evening there are `count` members, of which only those in `anew` have not been there in the morning. */
+  /** Defines a scenario. Afterwards there must be `count` members, of which only those in `anew` are new. */
   function scenario(name: string, count: number, anew: readonly number[], scene: () => Promise<unknown>): void {
     it(name, async (t) => {
       if (hasFailed) return t.skip("an earlier day has failed");
@@ -72,7 +72,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     });
   }
 
-  it("has objects that the API server takes, with all values set, and pods that are fit for restricted namespaces", async () => {
+  it("renders objects that the API server accepts with all values set, and pods that suit restricted namespaces", async () => {
     const values = {
       replicas: 5,
       clients: { names: ["store.example.com"] },
@@ -97,7 +97,8 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     await type(`echo '${JSON.stringify(values)}' | helm template all ${CHART} -n strict -f - | ${apply} -`);
     await type(`helm template quorate ${CHART} -n strict | ${apply} -`);
     if (!without("helm 4.0")) {
-      // Only a chart that sees the cluster has its hook. The pod of the hook needs a service account that exists.
+      // The chart renders its hook only when it can query the cluster. The hook's pod needs an existing service
+      // account.
       await type(`kubectl create serviceaccount quorate.replicas -n strict
         helm template quorate ${CHART} -n strict --dry-run=server > all.yaml; grep -q pre-rollback all.yaml; ${apply} all.yaml`);
       const nodeSelectorTerms = [
@@ -137,7 +138,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       await type(shown("kubectl create secret generic app-quorate --from-file app.pem"));
       const port = await kubernetes.kubelet.services.proxy("quorate", "default", 2379);
       const file = join(kubernetes.directory, "app.pem");
-      // The test does not live in the cluster, where the pods' names resolve.
+      // The test runs outside the cluster, so it cannot resolve the pods' names.
       writer = new Writer([`https://127.0.0.1:${port}`], {
         file,
         tls: { serverName: "quorate.default.svc" },
@@ -201,13 +202,13 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     await scale(3);
   });
 
-  // A rescue may lose what only the others had, so nothing is written meanwhile.
+  // A rescue may lose writes that only the other members had, so writes are paused meanwhile.
   scenario("waits when most volumes are lost, and goes on after a rescue", 3, [0, 1, 2], () =>
     writer.whilePaused(async () => {
       const keys = "kubectl exec quorate-2 -- quorate ctl get --prefix --keys-only load/";
       const before = await type(keys);
       const lost = ["quorate-0", "quorate-1"];
-      // All pods are down, so that none of the new ones meets a member that has not yet noticed the loss.
+      // Take all pods down, so that no new pod contacts a member that has not yet noticed the loss.
       await replacing(lost, async () => {
         await scale(0);
         await kubernetes.untilSettled("quorate");
@@ -221,7 +222,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     }),
   );
 
-  it("runs a single member for clients without certificates, beside the other cluster", () =>
+  it("runs a single member for clients without certificates, next to the other cluster", () =>
     kubernetes.during(async () => {
       await type(`helm install plain ${CHART} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK}`);
       await kubernetes.untilSettled("plain-quorate");

@@ -1,4 +1,4 @@
-/** Stands in for the cluster's DNS and for kube-proxy. Both go by the endpoints that Kubernetes' own controller finds for a Service. */
+/** Mocks cluster DNS and kube-proxy, based on the EndpointSlices that the real controller creates for each Service. */
 import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
@@ -80,7 +80,7 @@ export class Services {
     const head = Buffer.from(query.subarray(0, at + 5)).fill(0, 6, HEADER_BYTES);
     head.writeUInt16BE(ANSWER | (known === undefined ? NO_SUCH_NAME : 0), 2);
     head.writeUInt16BE(addresses.length, 6);
-    // The name of the question, type A, class IN, good for 0 seconds, 4 bytes.
+    // The answer record: a pointer to the question's name, type A, class IN, TTL 0, and 4 bytes of data.
     const record = [0xc0, HEADER_BYTES, 0, TYPE_A, 0, 1, 0, 0, 0, 0, 0, 4];
     return Buffer.concat([head, ...addresses.map((each) => Buffer.from([...record, ...each.split(".").map(Number)]))]);
   }

@@ -22,13 +22,13 @@ test("a page is read as commands with their output, interrupts, programs and fil
   ]);
 });
 
-test("output matches with other ids and times, and differs by any other word", () => {
+test("output matches despite different IDs and times, but not with any other different word", () => {
   const shown = ["lease 694da202302cc207 granted (60s)", "...", "ready after 0.9 s."];
   assert.ok(hasPrinted("lease 1234567890abcdef granted (60s)\nx\ny\nready after 12.75 s.\n", shown));
   assert.ok(!hasPrinted("lease 1234567890abcdef granted (61s)\nx\nready after 12.75 s.\n", shown));
   assert.ok(!hasPrinted("ready after 12.75 s.\nlease 1234567890abcdef granted (60s)\nx\n", shown));
 });
 
-test("a long log is read in no time, however often the page leaves something out", { timeout: 10_000 }, () => {
+test('matching a long log is fast, however many "..." the page uses', { timeout: 10_000 }, () => {
   assert.ok(!hasPrinted("a b c\n".repeat(20_000), ["...a...b...c...d..."]));
 });

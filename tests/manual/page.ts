@@ -1,5 +1,5 @@
 /**
- * What a page of the manual asks its reader to type, in order, and what it says will be seen:
+ * Parses a documentation page into the steps that a reader performs, and their expected output:
  *
  *     ```console                          ```yaml
  *     $ etcdctl put greeting hello        # quorate.yaml
@@ -7,11 +7,11 @@
  *     ^C                                  ```
  *     ```
  *
- * Lines behind `$ ` are commands, going on behind a backslash; behind `machine-2$ ` they are typed on another machine. The others are
- * output, where `...` stands for anything. `^C` ends all
- * programs that are still running, and so does the comment `<!-- Ctrl-C -->`, which readers do not see. Other blocks in comments are
- * taken as well: they set up what a page takes for granted. A block of YAML, JavaScript, TypeScript, or a shell's commands is the file that its
- * first line names. JavaScript and TypeScript without a name are programs to be run.
+ * Lines that start with `$ ` are commands, continued by a trailing backslash. The prompt `machine-2$ ` selects another
+ * machine. Other lines are expected output, where `...` matches anything. `^C`, or the hidden comment `<!-- Ctrl-C
+ * -->`, interrupts all running programs. Blocks inside HTML comments are run too, as hidden setup. A YAML, JavaScript,
+ * TypeScript or shell block is saved as the file that its first line names. Unnamed JavaScript and TypeScript blocks
+ * are run as programs.
  */
 
 export type Step =

@@ -49,7 +49,7 @@ const PREPARE = `
   }
 `;
 
-/** For the option `skip`: false if such a machine can be made here, else why not. */
+/** For the `skip` option: false if the sandbox can be created here, else the reason. */
 export function withoutOwnMachines(): string | false {
   const command = ["sh", "-ec", "ip link set lo up; ip link add hub type bridge; mount -t tmpfs tmpfs /var/lib"];
   return (
@@ -122,7 +122,10 @@ export class Terminal {
     this.#shell.stdin!.write(PREPARE);
   }
 
-  /** Runs a command to its end. Throws, with what it printed, if it fails or prints anything but `output`; any, if that is empty. */
+  /**
+   * Runs a command until it exits. Throws with its output if it fails or if the output does not match `output`. An
+   * empty `output` matches anything.
+   */
   async run(typed: string, output: readonly string[], machine?: string): Promise<void> {
     const command = this.#on(machine, typed);
     const file = this.#nextFile();
@@ -151,7 +154,7 @@ export class Terminal {
     return machine === undefined ? command : `on ${machine} '${command.replaceAll("'", "'\\''")}'`;
   }
 
-  /** Runs a command in a terminal of its own, until it has printed `output`; it goes on until {@link interrupt}. */
+  /** Starts a background command and waits until it has printed `output`. It runs until {@link interrupt}. */
   async start(typed: string, output: readonly string[], machine?: string): Promise<void> {
     const command = this.#on(machine, typed);
     const file = this.#nextFile();

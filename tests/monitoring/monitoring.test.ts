@@ -41,9 +41,9 @@ interface Case {
   readonly alert: string;
   /** How the member differs from a healthy one. */
   readonly fires: Samples;
-  /** The same for near misses. */
+  /** Near misses, for which the alert must not fire. */
   readonly quiet: readonly Samples[];
-  /** The alert's labels beside the target's; null if it is about the whole cluster. */
+  /** The alert's labels in addition to the target's, or null for a cluster-wide alert. */
   readonly labels: Labels | null;
   /** The alert's `$value` as its summary shows it. */
   readonly value?: string;
@@ -199,7 +199,7 @@ test("every alert rule has a case", () => {
 });
 
 describe("promtool", { skip: without("promtool") }, () => {
-  it("takes the alert rules", () => promtool("check", "rules", "--lint-fatal", ALERTS));
+  it("accepts the alert rules", () => promtool("check", "rules", "--lint-fatal", ALERTS));
 
   for (const layout of LAYOUTS) {
     const target = targetOf(layout);
@@ -212,7 +212,8 @@ describe("promtool", { skip: without("promtool") }, () => {
       ]);
       for (const { alert, fires, quiet, labels, value } of CASES) {
         const rule = RULES.find((each) => each.alert === alert)!;
-        // A near miss is another cluster in the same Prometheus, so the one alert that is expected proves that it stays quiet.
+        // Each near miss runs as another cluster in the same Prometheus, so getting exactly one alert proves that none
+        // of them fires.
         const others = [{}, ...quiet].map((changes, at) => {
           const renamed = Object.entries(layout.neighbour).map(([name, text]) => [
             name,
@@ -250,7 +251,7 @@ describe("promtool", { skip: without("promtool") }, () => {
 
   const operator = LAYOUTS[2]!;
 
-  it("tells a member from a cluster, and knows a pod that fails at a new address", () => {
+  it("distinguishes a member from a cluster, and detects a pod that fails at a new address", () => {
     const moved = { ...targetOf(operator), instance: "m1" };
     const input_series = [
       ...inputOf(VANISHES, targetOf(operator)),

@@ -24,7 +24,7 @@ export class Machine {
   readonly host: Host;
   readonly directory: string;
   member: MemberProcess = new MemberProcess("nobody");
-  /** The program that is started as a member. */
+  /** The command that starts the member. */
   server: readonly string[] = QUORATE;
   /** The flags of the most recent start. */
   flags: readonly string[] = [];

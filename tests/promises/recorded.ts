@@ -22,7 +22,7 @@ export const LISTS: Readonly<Record<string, () => Promise<string[]> | string[]>>
 export interface Difference {
   /** Lines that are not recorded yet. */
   readonly added: readonly string[];
-  /** Recorded lines that do not hold any more. */
+  /** Recorded lines that the code does not produce any more. */
   readonly gone: readonly string[];
 }
 

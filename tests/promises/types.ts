@@ -1,7 +1,7 @@
 /** What programs import from the packages `quorate` and `@quorate/client`, one line for each name, field and signature. */
 import { declarations } from "../../build/declarations.js";
 
-/** The declaration files that the packages export. The others hold what these name. */
+/** The declaration files that the packages export. Other files hold the types that these reference. */
 const ENTRIES: Readonly<Record<string, string>> = {
   "index.d.ts": "quorate",
   "testing.d.ts": "quorate/testing",
@@ -11,7 +11,7 @@ const ENTRIES: Readonly<Record<string, string>> = {
 };
 /** Directories whose declarations may reuse names from elsewhere. The longest matching prefix applies. */
 const FOLDERS = ["client/etcd3", "client/recipes", "client", ""] as const;
-/** These repeat what is in others, or in TypeScript's own libraries. */
+/** Matches declaration files that duplicate other ones, or TypeScript's own libraries. */
 const REPEATED = /^(testing\.d\.cts|(client\/)?disposable\.d\.ts|client\/\w+\.d\.ts|client\/(recipes|etcd3)\.d\.cts)$/;
 
 export function types(): string[] {

@@ -44,7 +44,7 @@ import { tearLog } from "./torn-log.ts";
 
 /** Enough entries for the Raft log to be compacted, so that a new member needs a snapshot. */
 const ENTRIES = 400;
-/** Longer than anybody will keep the folder. */
+/** A TTL so long that the recorded leases never expire. */
 const TTL_SECONDS = 9_000_000_000;
 
 const [name, main] = process.argv.slice(2);
@@ -175,7 +175,7 @@ async function secure(calls: Calls): Promise<void> {
   await calls.unary(`${auth}/AuthEnable`, AuthEnableRequest, AuthEnableResponse, {});
 }
 
-/** Puts, deletes, transactions, leases, a large value, and a compaction behind which more follows. */
+/** Writes puts, deletes, transactions, leases and a large value, with a compaction in between. */
 async function write(calls: Calls, round: number): Promise<void> {
   const options = await asRoot(calls);
   const put = (key: string, value: string, lease = 0n): Promise<number> => calls.put(key, value, { ...options, lease });

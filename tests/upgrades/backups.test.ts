@@ -16,7 +16,7 @@ function backupsIn(folder: string, hasMarker: boolean): string[] {
   return names.filter((name) => /^quorate-.*\.db$/.test(name) && isMarked(name) === hasMarker);
 }
 
-test("members of both releases back up to one folder, and the last release lists and restores this one's backups", {
+test("members of both releases back up to one directory, and the last release lists and restores this one's backups", {
   skip: withoutReleases(LAST_RELEASE),
 }, async (t) => {
   const main = release(LAST_RELEASE);

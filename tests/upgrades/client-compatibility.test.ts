@@ -63,8 +63,8 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
     }
   });
 
-  // Side by side, each on a network of its own: they mostly wait.
-  describe("do what their pages say", { skip: withoutOwnMachines(), concurrency: 3 }, () => {
+  // The examples mostly wait, so they run concurrently, each in its own network namespace.
+  describe("work as their READMEs describe", { skip: withoutOwnMachines(), concurrency: 3 }, () => {
     for (const { release, name, folder } of distinctExamples(project)) {
       const page = readFileSync(join(folder, "README.md"), "utf8");
       const steps = stepsOf(page.replaceAll("npx node ", "node "));
@@ -83,7 +83,7 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
   });
 });
 
-/** Makes `project` a folder in which the packages' names lead to the compiled files in `dist`, and not to the sources. */
+/** Sets up `project` so that the package names resolve to the compiled files in `dist` instead of the sources. */
 function installBuild(project: string, dist: string): void {
   const scope = join(project, "node_modules/@quorate");
   mkdirSync(join(scope, "library"), { recursive: true });
@@ -98,7 +98,7 @@ function addPrograms(release: string, folder: string): void {
   extract(release, ["examples", TXN_TYPES, PACKAGE_TEST, ETCD3_PROGRAMS], folder);
   const scripts = { example: "exec node examples/start.ts" };
   writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module", scripts }));
-  // It starts kube-apiserver beside the command, and uses the repository's own scripts for that.
+  // This example also starts kube-apiserver, using the repository's own scripts.
   rmSync(join(folder, "examples/kubernetes"), { recursive: true });
   const rewrite = (path: string, change: (text: string) => string): void =>
     writeFileSync(join(folder, path), change(readFileSync(join(folder, path), "utf8")));
@@ -106,7 +106,7 @@ function addPrograms(release: string, folder: string): void {
   rewrite(PACKAGE_TEST, (text) => /^const TYPED_PROGRAM = `(.*?)^`;$/ms.exec(text)![1]!);
 }
 
-/** The examples of all releases, but only one of those that have the same programs. */
+/** Returns the examples of all releases, without duplicates that have identical programs. */
 function distinctExamples(project: string): { release: string; name: string; folder: string }[] {
   const byDigest = new Map<string, { release: string; name: string; folder: string }>();
   for (const release of RELEASES) {

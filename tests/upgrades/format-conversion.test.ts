@@ -1,6 +1,6 @@
 /**
- * The first start on a directory of format 1, with real processes. What the data has afterwards is held in ../stored-data.test.ts,
- * and power failures at every step in packages/server/src/storage/legacy-format.
+ * Tests the first start on a format 1 data directory, with real processes. ../stored-data.test.ts checks the converted
+ * data, and packages/server/src/storage/legacy-format tests power failures at every step.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -53,7 +53,7 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE
     return { directory, database: join(directory, "data/member/db") };
   }
 
-  it("is the earlier release's after kill -9 in the middle, and is converted with what that has added", async () => {
+  it("remains usable by the earlier release after kill -9 mid-conversion, and is then converted with that release's new writes", async () => {
     const { directory, database } = copy("killed");
     const server = await ServerProcess.quorate({ directory, waitUntilReady: false });
     const watcher = watch(database, (_, name) => name?.endsWith(".rev") && void server.kill("SIGKILL"));
@@ -108,13 +108,13 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE
     }
   });
 
-  it("stays as it is if its file is damaged", async () => {
+  it("stays unchanged if its database file is corrupt", async () => {
     const { directory, database } = copy("damaged");
     truncateSync(join(database, "db"), 20_000_000);
     await assertRefused({ directory }, /member\/db\/db is damaged.*the file ends here/);
   });
 
-  it("keeps owner and rights when root's tool converts it", { skip: process.getuid?.() !== 0 }, async () => {
+  it("keeps its owner and permissions when root converts it", { skip: process.getuid?.() !== 0 }, async () => {
     const { directory, database } = copy("shared");
     for (const name of readdirSync(database)) {
       chownSync(join(database, name), 2379, 2380);
@@ -142,7 +142,7 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE
   }
 });
 
-/** Starts a member, lets `use` call it, and stops it in order. Resolves with the hash of its history. */
+/** Starts a member, runs `use`, and stops the member gracefully. Resolves with the hash of its history. */
 async function hashAfter(options: StartOptions, use?: (calls: Calls) => Promise<void>): Promise<string> {
   const server = await ServerProcess.quorate(options);
   const calls = new Calls(server.ports.client);
@@ -173,7 +173,7 @@ async function assertRefused(options: StartOptions & { readonly directory: strin
   }
 }
 
-/** Names and hashes of all files but the locks, which every start makes anew. */
+/** Returns the names and hashes of all files except the locks, which every start recreates. */
 function filesIn(directory: string): string[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && !/^lock|-lock$/.test(entry.name))

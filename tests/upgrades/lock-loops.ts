@@ -1,6 +1,7 @@
 /**
- * A program that works while it holds a lock, a lease or the like, with each loop that a release has made possible. It closes the store
- * or the holder under each loop, and prints those that go on. client-compatibility.test.ts compiles and runs it against the built package.
+ * A program that checks every loop condition over a holder's state that some release has supported. It closes the store
+ * or the holder (a lock, a lease or similar), and prints the loops that would keep running.
+ * client-compatibility.test.ts compiles and runs it against the built package.
  */
 import { ClosedError, connect, type LeaseState, type Store } from "@quorate/client";
 import { acquire, election, joinGroup, lock, readLock, writeLock } from "@quorate/client/recipes";

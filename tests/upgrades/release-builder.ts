@@ -1,6 +1,6 @@
 /**
- * Builds earlier releases from the repository's history, with this checkout's dependencies, so that tests can run their members beside
- * those of today. The build is kept in node_modules/.cache, where the next run finds it.
+ * Builds earlier releases from git history with this checkout's dependencies, so that tests can run them alongside the
+ * current code. Builds are cached in node_modules/.cache.
  */
 import { execFileSync } from "node:child_process";
 import {
@@ -76,7 +76,7 @@ function build(commit: string, into: string): void {
   }
 }
 
-/** Dependencies are this checkout's, and the packages of the repository the release's own. */
+/** Links third-party dependencies from this checkout, and workspace packages from the release itself. */
 function linkModules(directory: string): void {
   const modules = join(directory, "node_modules");
   mkdirSync(join(modules, "@quorate"), { recursive: true });

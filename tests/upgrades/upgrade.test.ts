@@ -1,6 +1,6 @@
 /**
- * A cluster goes from an earlier release to this one and back, one member after the other, while clients go on. docs/reference/compatibility.md
- * promises both ways, and has the commands of the way back.
+ * Upgrades a cluster from an earlier release and rolls it back, one member at a time, under client load.
+ * docs/reference/compatibility.md guarantees both directions, and has the rollback commands.
  */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
@@ -25,7 +25,7 @@ import { FIRST_RELEASE, LAST_RELEASE, release, withoutReleases } from "./release
 const LEASE = { ID: 7n, TTL: 600 };
 const KEY = "leased";
 
-/** `readsOurFormat`: the way back is a plain restart. */
+/** The releases to upgrade from. With `readsOurFormat`, the rollback is a plain restart. */
 const RELEASES = [
   { title: "the last release", name: LAST_RELEASE, readsOurFormat: true, shownAs: /^Quorate \d+\.\d+\.\d+$/ },
   { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false, shownAs: /^etcd 3\.7\.1 \(or Quorate 0\.1\)$/ },
@@ -40,7 +40,7 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
     const shared = new SharedCluster(() => ({ size: 3, program: before }));
     after(() => shared.dispose());
 
-    it("to this release and back, no write is lost, members agree, and watches and leases go on", () =>
+    it("to this release and back, no write is lost, members agree, and watches and leases continue", () =>
       shared.with(async (cluster) => {
         await grant(cluster.members[0]!);
         const load = new Load(cluster);
@@ -48,7 +48,7 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
         for (const program of [THIS_PROGRAM, before]) {
           const mustConvert = program === before && !readsOurFormat;
           if (mustConvert) await failToRoll(cluster, before, load);
-          // The leader is the last, and hands over to a member of the other release.
+          // The leader is restarted last, and transfers leadership to a member of the other release.
           const leader = await cluster.leader();
           for (const member of [...cluster.members.filter((each) => each !== leader), leader]) {
             await member.end("SIGTERM");
@@ -68,7 +68,7 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
   });
 }
 
-/** Runs the manual's commands on a stopped member's directory. `main`: the older release. */
+/** Runs the documented rollback commands on a stopped member's directory. `main` is the older release's main file. */
 async function takeBack({ directory }: ClusterMember, main: string): Promise<void> {
   const page = readFileSync(join(import.meta.dirname, "../../docs/reference/compatibility.md"), "utf8");
   const [, commands] = /^## Go back.*?^```sh\n(.*?)^```$/ms.exec(page)!;
@@ -80,7 +80,7 @@ async function takeBack({ directory }: ClusterMember, main: string): Promise<voi
 
 /** `cluster roll` to a release that cannot read the data stops at the first member, which this release then starts again. */
 async function failToRoll(cluster: Cluster, older: Program, load: Load): Promise<void> {
-  // The command asks for a restart by a file in the member's directory, and waits until that is gone.
+  // The command requests a restart by creating a file in the member's directory, and waits until the file is gone.
   const request = `'${cluster.members[0]!.directory}/../'{name}/restart`;
   const run = `--run=: > ${request}; while [ -e ${request} ]; do sleep 0.1; done`;
   const endpoints = `--endpoints=${cluster.members.map(({ clientUrl }) => clientUrl)}`;

@@ -72,7 +72,7 @@ export class Writers {
     }
   }
 
-  /** Follows all writers until each has ended and its last acknowledged write was seen. */
+  /** Checks the events of all writers, until they have stopped and their last acknowledged writes were seen. */
   async watch(name: string, isSlow: boolean, from: number): Promise<void> {
     const last = new Map<string, { number: number; version: number }>();
     const late = new Set<string>();
