@@ -196,11 +196,11 @@ async function join(): Promise<void> {
       const micros: number[] = [];
       for (let i = 0; i < JOINS[kind]; i++) {
         await untilQuiet(cluster.members);
-        const newcomer = kind === "etcd" ? await addedAnew(cluster) : await cluster.observe();
-        await untilLastKeyIsRead(newcomer);
-        times.push(newcomer.uptimeMs);
-        micros.push((newcomer.cpuSeconds() / JOIN_KEYS) * 1e6);
-        if (kind !== "etcd") await newcomer.dispose();
+        const joiner = kind === "etcd" ? await addMember(cluster) : await cluster.observe();
+        await untilLastKeyIsRead(joiner);
+        times.push(joiner.uptimeMs);
+        micros.push((joiner.cpuSeconds() / JOIN_KEYS) * 1e6);
+        if (kind !== "etcd") await joiner.dispose();
       }
       return { value: median(times), longestMs: Math.max(...times), cpuMicrosPerCall: median(micros) };
     }),
@@ -220,7 +220,7 @@ async function fill(port: number): Promise<void> {
   await countedLoop({ port, connections: 10, inFlight: 2, total: JOIN_KEYS / PUTS_PER_TXN, next });
 }
 
-async function addedAnew(cluster: MeasuredCluster): Promise<MeasuredServer> {
+async function addMember(cluster: MeasuredCluster): Promise<MeasuredServer> {
   const member = await cluster.aFollower();
   await cluster.replace(member);
   cluster.begin(member);

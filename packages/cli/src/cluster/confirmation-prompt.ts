@@ -68,10 +68,10 @@ export async function confirmPlan(values: OptionValues): Promise<boolean> {
  * Like {@link confirmPlan}, for a command with {@link CONFIRMATION_FLAGS}. Prompts on standard error, because standard
  * output may be piped to a program. Rejects with CommandError if there is no terminal.
  */
-export async function confirmInSession({ values, io: surroundings }: Pick<Session, "values" | "io">): Promise<boolean> {
+export async function confirmInSession({ values, io }: Pick<Session, "values" | "io">): Promise<boolean> {
   if (values.isTrue("dry-run")) return false;
   if (values.isTrue("yes")) return true;
-  const { stdin } = surroundings;
+  const { stdin } = io;
   if ((stdin as NodeJS.ReadStream).isTTY !== true) throw new CommandError(EXIT.error, NO_TERMINAL);
   await ask(stdin, process.stderr);
   return true;

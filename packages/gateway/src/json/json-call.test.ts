@@ -15,7 +15,7 @@ interface Answer {
 }
 
 serverCallSuite("a call of the JSON API", (kind) => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const calls: ServerCall[] = [];
   const keep = (call: ServerCall): void => {
     calls.push(call);
@@ -38,8 +38,8 @@ serverCallSuite("a call of the JSON API", (kind) => {
     hooks: null,
     maxMessageBytes: 1024,
     maxRequestBytes: 1024,
-    clock: world,
-    timers: world,
+    clock: platform,
+    timers: platform,
     random: new SeededRandom(1),
   });
   const path = kind === "unary" ? "/v3/kv/range" : "/v3/watch";
@@ -69,7 +69,7 @@ serverCallSuite("a call of the JSON API", (kind) => {
       exchange.read();
     },
     cancel: () => exchange.leave(),
-    settle: () => world.turn(),
+    settle: () => platform.turn(),
     encode: (text) =>
       kind === "unary"
         ? RangeResponse.encode({ kvs: [{ key: Buffer.from(text) }] })

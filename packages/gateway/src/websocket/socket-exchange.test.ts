@@ -121,7 +121,7 @@ test("a close frame cancels the call, and its status code is echoed", async () =
 test("an unused connection is closed, but one with an active call is not", async () => {
   const [silent, busy] = [new Fixture(), new Fixture()];
   await busy.say(Opcode.Text, "a");
-  for (const { world } of [silent, busy]) world.pass(UNUSED_MS);
+  for (const { world: platform } of [silent, busy]) platform.pass(UNUSED_MS);
   assert.deepEqual(await silent.heard(), frameOf(Opcode.Close, true, Buffer.from([0x03, 0xe9])));
   assert.ok(silent.isCancelled);
   assert.equal((await busy.heard()).length, 0);

@@ -11,9 +11,9 @@ import {
 } from "./rescue-source-selection.ts";
 
 function copy(memberId: bigint, term: number, index: number, more: Partial<Candidate> = {}): Candidate {
-  const roster = { clusterId: 7n, memberId, replaces: [], members: [] };
+  const memberList = { clusterId: 7n, memberId, replaces: [], members: [] };
   return {
-    roster,
+    roster: memberList,
     memberIds: [1n, 2n],
     foundedAs: null,
     lastEntry: { term, index },

@@ -29,8 +29,8 @@ export function rankCopies<T extends Candidate>(
     copies.every(({ lastEntry }) => compareLogEnds(lastEntry, order[0]!.lastEntry) <= 0),
     "the best copy has the most recent log",
   );
-  const foreign = order.find(({ roster, memberIds, foundedAs, revision }, rank) => {
-    if (roster !== null && own.roster !== null) return roster.clusterId !== own.roster.clusterId;
+  const foreign = order.find(({ roster: memberList, memberIds, foundedAs, revision }, rank) => {
+    if (memberList !== null && own.roster !== null) return memberList.clusterId !== own.roster.clusterId;
     // A snapshot has no cluster ID. A snapshot from before a restore by etcd's tools has later Raft entries but older
     // revisions.
     const isOutOfOrder = order.slice(rank).some((each) => each.revision > revision);

@@ -32,13 +32,13 @@ export function switchRequestIn(text: string): SwitchRequest {
  * (--address or --join). `hasSecret`: it also has a join secret, with which the other cluster issues it a join token.
  */
 export function switchProblem(
-  roster: CachedMemberList | null,
+  memberList: CachedMemberList | null,
   request: SwitchRequest,
   hasOwnCa: boolean,
   hasSecret = false,
 ): string | null {
-  if (roster === null) return "its list of members cannot be read, so it is unknown whether other members need it";
-  const others = roster.members.filter(({ id }) => id !== roster.memberId);
+  if (memberList === null) return "its list of members cannot be read, so it is unknown whether other members need it";
+  const others = memberList.members.filter(({ id }) => id !== memberList.memberId);
   if (others.length > 0) {
     const names = others.map(({ name, peerUrls }) => name || peerUrls[0]).join(", ");
     return `its cluster has other members (${names}), which may need its vote: remove it there first, with "quorate cluster resize"`;

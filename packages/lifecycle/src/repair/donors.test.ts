@@ -12,8 +12,8 @@ test("donors come from the cached member list, else from the flags, and none has
   }));
   const flags = [{ peerUrls: ["url2"] }, { peerUrls: ["flag"] }];
   assert.deepEqual(donorsOf({ memberId: 1n, members }, flags, ["url2"]), [["url3"]]);
-  for (const roster of [null, { memberId: 1n, members: [] }])
-    assert.deepEqual(donorsOf(roster, flags, ["url2"]), [["flag"]]);
+  for (const memberList of [null, { memberId: 1n, members: [] }])
+    assert.deepEqual(donorsOf(memberList, flags, ["url2"]), [["flag"]]);
   assert.deepEqual(donorsOf({ memberId: 1n, members: members.slice(0, 1) }, flags, ["url1"]), []);
 });
 

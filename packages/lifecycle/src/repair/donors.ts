@@ -6,11 +6,11 @@ import type { CachedMemberList } from "../directory/member-list-cache.ts";
 
 /** The peer URLs of each donor: the other members of the cached member list, or of --initial-cluster if there is no such list. */
 export function donorsOf(
-  roster: Pick<CachedMemberList, "memberId" | "members"> | null,
+  memberList: Pick<CachedMemberList, "memberId" | "members"> | null,
   initialCluster: readonly { readonly peerUrls: readonly string[] }[],
   ownUrls: readonly string[],
 ): (readonly string[])[] {
-  const known = roster?.members.length ? roster.members.filter(({ id }) => id !== roster.memberId) : null;
+  const known = memberList?.members.length ? memberList.members.filter(({ id }) => id !== memberList.memberId) : null;
   // Exclude this member's own URLs: if it was started with other URLs than the list has for it, it would wait for
   // itself.
   return (known ?? initialCluster)

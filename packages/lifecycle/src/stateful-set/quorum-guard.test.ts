@@ -19,7 +19,7 @@ class Cluster {
   hasLeader = true;
   isBeingDeleted = false;
   readonly guards: readonly QuorumGuard[];
-  readonly #world: ManualPlatform = new ManualPlatform();
+  readonly #platform: ManualPlatform = new ManualPlatform();
 
   constructor(size: number, seed = 1) {
     this.replicas = size;
@@ -31,8 +31,9 @@ class Cluster {
     };
     const voters = Array.from({ length: size }, (_, at) => ({ id: BigInt(at), name: `db-${at}`, peerUrls: [] }));
     this.running = new Set(voters.keys());
-    const world = { clock: this.#world, timers: this.#world, random: new SeededRandom(seed), log: silentLog };
-    const delay = (): Promise<void> => new Promise((resolve) => this.#world.after(world.random.below(20), resolve));
+    const platform = { clock: this.#platform, timers: this.#platform, random: new SeededRandom(seed), log: silentLog };
+    const delay = (): Promise<void> =>
+      new Promise((resolve) => this.#platform.after(platform.random.below(20), resolve));
     const stopState = async ({ id }: { id: bigint }): Promise<VoterState> => {
       await delay();
       const state = this.#stateOf(Number(id));
@@ -50,7 +51,7 @@ class Cluster {
         set,
         pod: { set: "db", ordinal },
         electionTimeoutMs: 1000,
-        world,
+        platform,
       });
     });
   }
@@ -71,14 +72,14 @@ class Cluster {
 
   async #stop(ordinal: number): Promise<void> {
     while (!(await this.guards[ordinal]!.tryToStop()));
-    this.#world.after(200, () => this.running.delete(ordinal));
+    this.#platform.after(200, () => this.running.delete(ordinal));
   }
 
   /** Lets half a minute pass, and resolves with the ordinals that still run. */
   async settled(): Promise<number[]> {
-    const untilMs = this.#world.nowMs + 30_000;
+    const untilMs = this.#platform.nowMs + 30_000;
     do await nextTurn();
-    while (this.#world.fireNext(untilMs));
+    while (this.#platform.fireNext(untilMs));
     return [...this.running].sort();
   }
 

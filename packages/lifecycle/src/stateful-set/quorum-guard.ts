@@ -29,7 +29,7 @@ export interface QuorumGuardDeps {
   readonly set: StatefulSetView;
   readonly pod: Pod;
   readonly electionTimeoutMs: number;
-  readonly world: Pick<Platform, "clock" | "timers" | "random" | "log">;
+  readonly platform: Pick<Platform, "clock" | "timers" | "random" | "log">;
 }
 
 /** The timeout for another voter's response, in election timeouts. */
@@ -60,8 +60,8 @@ export class QuorumGuard {
 
   /** Resolves with true if the member may stop, which it then must. Otherwise it resolves with false after a pause; call it again then. */
   async tryToStop(): Promise<boolean> {
-    const { member, electionTimeoutMs, world } = this.#deps;
-    const startMs = world.clock.monotonicMs();
+    const { member, electionTimeoutMs, platform } = this.#deps;
+    const startMs = platform.clock.monotonicMs();
     if (this.#state === "serving") this.#signalledMs = startMs;
     this.#state = "waiting";
     if (!member.state.membership.voters().some(({ id }) => id === member.id)) return true;
@@ -85,7 +85,7 @@ export class QuorumGuard {
     }
     if (this.#hadQuorum) this.#logWait(others);
     // The random part separates two members that have each seen the other's last check.
-    await sleep(world.timers, electionTimeoutMs / 2 + world.random.below(electionTimeoutMs));
+    await sleep(platform.timers, electionTimeoutMs / 2 + platform.random.below(electionTimeoutMs));
     return false;
   }
 
@@ -155,7 +155,7 @@ export class QuorumGuard {
   }
 
   #logWait(others: ReadonlyMap<ClusterMember, VoterState>): void {
-    const { clock, log } = this.#deps.world;
+    const { clock, log } = this.#deps.platform;
     if (this.#loggedMs !== null && clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;
     this.#loggedMs = clock.monotonicMs();
     log.warn("this member delays its stop, because the cluster would lose its quorum; SIGINT stops it at once", {

@@ -9,9 +9,9 @@ import { ScaleDown } from "./scale-down.ts";
 const STAYING = { id: 1n, name: "db-0", peerUrls: ["http://db-0:2380"], clientUrls: [], isLearner: false };
 const LEAVING = { ...STAYING, id: 2n, name: "db-1", peerUrls: ["http://db-1:2380"] };
 
-function scaleDownOf(member: object, client: object, world: ManualPlatform, replicas: number | null = 1): ScaleDown {
+function scaleDownOf(member: object, client: object, platform: ManualPlatform, replicas: number | null = 1): ScaleDown {
   const set = { name: "db", replicas: async () => replicas };
-  return new ScaleDown(member as never, client as never, set, { clock: world, timers: world, log: silentLog });
+  return new ScaleDown(member as never, client as never, set, { clock: platform, timers: platform, log: silentLog });
 }
 
 test("the remaining member confirms the other's removal only after it has flushed that removal", async () => {
@@ -42,10 +42,10 @@ test("a member that has applied its own removal keeps asking until the last vote
     members = [STAYING];
     return answers.shift();
   };
-  const world = new ManualPlatform();
-  const leaving = scaleDownOf(member, { leave }, world).leave();
+  const platform = new ManualPlatform();
+  const leaving = scaleDownOf(member, { leave }, platform).leave();
   await nextTurn();
-  world.fireNext(Number.POSITIVE_INFINITY);
+  platform.fireNext(Number.POSITIVE_INFINITY);
   assert.equal(await leaving, true);
   assert.deepEqual(answers, []);
 });
@@ -58,10 +58,10 @@ test("a member stays if its pod is among the replicas or of another StatefulSet,
     ["db-1", null],
   ] as const) {
     const member = { id: LEAVING.id, state: { membership: { members: () => [STAYING, { ...LEAVING, name }] } } };
-    const world = new ManualPlatform();
-    const leaving = scaleDownOf(member, { leave: assert.fail }, world, replicas).leave();
+    const platform = new ManualPlatform();
+    const leaving = scaleDownOf(member, { leave: assert.fail }, platform, replicas).leave();
     do await nextTurn();
-    while (world.fireNext(Number.POSITIVE_INFINITY));
+    while (platform.fireNext(Number.POSITIVE_INFINITY));
     assert.equal(await leaving, false);
   }
 });

@@ -55,12 +55,12 @@ export class ScaleDown {
     member: Member,
     client: LeaveClient,
     set: Pick<StatefulSetView, "name" | "replicas">,
-    world: ScaleDownDeps,
+    platform: ScaleDownDeps,
   ) {
     this.#member = member;
     this.#client = client;
     this.#set = set;
-    this.#deps = world;
+    this.#deps = platform;
   }
 
   start(intervals: Intervals): void {

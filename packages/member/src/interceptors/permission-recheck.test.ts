@@ -32,19 +32,19 @@ class Stream implements RecheckedStream {
 }
 
 function scene(counts: readonly number[]): { world: ManualPlatform; review: PermissionRecheck; streams: Stream[] } {
-  const world = new ManualPlatform();
-  const review = new PermissionRecheck(world, () => {});
+  const platform = new ManualPlatform();
+  const review = new PermissionRecheck(platform, () => {});
   const streams = counts.map((count) => new Stream(count));
   for (const each of streams) review.add(each);
-  return { world, review, streams };
+  return { world: platform, review, streams };
 }
 
 test("all streams are held immediately, and rechecked over several turns", () => {
-  const { world, review, streams } = scene([600, 600, 3000, 1]);
+  const { world: platform, review, streams } = scene([600, 600, 3000, 1]);
   review.changed();
   const held: number[] = [];
   do held.push(streams.filter(({ isHeld }) => isHeld).length);
-  while (world.runTurn());
+  while (platform.runTurn());
   assert.deepEqual(held, [4, 3, 2, 2, 2, 0]);
   assert.deepEqual(
     streams.map(({ reviewedCount }) => reviewedCount),
@@ -53,21 +53,21 @@ test("all streams are held immediately, and rechecked over several turns", () =>
 });
 
 test("when permissions change in every turn, all streams are still rechecked equally often", () => {
-  const { world, review, streams } = scene(Array.from({ length: 10 }, () => 500));
+  const { world: platform, review, streams } = scene(Array.from({ length: 10 }, () => 500));
   for (let i = 0; i < 50; i++) {
     review.changed();
-    world.runTurn();
+    platform.runTurn();
   }
   const counts = new Set(streams.map(({ reviewedCount }) => reviewedCount));
   assert.deepEqual([...counts], [10]);
 });
 
 test("a stream that closes during its recheck is dropped, and the others are rechecked", () => {
-  const { world, review, streams } = scene([1500, 1, 1]);
+  const { world: platform, review, streams } = scene([1500, 1, 1]);
   review.changed();
-  world.runTurn();
+  platform.runTurn();
   review.remove(streams[0]!);
-  while (world.runTurn()) {
+  while (platform.runTurn()) {
     // Run until all streams are rechecked.
   }
   assert.deepEqual(

@@ -25,13 +25,13 @@ const SMALL = Buffer.from("small");
 /** A member where every read takes a millisecond. */
 async function withSlowReads(): Promise<SimulatedMember> {
   const simulated = await SimulatedMember.serving();
-  const { platform: world, member } = simulated;
+  const { platform, member } = simulated;
   simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: LARGE, value: Buffer.alloc(100_000) });
   simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: SMALL, value: SMALL });
   simulated.settle();
   const { counts } = member.state.store;
   const before = counts.ranges;
-  world.monotonicMs = () => world.nowMs + counts.ranges - before;
+  platform.monotonicMs = () => platform.nowMs + counts.ranges - before;
   return simulated;
 }
 

@@ -232,10 +232,10 @@ const COUNT = LIST_ITEMS_PER_SLICE * 3 + 1;
 const TIME_TO_LIVE = "/etcdserverpb.Lease/LeaseTimeToLive";
 
 /** Runs event-loop turns until a proposed request is applied and its long list has started. */
-function untilApplied({ member, platform: world, disk }: SimulatedMember): void {
+function untilApplied({ member, platform, disk }: SimulatedMember): void {
   for (let turns = 0; member.longReads.count === 0; turns++) {
     assert.ok(turns < 100, "the list is too long for one turn");
-    world.runTurn();
+    platform.runTurn();
     disk.runPending(1);
   }
 }

@@ -31,12 +31,12 @@ class CountedRead implements LongRead {
 }
 
 function withReads(): { world: ManualPlatform; reads: LongReads; heard: string[] } {
-  const world = new ManualPlatform();
-  return { world, reads: new LongReads(world, () => {}), heard: [] };
+  const platform = new ManualPlatform();
+  return { world: platform, reads: new LongReads(platform, () => {}), heard: [] };
 }
 
 test("long reads run round-robin, one slice per event-loop turn", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   for (const [name, slices] of [
     ["a", 3],
     ["b", 1],
@@ -44,55 +44,55 @@ test("long reads run round-robin, one slice per event-loop turn", () => {
   ] as const)
     reads.add(new CountedRead(name, slices, heard));
   assert.deepEqual(heard, []);
-  for (let turns = 1; world.runTurn(); turns++) assert.ok(heard.length <= turns);
+  for (let turns = 1; platform.runTurn(); turns++) assert.ok(heard.length <= turns);
   assert.equal(heard.join(" "), "a b c a c a c c");
   assert.equal(reads.count, 0);
 });
 
 test("a cancelled read is dropped when it is next scheduled", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   const gone = new CountedRead("gone", 100, heard);
   reads.add(gone);
   reads.add(new CountedRead("other", 2, heard));
-  world.runTurn();
+  platform.runTurn();
   gone.isWanted = false;
-  while (world.runTurn()) {
+  while (platform.runTurn()) {
     // Run until all reads have finished.
   }
   assert.deepEqual(heard, ["gone", "other", "gone gone", "other"]);
 });
 
 test("a read that exceeds the memory limit is rejected, and the other reads continue", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   const greedy = new CountedRead("greedy", 100, heard);
   const modest = new CountedRead("modest", 3, heard);
   modest.heldBytes = 900 * 1024 * 1024;
   reads.add(modest);
   reads.add(greedy);
-  world.runTurn();
+  platform.runTurn();
   greedy.step = () => {
     greedy.heldBytes += 100 * 1024 * 1024;
     return true;
   };
-  while (world.runTurn()) {
+  while (platform.runTurn()) {
     // Run until all reads have finished.
   }
   assert.deepEqual(heard, ["modest", "modest", "greedy tooMuch", "modest"]);
   const again = new CountedRead("again", 1, heard);
   again.heldBytes = 1000 * 1024 * 1024;
   reads.add(again);
-  world.runTurn();
+  platform.runTurn();
   assert.equal(heard.at(-1), "again", "what was held is free again");
 });
 
 test("a read beyond the limit is rejected immediately, and no read continues after stop", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   for (let i = 0; i < 1000; i++) reads.add(new CountedRead("one of many", 2, heard));
   reads.add(new CountedRead("one too many", 2, heard));
   assert.deepEqual(heard, ["one too many tooMuch"]);
   reads.stop();
   reads.add(new CountedRead("late", 2, heard));
-  while (world.runTurn()) {
+  while (platform.runTurn()) {
     // Nothing is left to do.
   }
   assert.equal(heard.filter((each) => each === "one of many stopped").length, 1000);
@@ -100,7 +100,7 @@ test("a read beyond the limit is rejected immediately, and no read continues aft
 });
 
 test("cancelled reads take neither a slot nor a time slice from other reads", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   const gone = Array.from({ length: 1000 }, () => new CountedRead("gone", 2, heard));
   for (const read of gone) reads.add(read);
   for (const read of gone) read.isWanted = false;
@@ -111,8 +111,8 @@ test("cancelled reads take neither a slot nor a time slice from other reads", ()
   for (const read of gone) read.isWanted = false;
   reads.add(new CountedRead("the last", 1, heard));
   heard.length = 0;
-  world.runTurn();
-  world.runTurn();
+  platform.runTurn();
+  platform.runTurn();
   assert.deepEqual(
     heard.filter((each) => each !== "gone gone"),
     ["one more", "the last"],
@@ -127,14 +127,14 @@ function callBy(user: string): FakeCall {
 }
 
 test("one user may use all slots until another user needs one, however many connections it has", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   for (let i = 0; i < 1500; i++) reads.add(new CountedRead("a", 100, heard, callBy("alice")));
   assert.deepEqual([reads.count, heard.length], [1000, 500]);
   heard.length = 0;
   for (const name of ["b", "c"]) reads.add(new CountedRead(name, 3, heard, callBy(name)));
   assert.deepEqual(heard, ["a tooMuch", "a tooMuch"]);
   heard.length = 0;
-  for (let i = 0; i < 20; i++) world.runTurn();
+  for (let i = 0; i < 20; i++) platform.runTurn();
   assert.equal(
     heard.filter((name) => name !== "a").length,
     6,
@@ -143,7 +143,7 @@ test("one user may use all slots until another user needs one, however many conn
 });
 
 test("the client that uses the most memory loses a read in favor of other clients", () => {
-  const { world, reads, heard } = withReads();
+  const { world: platform, reads, heard } = withReads();
   const held = Array.from({ length: 5 }, () => new CountedRead("a", 100, heard, callBy("alice")));
   for (const read of held) {
     read.heldBytes = 200 * 1024 * 1024;
@@ -156,7 +156,7 @@ test("the client that uses the most memory loses a read in favor of other client
     return --bobs.left > 0;
   };
   reads.add(bobs);
-  for (let i = 0; i < 12; i++) world.runTurn();
+  for (let i = 0; i < 12; i++) platform.runTurn();
   assert.deepEqual(
     heard.filter((each) => each !== "a"),
     ["b", "a tooMuch", "b"],

@@ -16,13 +16,13 @@ import { Handshakes } from "./discovery-handshake.ts";
 import { PreJoinListeners } from "./pre-join-listeners.ts";
 
 type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedToken"> & {
-  readonly gathering: AutoBootstrapConfig;
+  readonly autoBootstrap: AutoBootstrapConfig;
 };
 
 /** Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. Rejects with a ListenError. */
 export async function findCluster(
   config: Config,
-  { gathering: autoBootstrap, ...options }: Options,
+  { autoBootstrap, ...options }: Options,
   { clock, timers, log }: Pick<Platform, "clock" | "timers" | "log">,
 ): Promise<string | null> {
   const { secret, seeds: endpoints, count, pod, followsStatefulSet } = autoBootstrap;

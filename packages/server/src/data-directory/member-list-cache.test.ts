@@ -21,9 +21,9 @@ property("a roster is read as it was written, and a damaged one is none or has i
     const id = (): bigint => chance.bytes(8).readBigUInt64BE();
     const member = { id: id(), peerUrls: ["http://a:2380"], isLearner: chance.oneIn(2), name: "a", clientUrls: [] };
     const replaces = chance.list(chance.below(3), () => id().toString(16));
-    const roster = { clusterId: id(), memberId: member.id, members: [member], replaces };
-    assert.deepEqual(readAs(encodeCachedMemberList(roster)), roster);
-    const read = readAs(chance.mutatedText(encodeCachedMemberList(roster)));
+    const memberList = { clusterId: id(), memberId: member.id, members: [member], replaces };
+    assert.deepEqual(readAs(encodeCachedMemberList(memberList)), memberList);
+    const read = readAs(chance.mutatedText(encodeCachedMemberList(memberList)));
     if (read === null) continue;
     assert.ok(read.clusterId < 2n ** 64n && read.memberId < 2n ** 64n);
     assert.ok(read.replaces.every((each) => typeof each === "string"));

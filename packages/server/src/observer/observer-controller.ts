@@ -68,10 +68,10 @@ export class ObserverController {
   #hasEntered = false;
   #isCheckingReplacement = false;
 
-  private constructor(config: Config, world: Platform & RetryDeps) {
+  private constructor(config: Config, platform: Platform & RetryDeps) {
     this.#config = config;
-    this.#platform = world;
-    this.#certificate = config.builtInCa === null ? null : new ObserverCertificate(config.builtInCa, world);
+    this.#platform = platform;
+    this.#certificate = config.builtInCa === null ? null : new ObserverCertificate(config.builtInCa, platform);
     this.#state = readObserverState(config.dataDirectory);
   }
 
@@ -79,14 +79,18 @@ export class ObserverController {
    * Creates the controller and obtains a certificate if needed. `onWaiting` receives a description of what startup is
    * waiting for. Rejects with BootstrapError if the observer must not start.
    */
-  static async begin(config: Config, world: Platform, onWaiting: (text: string) => void): Promise<ObserverController> {
-    const controller = new ObserverController(config, { ...world, tell: onWaiting });
+  static async begin(
+    config: Config,
+    platform: Platform,
+    onWaiting: (text: string) => void,
+  ): Promise<ObserverController> {
+    const controller = new ObserverController(config, { ...platform, tell: onWaiting });
     if (!config.observes)
-      world.log.warn(
+      platform.log.warn(
         "this data directory is an observer's, so it starts as one; for a member that votes, delete the directory first",
         { "data-dir": config.dataDirectory },
       );
-    if (config.backups !== null) world.log.warn("--backup-to has no effect: voters make the backups");
+    if (config.backups !== null) platform.log.warn("--backup-to has no effect: voters make the backups");
     if (config.builtInCa !== null) await controller.#certify(config.builtInCa, controller.#certificate!);
     return controller;
   }
@@ -156,12 +160,12 @@ export class ObserverController {
    * of `bindPeerPort`.
    */
   async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
-    const world = discoveryDepsOf(this.#platform, client);
-    const { log } = world;
+    const platform = discoveryDepsOf(this.#platform, client);
+    const { log } = platform;
     if (stored?.kind === "new") throw this.#voterDataError();
     this.#hasEntered = true;
     if (stored?.kind === "observer") return { ...stored, members: [], token: "" };
-    if (stored !== null) return discoverAgain(stored, await bindPeerPort(), world);
+    if (stored !== null) return discoverAgain(stored, await bindPeerPort(), platform);
     const config = this.#config;
     if (this.seeds.length === 0 && config.discoverySrv === null) throw new BootstrapError(noMembersText(config));
     const mayBeLearner = config.builtInCa === null;
@@ -172,7 +176,7 @@ export class ObserverController {
         throw error;
       });
       const learner = { ...bound, isLoopback: (url: string) => isLoopback(parseUrl(url)) };
-      return joinAsLearner(learner, list, membersApiOf(list, config, world), log);
+      return joinAsLearner(learner, list, membersApiOf(list, config, platform), log);
     };
     return untilDone(async () => {
       const problems = await this.#queryDns();
@@ -184,7 +188,7 @@ export class ObserverController {
         seeds,
         clusterId: this.#state.clusterId,
         client,
-        deps: world,
+        deps: platform,
         mayBeLearner,
         becomeLearner,
         newId: randomId,

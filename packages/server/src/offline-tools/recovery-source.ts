@@ -109,8 +109,8 @@ export function readSnapshot(
     const state = AppliedState.open(new BboltStorage(path, source), options);
     const { appliedTerm: term, appliedIndex: index } = state.backend;
     const known = { ...knownOf(state), lastEntry: { term, index } };
-    const roster = owner && cachedMemberListOf({ id: owner.memberId, state });
-    return { path, snapshotPath, roster, writtenMs: statSync(path).mtimeMs, ...known };
+    const memberList = owner && cachedMemberListOf({ id: owner.memberId, state });
+    return { path, snapshotPath, roster: memberList, writtenMs: statSync(path).mtimeMs, ...known };
   } finally {
     source.close();
   }

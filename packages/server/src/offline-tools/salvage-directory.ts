@@ -75,13 +75,13 @@ export function salvageCopy(
   rmSync(scratchDirectory, { recursive: true });
   const copy = readSnapshot(snapshotPath, snapshotPath, platform, identity);
   const stored: CachedMemberList | null = copy.roster?.members.length ? copy.roster : null;
-  const roster = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;
+  const memberList = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;
   return {
     ...copy,
     ...salvaged,
     path: paths.dataDirectory,
     writtenMs: lastWrittenMs(paths.walDirectory),
-    roster,
+    roster: memberList,
     isObservers: identity !== null && "kind" in identity && identity.kind === "observer",
     memberIds: [...new Set([...copy.memberIds, ...memberIds])],
     corruptions: files.corruptions,

@@ -56,16 +56,16 @@ test("a leader that renews one lease per request, as etcd does, still gets 16 co
 });
 
 test("renewals queued for a dead leader time out, and do not delay renewals at the new leader", async () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const renewals = new LeaseRenewals(
     async ([url], ids) => (url === "gone" ? new Promise(() => {}) : leader(1)(ids)),
-    world,
+    platform,
     LIMIT_MS,
   );
   const kinds: string[] = [];
   for (const url of [...Array(20).fill("gone"), "next"]) renewals.renew([url], [1n], ({ kind }) => kinds.push(kind));
   await setImmediate();
-  while (world.fireNext(world.nowMs + LIMIT_MS)) {
+  while (platform.fireNext(platform.nowMs + LIMIT_MS)) {
     // Let all renewals time out.
   }
   assert.deepEqual(kinds, ["renewed", ...Array(20).fill("failed")]);

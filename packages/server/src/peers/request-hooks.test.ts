@@ -37,14 +37,14 @@ class RecordingHooks implements PeerHooks {
 }
 
 test("the hooks on both sides are called once per request, with path, peer, status, sizes and duration", async (t) => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const [here, there] = [new RecordingHooks(), new RecordingHooks()];
-  const incoming = new RequestTracker(world, silentLog, there);
+  const incoming = new RequestTracker(platform, silentLog, there);
   const server = createServer((request, response) => {
     incoming.incoming(request, response);
     request.resume();
     if (request.url === "/raft/probing?x") {
-      world.nowMs += 7;
+      platform.nowMs += 7;
       response.end("an answer of some bytes");
     } else request.socket.destroy();
   });
@@ -53,7 +53,7 @@ test("the hooks on both sides are called once per request, with path, peer, stat
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   const url = `http://127.0.0.1:${port}`;
-  const outgoing = new RequestTracker(world, silentLog, here);
+  const outgoing = new RequestTracker(platform, silentLog, here);
   const ask = (path: string, body: string): void => {
     const headers = { "Content-Length": body.length };
     const request = requestOver({ port, host: "127.0.0.1", method: "POST", path, headers });
@@ -77,8 +77,8 @@ test("the hooks on both sides are called once per request, with path, peer, stat
 });
 
 test("without hooks, requests are tracked only for the debug log", () => {
-  const world = new ManualPlatform();
-  assert.equal(new RequestTracker(world, silentLog, null).isTracking, false);
+  const platform = new ManualPlatform();
+  assert.equal(new RequestTracker(platform, silentLog, null).isTracking, false);
   const debug: Log = { ...silentLog, isEnabled: (level) => level === "debug" };
-  assert.equal(new RequestTracker(world, debug, null).isTracking, true);
+  assert.equal(new RequestTracker(platform, debug, null).isTracking, true);
 });

@@ -36,9 +36,9 @@ async function start(options: Partial<PeerNodeOptions> & { id: bigint }): Promis
 
 /** Starts two connected transports, with timeouts long enough for a busy machine. */
 async function pair(): Promise<[PeerNode, PeerNode]> {
-  const patience = { readTimeoutMs: 60_000, writeTimeoutMs: 60_000 };
-  const a = await start({ id: 1n, ...patience });
-  const b = await start({ id: 2n, ...patience });
+  const timeout = { readTimeoutMs: 60_000, writeTimeoutMs: 60_000 };
+  const a = await start({ id: 1n, ...timeout });
+  const b = await start({ id: 2n, ...timeout });
   a.meet(b);
   b.meet(a);
   await a.connected(b);

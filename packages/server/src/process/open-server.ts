@@ -444,7 +444,7 @@ async function guardOf(
     pod,
     set: new StatefulSet(pod.set, platform),
     electionTimeoutMs: electionMsOf(config),
-    world: platform,
+    platform,
   });
 }
 

@@ -6,8 +6,8 @@ import { Reader, WireType } from "@quorate/protobuf";
 import { cpuProfile, type Frame, heapProfile, type Profile, Profiles, pprofFile } from "./profiles.ts";
 
 test("only one CPU profile runs at a time, while heap profiles are always available", () => {
-  const world = new ManualPlatform();
-  const profiles = new Profiles(world, world);
+  const platform = new ManualPlatform();
+  const profiles = new Profiles(platform, platform);
   const files: string[] = [];
   const done = (file: Uint8Array): void => {
     files.push(gunzipSync(file).toString("latin1"));
@@ -17,11 +17,11 @@ test("only one CPU profile runs at a time, while heap profiles are always availa
   profiles.heap(done);
   assert.equal(files.length, 1);
   assert.match(files[0]!, /inuse_space/);
-  assert.ok(world.fireNext(world.nowMs + 5000));
+  assert.ok(platform.fireNext(platform.nowMs + 5000));
   assert.equal(files.length, 2);
   assert.match(files[1]!, /nanoseconds/);
   assert.ok(profiles.cpu(1, done));
-  world.fireNext(world.nowMs + 1000);
+  platform.fireNext(platform.nowMs + 1000);
   assert.equal(files.length, 3);
 });
 

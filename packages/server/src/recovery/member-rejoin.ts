@@ -152,7 +152,7 @@ async function redeemJoinToken(config: Config, platform: Platform): Promise<bool
     new JoiningMember(code, config.advertisePeerUrls[0]!, platform).obtainCertificate(new BuiltInCa(directory));
   if (autoBootstrap !== null) {
     const { findCluster } = await import("../bootstrap/secret-discovery.ts");
-    await findCluster(config, { gathering: autoBootstrap, knowsCluster: true, redeem: obtainCertificate }, platform);
+    await findCluster(config, { autoBootstrap, knowsCluster: true, redeem: obtainCertificate }, platform);
     return true;
   }
   if (joinToken === null) return false;

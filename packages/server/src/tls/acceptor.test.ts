@@ -333,20 +333,20 @@ describe("TLS connections", { skip: without("openssl") }, () => {
 });
 
 test("simultaneous handshakes start one per event-loop turn, in order", () => {
-  const world = new ManualPlatform();
-  const queue = new HandshakeQueue((run) => world.nextTurn(run));
+  const platform = new ManualPlatform();
+  const queue = new HandshakeQueue((run) => platform.nextTurn(run));
   const begun: number[] = [];
   const begin = (each: number): void => queue.add(() => void begun.push(each));
   for (const each of [1, 2, 3]) begin(each);
   for (const expected of [[1], [1, 2], [1, 2, 3]]) {
-    assert.ok(world.runTurn());
+    assert.ok(platform.runTurn());
     assert.deepEqual(begun, expected);
   }
-  assert.ok(!world.runTurn());
+  assert.ok(!platform.runTurn());
   begin(4);
   begin(5);
-  world.runTurn();
+  platform.runTurn();
   begin(6);
-  while (world.runTurn());
+  while (platform.runTurn());
   assert.deepEqual(begun, [1, 2, 3, 4, 5, 6]);
 });

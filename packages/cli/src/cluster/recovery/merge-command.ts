@@ -276,9 +276,9 @@ async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const address = addressOf(voter, connection);
   const { tls, user = null } = connection.credentials;
   const machine = nodePlatform(undefined, "quorate cluster merge");
-  const world = address.isTls ? { ...machine, dial: () => tls.connect(address) } : machine;
+  const platform = address.isTls ? { ...machine, dial: () => tls.connect(address) } : machine;
   const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
-  return new Cluster(world, { endpoints, user, discovers: false, timeoutMs: RPC_TIMEOUT_MS });
+  return new Cluster(platform, { endpoints, user, discovers: false, timeoutMs: RPC_TIMEOUT_MS });
 }
 
 function addressOf({ endpoint, clientUrls }: MemberStatus, { addresses }: ConnectionOptions): Address {

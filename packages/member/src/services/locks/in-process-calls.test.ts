@@ -133,7 +133,7 @@ test("the hooks see each call exactly once, however it ends", () => {
 });
 
 test("a response is delivered once, in a later turn, and never after the call was abandoned", () => {
-  const { methods, calls, world } = new Scripted();
+  const { methods, calls, world: platform } = new Scripted();
   const outer = new FakeCall("/outer");
   const heard: (string | number)[] = [];
   const ask = (): ReturnType<LocalMethods["unary"]> =>
@@ -143,11 +143,11 @@ test("a response is delivered once, in a later turn, and never after the call wa
   calls[0]!.respond(bytes, 0, bytes.length);
   calls[0]!.fail(2, "too late");
   assert.deepEqual(heard, []);
-  world.runTurn();
+  platform.runTurn();
   assert.deepEqual(heard, [7]);
   ask();
   calls[1]!.fail(8, "full");
-  world.runTurn();
+  platform.runTurn();
   assert.deepEqual(heard, [7, "full"]);
   const third = ask();
   let cancelled = 0;
@@ -158,12 +158,12 @@ test("a response is delivered once, in a later turn, and never after the call wa
   const fourth = ask();
   calls[3]!.respond(bytes, 0, bytes.length);
   fourth.abandon();
-  while (world.runTurn());
+  while (platform.runTurn());
   assert.deepEqual([heard, cancelled], [[7, "full"], 1]);
 });
 
 test("a chunked body is reassembled even if its source pauses, and is released when it is aborted", () => {
-  const { methods, calls, world } = new Scripted();
+  const { methods, calls, world: platform } = new Scripted();
   const outer = new FakeCall("/outer");
   const heard: string[] = [];
   const ask = (): ServerCall => {
@@ -180,17 +180,17 @@ test("a chunked body is reassembled even if its source pauses, and is released w
   call.respondFrom(bytes.length, body([bytes.subarray(0, 1), null, bytes.subarray(1)]));
   assert.deepEqual([heard, released], [[], 0]);
   call.resume();
-  world.runTurn();
+  platform.runTurn();
   assert.deepEqual([heard, released], [["300"], 1]);
   const cut = ask();
   cut.respondFrom(bytes.length, body([null]));
   cut.cutOff();
-  world.runTurn();
+  platform.runTurn();
   assert.deepEqual([heard.at(-1), released], ["etcdserver: leader changed", 2]);
 });
 
 test("a paused stream queues its messages, and its service is notified when they are drained", () => {
-  const { methods, calls, world } = new Scripted();
+  const { methods, calls, world: platform } = new Scripted();
   const received: number[] = [];
   let drained = 0;
   const call = methods.open(new FakeCall("/outer"), WATCH_PATH, WatchResponse, [], {
@@ -203,10 +203,10 @@ test("a paused stream queues its messages, and its service is notified when they
   call.pause();
   assert.equal(inner.send(message, 0, message.length), true);
   assert.equal(inner.sendShared(message, 0, 1000, message), false);
-  world.runTurn();
+  platform.runTurn();
   assert.deepEqual([received, inner.queuedBytes, drained], [[], 401_000, 0]);
   call.unpause();
-  world.runTurn();
+  platform.runTurn();
   assert.deepEqual([received, inner.queuedBytes, drained], [[200_000, 201_000], 0, 1]);
 });
 
@@ -290,10 +290,10 @@ test("an Observe stream whose watch was compacted sends the current leader", () 
 });
 
 serverCallSuite("a call between services", () => {
-  const world = new ManualPlatform();
+  const platform = new ManualPlatform();
   const messages: string[] = [];
   let ending: string | null = null;
-  const call = new LocalCall("/t.Test/Any", new FakeCall("/t.Test/Outer"), world, {
+  const call = new LocalCall("/t.Test/Any", new FakeCall("/t.Test/Outer"), platform, {
     received: (message) => messages.push(message.toString()),
     ended: (failure) => {
       ending = failure?.message ?? "";
@@ -306,7 +306,7 @@ serverCallSuite("a call between services", () => {
     stopReading: () => call.pause(),
     readOn: () => call.unpause(),
     cancel: () => call.abandon(),
-    settle: () => world.turn(),
+    settle: () => platform.turn(),
     encode: (text) => Buffer.from(text),
   };
 });
