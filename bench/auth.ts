@@ -34,7 +34,7 @@ for (const what of ["put", "range"] as const) {
     withServer(kind, (server) => measureCost(server, what)),
   );
 }
-const longest = `longest put while ${LOGINS.toLocaleString("en-US")} log-ins arrive`;
+const longest = `longest put while ${LOGINS.toLocaleString("en-US")} logins arrive`;
 await compare({ name: longest, least: 1, aim: 2, better: "lower", rounds: roundsOr(3) }, (kind) =>
   withServer(kind, measureLogins),
 );

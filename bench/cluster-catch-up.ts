@@ -18,7 +18,7 @@ const PUTS_PER_SECOND = Number(process.env.BENCH_PUTS_PER_SECOND ?? 5000);
 const ROUNDS = roundsOr(2);
 const PATIENCE_MS = 600_000;
 
-const added = `three members: one added anew, ${KEYS.toLocaleString("en-US")} keys, until it is there`;
+const added = `three members: a new member, ${KEYS.toLocaleString("en-US")} keys, until it has caught up`;
 await compare({ name: added, least: 1, aim: 2, better: "lower", rounds: ROUNDS }, (kind) =>
   MeasuredCluster.with(kind, async (cluster) => {
     await preload((await cluster.leader()).port, KEYS);
@@ -28,7 +28,7 @@ await compare({ name: added, least: 1, aim: 2, better: "lower", rounds: ROUNDS }
   }),
 );
 
-const away = `three members: one away for ${AWAY_SECONDS} s at ${PUTS_PER_SECOND.toLocaleString("en-US")} puts/s, until it is there`;
+const away = `three members: one away for ${AWAY_SECONDS} s at ${PUTS_PER_SECOND.toLocaleString("en-US")} puts/s, until it has caught up`;
 await compare({ name: away, least: 1, aim: 2, better: "lower", rounds: ROUNDS }, (kind) =>
   MeasuredCluster.with(kind, async (cluster) => {
     const load = new OpenLoop([(await cluster.leader()).port], PUTS_PER_SECOND);

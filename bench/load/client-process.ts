@@ -1,5 +1,5 @@
 /**
- * One client library under load, in a process of its own, so that the processor time is that of the client alone:
+ * One client library under load, in a process of its own, so that the CPU time is that of the client alone:
  *
  *     node bench/load/client-process.ts quorate|etcd3 PORT put|get|watch        prints a {@link ClientLoad} as JSON
  *

@@ -139,7 +139,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
         />
       )}
       {compared !== null && value !== null && wasJson(base) && readValue(value).kind !== "json" && (
-        <Notice kind="warning">The value was JSON, and yours is not. Whoever reads it may not expect that.</Notice>
+        <Notice kind="warning">The value was JSON, and yours is not. Its readers may not expect that.</Notice>
       )}
       {problem !== null && <Notice kind="warning">{problem}</Notice>}
       <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />

@@ -163,7 +163,7 @@ export function LockView({ name, text }: LockViewProps) {
       {lasting >= 0 && lasting < value!.count - 1 && (
         <Notice kind="warning">
           An ordinary key has this prefix: <KeyLink text={textOfKey(value!.contenders[lasting]!.contender.key)} /> has
-          no lease. Whoever comes after it waits until somebody deletes it.
+          no lease. Later contenders wait until someone deletes it.
         </Notice>
       )}
       {holder !== undefined && (

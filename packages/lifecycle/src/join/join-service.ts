@@ -259,7 +259,7 @@ export class JoinService {
       if (added === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
       if (!added.peerUrls.includes(peerUrl)) return usedBy(added);
       const isAlone = host.members().every((each) => each.id === id || !each.peerUrls.includes(peerUrl));
-      assert(isAlone, "the member that had the newcomer's address is removed before the place is given");
+      assert(isAlone, "the member that had the joining member's address is removed before the slot is assigned");
     }
     return { kind: "place", clusterId: idText(host.clusterId), members: host.members().map(encodeMember) };
   }

@@ -28,7 +28,7 @@ export class RangeSorter {
   readonly #bufferedRowsMax: number;
   readonly #sort: RowSort;
   readonly #values: ValueOrder | null;
-  #stage: "gathering" | "sorting" | "values" = "gathering";
+  #stage: "collecting" | "sorting" | "values" = "collecting";
   #added = 0;
   /** The sort key of the last row within the limit. Rows with a greater sort key cannot be in the result. */
   #last: number = Number.POSITIVE_INFINITY;
@@ -72,7 +72,7 @@ export class RangeSorter {
    */
   sortAndTruncate(budget: number): boolean {
     const rowBudget = budget * ROWS_PER_KEY;
-    if (this.#stage === "gathering") {
+    if (this.#stage === "collecting") {
       this.#stage = "sorting";
       this.#sort.begin(0, this.rows.length);
     }
@@ -86,7 +86,7 @@ export class RangeSorter {
   }
 
   #truncate(): false {
-    this.#stage = "gathering";
+    this.#stage = "collecting";
     const { rows } = this;
     if (rows.length >= this.#limit) {
       rows.length = this.#limit;

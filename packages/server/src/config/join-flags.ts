@@ -69,7 +69,7 @@ export function autoBootstrapOf(
   }
   if (secret.length < SECRET_CHARACTERS_MIN) {
     throw new ConfigError(
-      `--join-secret needs at least ${SECRET_CHARACTERS_MIN} characters, best random ones: whoever guesses it can become a member`,
+      `--join-secret needs at least ${SECRET_CHARACTERS_MIN} characters, preferably random ones: anyone who guesses it can become a member`,
     );
   }
   if (count === 0) throw new ConfigError("--join-count has to be at least 1");

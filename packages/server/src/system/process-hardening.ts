@@ -38,7 +38,7 @@ export function limitDebugger(log: Log): void {
   if (address === undefined) return;
   const { hostname } = new URL(address);
   if (isLoopback(hostname)) {
-    log.warn("Node's debugger is open; whoever can connect to it can read its memory and run code in this process", {
+    log.warn("Node's debugger is open; anyone who can connect to it can read its memory and run code in this process", {
       address,
     });
     return;
