@@ -28,7 +28,7 @@ export const APPLYING: readonly KnownFault[] = [
     id: "AP-01",
     fault: "A commit of the database names the entry that is being applied, whose effects it lacks.",
     losesData: true,
-    edits: [{ file: BACKEND, find: "bigEndian64(index));", put: "bigEndian64(this.isHeld ? index + 1 : index));" }],
+    edits: [{ file: BACKEND, find: "bigEndian64(index));", put: "bigEndian64(this.isTxnOpen ? index + 1 : index));" }],
   },
   {
     id: "AP-02",
@@ -94,7 +94,7 @@ export const APPLYING: readonly KnownFault[] = [
       {
         file: CONSENSUS,
         find: "          this.#appends.add(message);",
-        put: "          this.#appends.add(message);\n          for (const each of message.responses) if (this.#isLoneVoter && each.type === MessageType.AppResp && each.to === this.#raft.id) this.#stepOwn(each);",
+        put: "          this.#appends.add(message);\n          for (const each of message.responses) if (this.#isSoleVoter && each.type === MessageType.AppResp && each.to === this.#raft.id) this.#stepOwn(each);",
       },
       APPLIES_UNSAVED,
     ],
@@ -112,7 +112,7 @@ export const APPLYING: readonly KnownFault[] = [
       {
         file: APPLIER,
         find: "        if (!isShortTxn(txn)) return",
-        put: '        if (!this.#owner.isOwn(this.#request.idHigh)) txn.success = txn.success.filter(({ kind }) => kind !== "range");\n        if (!isShortTxn(txn)) return',
+        put: '        if (!this.#callbacks.isOwn(this.#request.idHigh)) txn.success = txn.success.filter(({ kind }) => kind !== "range");\n        if (!isShortTxn(txn)) return',
       },
     ],
   },
@@ -128,8 +128,8 @@ export const APPLYING: readonly KnownFault[] = [
       },
       {
         file: TXN,
-        find: "const responses = yield* this.#executeSteps(plan.steps, respond, pace);",
-        put: "let responses;\n    try {\n      responses = yield* this.#executeSteps(plan.steps, respond, pace);\n    } catch (error) {\n      this.#write.commit();\n      throw error;\n    }",
+        find: "const responses = yield* this.#executeSteps(plan.steps, respond, budget);",
+        put: "let responses;\n    try {\n      responses = yield* this.#executeSteps(plan.steps, respond, budget);\n    } catch (error) {\n      this.#write.commit();\n      throw error;\n    }",
       },
     ],
   },
@@ -165,7 +165,7 @@ export const APPLYING: readonly KnownFault[] = [
       {
         file: CONSENSUS,
         find: "          this.#appends.add(message);",
-        put: "          this.#appends.add(message);\n          for (const each of message.responses) if (!this.#isLoneVoter && each.type === MessageType.AppResp && each.to === this.#raft.id) this.#stepOwn(each);",
+        put: "          this.#appends.add(message);\n          for (const each of message.responses) if (!this.#isSoleVoter && each.type === MessageType.AppResp && each.to === this.#raft.id) this.#stepOwn(each);",
       },
       APPLIES_UNSAVED,
     ],

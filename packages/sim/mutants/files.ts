@@ -11,7 +11,11 @@ export const FILES: readonly KnownFault[] = [
     fault: "A defragmentation that finds no room leaves the database unusable.",
     losesData: false,
     edits: [
-      { file: STORAGE_WRITER, find: " && !SHORTAGES.includes(problem.code)) throw error;", put: ") throw error;" },
+      {
+        file: STORAGE_WRITER,
+        find: " && !RESOURCE_ERROR_CODES.includes(problem.code)) throw error;",
+        put: ") throw error;",
+      },
     ],
   },
   {
@@ -21,8 +25,8 @@ export const FILES: readonly KnownFault[] = [
     edits: [
       {
         file: "mvcc/src/storage/revision-storage.ts",
-        find: "!(wantsTidying && this.#isTidyingsTurn)",
-        put: "!(wantsTidying && (this.#isTidyingsTurn || upkeep !== undefined))",
+        find: "!(wantsReclaim && this.#isReclaimNext)",
+        put: "!(wantsReclaim && (this.#isReclaimNext || maintenance !== undefined))",
       },
     ],
   },
@@ -75,7 +79,7 @@ export const FILES: readonly KnownFault[] = [
     fault: "The name of a rewritten file is not synced.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
-    edits: [{ file: STORAGE_WRITER, find: "this.#machine.disk.syncDirectory(this.#directory);", put: ";" }],
+    edits: [{ file: STORAGE_WRITER, find: "this.#platform.disk.syncDirectory(this.#directory);", put: ";" }],
   },
   {
     id: "renamed-manifest-not-synced",
@@ -83,7 +87,7 @@ export const FILES: readonly KnownFault[] = [
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [
-      { file: DIRECTORY, find: "this one does not.\n    disk.syncDirectory(directory);", put: "this one does not." },
+      { file: DIRECTORY, find: "disk.syncDirectory(directory);\n  }\n  const contents", put: "}\n  const contents" },
     ],
   },
 ];

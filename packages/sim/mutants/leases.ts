@@ -12,9 +12,13 @@ const PROPOSALS = "member/src/proposals/proposals.ts";
 const MEMBER = "member/src/member.ts";
 const AUTH_STORE = "auth/src/auth-store.ts";
 
-const ROUND_BEFORE_RENEWAL = "member.state.lessor.exists(this.#id) && member.certainty.mayRenew()";
-const ROUND_AGE = "Math.max(nowMs - this.#provenMs, Math.abs(clock.wallMs() - this.#provenWallMs))";
-const DENIES_WITHOUT_ROUND: Edit = { file: KEEP_ALIVE, find: ROUND_BEFORE_RENEWAL, put: "member.certainty.mayRenew()" };
+const ROUND_BEFORE_RENEWAL = "member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew()";
+const ROUND_AGE = "Math.max(nowMs - this.#confirmedMs, Math.abs(clock.wallMs() - this.#confirmedWallMs))";
+const DENIES_WITHOUT_ROUND: Edit = {
+  file: KEEP_ALIVE,
+  find: ROUND_BEFORE_RENEWAL,
+  put: "member.leaderLease.mayRenew()",
+};
 const FORWARDS_DUTIES: Edit = {
   file: DUTIES,
   find: "proposals.proposeOwn(op, bytes, handler, consensus.term);",
@@ -27,7 +31,7 @@ const EXPIRY: readonly KnownFault[] = [
     fault: "A leader that was replaced while it stood still revokes leases by its own clock, through its successor.",
     losesData: true,
     edits: [
-      { file: DUTIES, find: "certainty.confirm((isLeader) => {", put: "((revoke) => revoke(true))((isLeader) => {" },
+      { file: DUTIES, find: "leaderLease.confirm((isLeader) => {", put: "((revoke) => revoke(true))((isLeader) => {" },
       FORWARDS_DUTIES,
     ],
   },
@@ -206,8 +210,8 @@ const RENEWALS: readonly KnownFault[] = [
       },
       {
         file: LEASE_SERVICE,
-        find: 'if (outcome.kind !== "found") return tell(-1, 0, []);',
-        put: 'if (outcome.kind !== "found") return outcome.kind === "not found" ? tell(-1, 0, []) : failWith(call, "LeaderChanged");',
+        find: 'if (outcome.kind !== "found") return respondWithTtl(-1, 0, []);',
+        put: 'if (outcome.kind !== "found") return outcome.kind === "not found" ? respondWithTtl(-1, 0, []) : failWith(call, "LeaderChanged");',
       },
     ],
   },
@@ -220,12 +224,12 @@ const RENEWALS: readonly KnownFault[] = [
       {
         file: KEEP_ALIVE,
         find: ROUND_BEFORE_RENEWAL,
-        put: "member.state.lessor.exists(this.#id) ? member.certainty.mayRenew() : member.certainty.leadsBeyondDoubt",
+        put: "member.state.lessor.exists(this.#id) ? member.leaderLease.mayRenew() : member.leaderLease.isTrustedLeader",
       },
       {
         file: LEASE_SERVICE,
-        find: "else member.certainty.prove(confirmed);",
-        put: "else member.certainty.confirm(confirmed);",
+        find: "else member.leaderLease.confirmWithQuorum(confirmed);",
+        put: "else member.leaderLease.confirm(confirmed);",
       },
     ],
   },
@@ -240,7 +244,7 @@ const RENEWALS: readonly KnownFault[] = [
     id: "renewed-after-suspend",
     fault: "A leader whose monotonic clock stood still with it takes the round before the pause for a recent one.",
     losesData: true,
-    edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "nowMs - this.#provenMs" }],
+    edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "nowMs - this.#confirmedMs" }],
   },
   {
     id: "checkpoint-under-way",
@@ -264,7 +268,7 @@ const LOCKS: readonly KnownFault[] = [
     fault: "A waiter gets the lock although its lease has expired in the queue.",
     losesData: false,
     edits: [
-      { file: QUEUE_WAIT, find: "if (own?.createRevision !== this.#place!.createRevision) {", put: "if (false) {" },
+      { file: QUEUE_WAIT, find: "if (own?.createRevision !== this.#position!.createRevision) {", put: "if (false) {" },
       { file: QUEUE_WAIT, find: "[before.key, own.key]", put: "[before.key]" },
     ],
   },
@@ -290,7 +294,7 @@ const LOCKS: readonly KnownFault[] = [
     id: "LO-05",
     fault: "A call that is cancelled leaves its key in the queue.",
     losesData: false,
-    edits: [{ file: QUEUE_WAIT, find: "if (this.#place === null || !this.#isOurs) {", put: "if (true) {" }],
+    edits: [{ file: QUEUE_WAIT, find: "if (this.#position === null || !this.#isOurs) {", put: "if (true) {" }],
   },
 ];
 

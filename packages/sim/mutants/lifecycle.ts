@@ -11,10 +11,10 @@ const MUTANTS: readonly Mutant[] = [
       "An old member ignores the rejection of its dial and asks instead, with a fixed timeout that a slow link exceeds.",
     losesData: true,
     edits: [
-      { file: LINEAGE, find: "else this.#heard(news, id, peerUrls);", put: "else this.#ask(id, peerUrls);" },
+      { file: LINEAGE, find: "else this.#onSuperseded(news, id, peerUrls);", put: "else this.#ask(id, peerUrls);" },
       {
         file: LINEAGE,
-        find: "Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks)",
+        find: "Math.max(TIMEOUT_MS_MIN, member.options.heartbeatMs * member.options.electionTicks)",
         put: "200",
       },
     ],
@@ -53,7 +53,7 @@ const MUTANTS: readonly Mutant[] = [
     id: "unmerged-unrecorded",
     fault: "A rescued cluster fences the old members, and does not record that they hold later writes.",
     losesData: true,
-    edits: [{ file: UNMERGED, find: "compareEnds(lastEntry, point.upTo) <= 0", put: "true" }],
+    edits: [{ file: UNMERGED, find: "compareLogEnds(lastEntry, point.upTo) <= 0", put: "true" }],
   },
   {
     id: "diverged-rejoins",

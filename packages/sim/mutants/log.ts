@@ -122,7 +122,7 @@ export const LOG: readonly KnownFault[] = [
     losesData: false,
     edits: [
       { file: CONSENSUS, find: "if (!this.#appends.isStalled() && ", put: "if (" },
-      { file: CONSENSUS, find: "!keepsFollowers(message) || !this.#appends.isStalled()", put: "true" },
+      { file: CONSENSUS, find: "!resetsElectionTimer(message) || !this.#appends.isStalled()", put: "true" },
     ],
   },
   {
@@ -187,7 +187,7 @@ export const LOG: readonly KnownFault[] = [
     edits: [
       {
         file: "member/src/consensus/wal-writer.ts",
-        find: "this.#attempt(() => this.#wal.release(mark.index));",
+        find: "this.#attempt(() => this.#wal.release(marker.index));",
         put: "",
       },
     ],
@@ -199,8 +199,8 @@ export const LOG: readonly KnownFault[] = [
     edits: [
       {
         file: "member/src/startup/database-repair.ts",
-        find: "const open = new Set(givers);",
-        put: "for (const path of [...databasesIn(this.#disk, this.#member), this.#member + '/wal']) removeTree(this.#disk, path);\n    return false;\n    const open = new Set(givers);",
+        find: "const open = new Set(donors);",
+        put: "for (const path of [...databasesIn(this.#disk, this.#member), this.#member + '/wal']) removeTree(this.#disk, path);\n    return false;\n    const open = new Set(donors);",
       },
     ],
   },

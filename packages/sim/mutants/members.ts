@@ -32,7 +32,7 @@ export const MEMBERS: readonly KnownFault[] = [
     edits: [
       {
         file: "member/src/state-machine/applier.ts",
-        find: "refusal === null ? wire : { ...wire, nodeId: NO_NODE }",
+        find: "rejection === null ? wire : { ...wire, nodeId: NO_NODE }",
         put: "wire",
       },
     ],

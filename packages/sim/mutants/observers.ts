@@ -11,7 +11,7 @@ function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[
 /** The source sends entries up to this index instead of the applied one. */
 function sendsUpTo(limit: string): Edit[] {
   return [
-    { file: FEEDS, find: "feed.sentIndex < consensus.appliedIndex", put: `feed.sentIndex < ${limit}` },
+    { file: FEEDS, find: "session.sentIndex < consensus.appliedIndex", put: `session.sentIndex < ${limit}` },
     { file: FEEDS, find: "index(consensus.appliedIndex + 1)", put: `index(${limit} + 1)` },
   ];
 }
@@ -35,7 +35,7 @@ export const OBSERVERS: readonly Mutant[] = [
     },
     {
       file: FEEDS,
-      find: "if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#refuse(feed);",
+      find: "if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);",
       put: "",
     },
   ),
@@ -61,12 +61,12 @@ export const OBSERVERS: readonly Mutant[] = [
   }),
   mutant("window-never-freed", "A source does not free its window when the observer has stored the entries.", false, {
     file: FEEDS,
-    find: "feed.window.freeUpTo(index(feed.progress.storedIndex));",
+    find: "session.window.freeUpTo(index(session.progress.storedIndex));",
     put: "",
   }),
   mutant("stopped-source-kept", "An observer stays with a source that has stopped sending.", false, {
     file: UPSTREAM,
-    find: "if (line === this.#source && !standing.isFeeding) this.#source = null;",
+    find: "if (connection === this.#source && !status.isFeeding) this.#source = null;",
     put: "",
   }),
   mutant(
@@ -75,23 +75,23 @@ export const OBSERVERS: readonly Mutant[] = [
     false,
     {
       file: "member/src/observer/database-fetch.ts",
-      find: "this.#failures.set(giver, this.#failuresOf(giver) + 1);",
+      find: "this.#failures.set(donor, this.#failuresOf(donor) + 1);",
       put: ";",
     },
   ),
   mutant("silent-line-kept", "An observer keeps a line that has broken without a word.", false, {
     file: "member/src/observer/member-connection.ts",
-    find: 'this.#end("it has fallen silent");',
+    find: 'this.#end("no data received before the timeout");',
     put: "",
   }),
   mutant("silent-feed-kept", "A member keeps the line of an observer that is gone.", false, {
     file: FEEDS,
-    find: 'this.#end(feed, "it has fallen silent");',
+    find: 'this.#end(session, "no data received before the timeout");',
     put: ";",
   }),
   mutant("history-unchecked", "A member takes any observer's log for a beginning of its own.", false, {
     file: FEEDS,
-    find: "if (!leadsThrough(this.#parts, position)) this.#refuse(feed);",
+    find: "if (!containsPosition(this.#deps, position)) this.#markDiverged(session);",
     put: "",
   }),
 ];

@@ -49,7 +49,7 @@ const ELECTIONS: readonly KnownFault[] = [
     fault: "A candidate asks for votes, and counts its own, before its new term is durable.",
     losesData: true,
     edits: [
-      { file: CONSENSUS, find: "asking.push(message);", put: "this.#send(message);" },
+      { file: CONSENSUS, find: "voteRequests.push(message);", put: "this.#outbox.send(message);" },
       {
         file: CORE,
         find: "own.term = term;",
@@ -82,8 +82,8 @@ const ELECTIONS: readonly KnownFault[] = [
     edits: [
       {
         file: CORE,
-        find: "if (m.type === MessageType.PreVote || isFromStranger) {",
-        put: "if (isFromStranger) {",
+        find: "if (m.type === MessageType.PreVote || isFromUnknownNode) {",
+        put: "if (isFromUnknownNode) {",
       },
     ],
   },
@@ -242,8 +242,8 @@ const REPLICATION: readonly KnownFault[] = [
     edits: [
       {
         file: MEMBER,
-        find: "this.logWriter.whenIdle(() => (this.#isHalted",
-        put: "if (!this.#isHalted) return this.state.close(done);\n    this.logWriter.whenIdle(() => (this.#isHalted",
+        find: "this.walWriter.whenIdle(() => (this.#isHalted",
+        put: "if (!this.#isHalted) return this.state.close(done);\n    this.walWriter.whenIdle(() => (this.#isHalted",
       },
     ],
   },
@@ -367,7 +367,7 @@ const EARLIER_TERMS: readonly KnownFault[] = [
     edits: [
       {
         file: "raft/src/raft.ts",
-        find: "m.type === MessageType.PreVote || isFromStranger",
+        find: "m.type === MessageType.PreVote || isFromUnknownNode",
         put: "m.type === MessageType.PreVote",
       },
     ],

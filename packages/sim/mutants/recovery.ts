@@ -8,7 +8,7 @@ const WHOLE_LOG = "lifecycle/src/disaster-recovery/wal-replay.ts";
 const RECEPTION = "lifecycle/src/join/join-service.ts";
 const CLIENT_SNAPSHOTS = "member/src/snapshots/client-snapshots.ts";
 
-const FORCES_AGAIN: Edit = { file: FORCED, find: "if (mark.exists()) {", put: "if (false) {" };
+const FORCES_AGAIN: Edit = { file: FORCED, find: "if (marker.exists()) {", put: "if (false) {" };
 
 const RESTORES: readonly KnownFault[] = [
   {
@@ -16,7 +16,11 @@ const RESTORES: readonly KnownFault[] = [
     fault: "A client's snapshot is made of the database as it is, without the writes that are not flushed yet.",
     losesData: true,
     edits: [
-      { file: CLIENT_SNAPSHOTS, find: "this.#owner.whenFlushed(() => {", put: "this.#options.timers.nextTurn(() => {" },
+      {
+        file: CLIENT_SNAPSHOTS,
+        find: "this.#callbacks.whenFlushed(() => {",
+        put: "this.#options.timers.nextTurn(() => {",
+      },
     ],
   },
   {

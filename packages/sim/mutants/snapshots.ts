@@ -23,7 +23,7 @@ export const SNAPSHOTS: readonly KnownFault[] = [
     fault: "A second snapshot is taken while the first is still being opened, and replaces its files.",
     losesData: false,
     edits: [
-      { file: "member/src/snapshots/snapshot-installation.ts", find: "if (this.#isUnderWay || ", put: "if (" },
+      { file: "member/src/snapshots/snapshot-installation.ts", find: "if (this.#isInProgress || ", put: "if (" },
       { file: DATABASE_SET, find: "[...this.#directories.values()].includes(directory)", put: "false" },
     ],
   },
@@ -32,12 +32,12 @@ export const SNAPSHOTS: readonly KnownFault[] = [
     fault: "Files are rewritten and the manifest is replaced while a snapshot is made of them.",
     losesData: false,
     edits: [
-      { file: STORAGE, find: 'const mayTidy = upkeep?.kind !== "snapshot" && ', put: "const mayTidy = " },
-      { file: STORAGE, find: "|| upkeep !== undefined);", put: '|| upkeep?.kind === "defragmentation");' },
+      { file: STORAGE, find: 'const mayReclaim = maintenance?.kind !== "snapshot" && ', put: "const mayReclaim = " },
+      { file: STORAGE, find: "|| maintenance !== undefined);", put: '|| maintenance?.kind === "defragmentation");' },
       {
         file: STORAGE,
-        find: "this.#tidy(upkeep ?? null);",
-        put: 'this.#tidy(upkeep?.kind === "defragmentation" ? upkeep : null);',
+        find: "this.#reclaim(maintenance ?? null);",
+        put: 'this.#reclaim(maintenance?.kind === "defragmentation" ? maintenance : null);',
       },
     ],
   },

@@ -92,14 +92,14 @@ export const STORAGE: readonly KnownFault[] = [
     edits: [
       {
         file: BACKEND,
-        find: "if (!log.firstUnflushed(this.#limit)) this.memoryBegins();",
-        put: "this.memoryBegins();",
+        find: "if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();",
+        put: "this.startMemoryPhase();",
       },
-      { file: BACKEND, find: "this.#log.flushedTo(position);", put: "this.stored = position;" },
+      { file: BACKEND, find: "this.#recordBuffer.flushedTo(position);", put: "this.stored = position;" },
       {
         file: BACKEND,
         find: "this.#isFlushing = true;",
-        put: "this.#isFlushing = true;\n    this.#log.flushedTo(this.stored ?? 0);",
+        put: "this.#isFlushing = true;\n    this.#recordBuffer.flushedTo(this.stored ?? 0);",
       },
     ],
   },
@@ -200,7 +200,13 @@ export const STORAGE: readonly KnownFault[] = [
     id: "stamp-goes-early",
     fault: "A compaction takes the stamps of all older revisions, also of keys that have not changed since.",
     losesData: false,
-    edits: [{ file: COMPACTOR, find: "this.#stamps.visit(main, isKept);", put: "this.#stamps.visit(main, false);" }],
+    edits: [
+      {
+        file: COMPACTOR,
+        find: "this.#metadataSweep.visit(main, isKept);",
+        put: "this.#metadataSweep.visit(main, false);",
+      },
+    ],
   },
   {
     id: "stamp-not-flushed",

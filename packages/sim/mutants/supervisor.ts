@@ -8,7 +8,7 @@ export const SUPERVISOR: readonly KnownFault[] = [
     id: "supervisor-skips-repair",
     fault: "A member whose corrupt database cannot be opened exits instead of repairing it.",
     losesData: false,
-    edits: [{ file: STATE_MACHINE, find: 'isDatabaseDamage(error) && state.remedy === "none"', put: "false" }],
+    edits: [{ file: STATE_MACHINE, find: 'isDatabaseCorruption(error) && state.remedy === "none"', put: "false" }],
   },
   {
     id: "supervisor-forgets-fencing",

@@ -28,8 +28,8 @@ export const WATCHES: readonly KnownFault[] = [
     edits: [
       {
         file: "mvcc/src/watch/unsynced-replay.ts",
-        find: "roster.compacted(watcher);\n          stream.sink.compacted(watcher, compactRevision);",
-        put: "watcher.next = revision + 1;\n          roster.sync(watcher);",
+        find: "registry.compacted(watcher);\n          stream.sink.compacted(watcher, compactRevision);",
+        put: "watcher.next = revision + 1;\n          registry.sync(watcher);",
       },
     ],
   },
@@ -83,8 +83,8 @@ export const WATCHES: readonly KnownFault[] = [
     edits: [
       {
         file: HUB,
-        find: "this.#roster.fallBehind(watcher, Math.max(watcher.next, next));",
-        put: "this.#roster.compacted(watcher);",
+        find: "this.#registry.markUnsynced(watcher, Math.max(watcher.next, next));",
+        put: "this.#registry.compacted(watcher);",
       },
     ],
   },
