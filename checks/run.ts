@@ -18,7 +18,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   references,
   names,
   constants,
-  packageImports: packageImports,
+  packageImports,
   layers,
   dependencies,
 };

@@ -258,7 +258,7 @@ export class JsonCall
   respondFrom(totalBytes: number, source: BodySource): void {
     if (!this.isOpen || !this.#shared.responseMemory.take(source.heldBytes ?? 0)) {
       source.released?.();
-      this.fail(StatusCode.Unavailable, "too many answers are waiting to be read");
+      this.fail(StatusCode.Unavailable, "too many responses are waiting to be read");
       return;
     }
     this.#sent(totalBytes);

@@ -123,7 +123,7 @@ export class JoinController {
       });
     } else if (plan.kind === "discover") {
       const { findCluster } = await import("../bootstrap/secret-discovery.ts");
-      const options = { gathering: autoBootstrap!, knowsCluster: plan.knowsCluster, redeem: obtainCertificate };
+      const options = { autoBootstrap: autoBootstrap!, knowsCluster: plan.knowsCluster, redeem: obtainCertificate };
       if ((await findCluster(all, { ...options, storedToken: ca.invitation }, deps)) === null) create();
     } else if (plan.kind === "bootstrapUnlessDialed") {
       const caller = await callerAt(listenPeerUrls[0]!, deps.timers);
