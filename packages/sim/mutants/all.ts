@@ -1,4 +1,4 @@
-/** Joins the groups of known faults, in the order in which they are tried and listed. */
+/** Lists all known bugs, in the order in which they are tested and reported. */
 import { APPLYING } from "./applying.ts";
 import { FILES } from "./files.ts";
 import { LEASES } from "./leases.ts";

@@ -1,4 +1,4 @@
-/** Puts back the known faults of applying entries. */
+/** Mutants that inject known bugs into the code that applies committed entries. */
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const APPLIER = "member/src/state-machine/applier.ts";
@@ -192,8 +192,7 @@ export const APPLYING: readonly KnownFault[] = [
   },
   {
     id: "campaign-over-cut-batch",
-    fault:
-      "A member that stands for election looks for changes of the membership in entries that it has applied and cut.",
+    fault: "A candidate looks for membership changes in entries that it has already applied and compacted.",
     losesData: false,
     found: "22:20s",
     edits: [

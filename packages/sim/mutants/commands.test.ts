@@ -1,4 +1,6 @@
-/** Runs the commands that the pages about the simulator show. Those that take an hour are given less to do. */
+/**
+ * Runs the commands shown in the simulator's documentation. Commands that would take an hour get a smaller seed range.
+ */
 import assert from "node:assert/strict";
 import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -17,7 +19,7 @@ function run(command: string): SpawnSyncReturns<string> {
   return spawnSync(process.execPath, [...args, ...words], { cwd: ROOT, encoding: "utf8" });
 }
 
-test("the simulator's commands run as they are shown", () => {
+test("the documented simulator commands succeed", () => {
   const commands = SHOWN.filter((command) => command.startsWith("npm run sim --"));
   assert.equal(commands.length, 8);
   for (const command of commands) {
@@ -27,7 +29,7 @@ test("the simulator's commands run as they are shown", () => {
   }
 });
 
-test("a mutant is found, its world shrinks to a story, and the command at the end of that repeats it", () => {
+test("a mutant is found, its run shrinks to a short trace, and the command printed after the trace replays it", () => {
   const found = run("npm run sim:mutants -- vote-without-comparing-logs");
   assert.equal(found.status, 0, found.stdout + found.stderr);
   const [, world] = /^vote\S+ +found +(\S+)/m.exec(found.stdout)!;
@@ -38,7 +40,7 @@ test("a mutant is found, its world shrinks to a story, and the command at the en
   assert.deepEqual([again.status, shrunk.stdout.endsWith(again.stdout)], [1, true]);
 });
 
-test("wrong arguments are refused with the usage", () => {
+test("invalid arguments are rejected with the usage text", () => {
   const malformed = ["x", "1 2", "--seeds 5..1", "--search soon", "--seeds 1..2 --theme none", "--steps 5"];
   for (const words of [...malformed, "42 --seconds 5"]) {
     const { status, stderr } = run(`npm run sim -- ${words}`);

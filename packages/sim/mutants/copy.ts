@@ -1,5 +1,6 @@
 /**
- * A temporary copy of the packages, in which one mutant at a time is patched in and the simulator or a test is run.
+ * A temporary copy of the packages. One mutant at a time is applied to the copy, and the simulator or a test runs in
+ * it.
  *
  *   package.json
  *   packages/                 copied
@@ -25,30 +26,30 @@ import { join } from "node:path";
 import { type Mutant, patchedFiles } from "./mutant.ts";
 
 const REPOSITORY = join(import.meta.dirname, "../../..");
-/** The arguments that `npm run sim` gives Node. Its flags make collecting garbage cheaper. */
+/** The arguments that `npm run sim` passes to Node. Their flags reduce the cost of garbage collection. */
 export const SIMULATOR: readonly string[] = JSON.parse(readFileSync(join(REPOSITORY, "package.json"), "utf8"))
   .scripts.sim.split(" ")
   .slice(1);
 
 const HEAP_MEBIBYTES_MAX = 1536;
-/** Buffers lie outside of the heap, so the system has to limit them. */
+/** Buffers are allocated outside the JavaScript heap, so the operating system has to enforce this limit. */
 const MEMORY_KIBIBYTES_MAX = 3 * 1024 * 1024;
 const OUTPUT_CHARACTERS_MAX = 64 * 1024;
 
-/** How a run ended. */
+/** The exit status and output of a child process. */
 export interface Exit {
   readonly code: number | null;
-  /** `SIGXCPU` if the run has used up its processor time. */
+  /** `SIGXCPU` if the process exceeded its CPU time limit. */
   readonly signal: NodeJS.Signals | null;
-  /** The ends of the two outputs; empty if they were shown. */
+  /** The tails of stdout and stderr; empty if the output was inherited. */
   readonly stdout: string;
   readonly stderr: string;
 }
 
 export interface RunOptions {
-  /** The system ends the run after so much processor time, which means the same on a busy machine as on an idle one. */
+  /** The CPU time limit, in seconds. Unlike a wall-clock limit, it does not depend on the machine's load. */
   readonly secondsMax?: number;
-  /** Whether the outputs go to this process's own. */
+  /** True if the child process inherits this process's stdout and stderr. */
   readonly isShown?: boolean;
 }
 
@@ -56,7 +57,7 @@ export class Copy {
   readonly root: string = mkdtempSync(join(tmpdir(), "quorate-mutants-"));
   #child: ChildProcess | null = null;
 
-  /** The copy is removed when this process exits, and a run in it is ended. */
+  /** When this process exits, the copy is deleted and any child process running in it is killed. */
   constructor() {
     process.once("exit", () => {
       this.#child?.kill("SIGKILL");
@@ -73,13 +74,13 @@ export class Copy {
     for (const name of readdirSync(shared)) {
       if (name !== "@quorate") symlinkSync(join(shared, name), join(own, name));
     }
-    // npm's links to workspaces are relative, so the same links lead into the copy.
+    // npm's workspace symlinks are relative, so identical symlinks resolve into the copy.
     for (const name of readdirSync(join(shared, "@quorate"))) {
       symlinkSync(readlinkSync(join(shared, "@quorate", name)), join(own, "@quorate", name));
     }
   }
 
-  /** Patches the mutant in for as long as `work` lasts. Throws `StaleEditError`, and patches nothing, if an edit does not fit. */
+  /** Applies the mutant while `work` runs. Throws `StaleEditError`, and changes no file, if an edit does not apply. */
   async patched<T>(mutant: Pick<Mutant, "edits">, work: () => Promise<T>): Promise<T> {
     const pathOf = (file: string): string => join(this.root, "packages", file);
     const read = (file: string): string => readFileSync(pathOf(file), "utf8");
@@ -110,7 +111,8 @@ export class Copy {
       stdio: ["ignore", output, output],
       env: {
         ...process.env,
-        // A portable cache knows files by their way from the cache, which is the same in every copy, and by their text.
+        // A portable compile cache identifies files by their contents and their path relative to the cache, which is
+        // the same in every copy.
         NODE_COMPILE_CACHE: join(this.root, "node_modules/.cache/quorate-mutants"),
         NODE_COMPILE_CACHE_PORTABLE: "1",
       },

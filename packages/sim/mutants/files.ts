@@ -1,4 +1,4 @@
-/** Puts back faults in how the database keeps its files: what it syncs, when it deletes, and how it gives space back. */
+/** Mutants that inject bugs into the database's file handling: fsyncs, file deletion and space reclamation. */
 import { HARD_SECONDS, type KnownFault } from "./mutant.ts";
 
 const DIRECTORY = "mvcc/src/storage/database-directory.ts";

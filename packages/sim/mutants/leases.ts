@@ -1,4 +1,4 @@
-/** Puts back the known faults of leases, locks, elections and users. */
+/** Mutants that inject known bugs into leases, locks, elections and authentication. */
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const LESSOR = "lease/src/lessor.ts";
@@ -242,7 +242,8 @@ const RENEWALS: readonly KnownFault[] = [
   },
   {
     id: "renewed-after-suspend",
-    fault: "A leader whose monotonic clock stood still with it takes the round before the pause for a recent one.",
+    fault:
+      "A leader whose monotonic clock stopped during a suspend treats the quorum confirmation from before the suspend as recent.",
     losesData: true,
     edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "nowMs - this.#confirmedMs" }],
   },
@@ -255,7 +256,8 @@ const RENEWALS: readonly KnownFault[] = [
   },
   {
     id: "checkpoint-forgotten",
-    fault: "Checkpoints are made that a start forgets, so a renewal leaves one in force at the other members.",
+    fault:
+      "A member forgets its checkpoints when it restarts, so a renewal leaves a checkpoint in effect on the other members.",
     losesData: true,
     found: "13:15s",
     edits: [{ file: DUTIES, find: "if (!persistsCheckpoints(membership.clusterVersion)) return;", put: "" }],

@@ -1,4 +1,4 @@
-/** Puts faults into fencing, into the reports of unmerged writes, and into the steps that replace a member's files. */
+/** Mutants that inject bugs into fencing, the reporting of unmerged writes, and the replacement of a member's files. */
 import type { KnownFault, Mutant } from "./mutant.ts";
 
 const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
@@ -33,8 +33,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "clone-admitted",
-    fault:
-      "A clone at another address starts as the member, and the others admit any process that has the member's ID.",
+    fault: "A clone at another address starts as the member, and its peers admit any process that has the member's ID.",
     losesData: true,
     edits: [
       {

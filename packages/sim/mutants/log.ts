@@ -1,4 +1,4 @@
-/** Puts back the known faults of the log and the disk. */
+/** Mutants that inject known bugs into the WAL and the handling of disk failures. */
 import type { KnownFault } from "./mutant.ts";
 
 const WAL = "wal/src/wal.ts";
@@ -67,7 +67,8 @@ export const LOG: readonly KnownFault[] = [
   },
   {
     id: "WA-07",
-    fault: "The first segment is built under its final name, so a member that ends meanwhile never starts again.",
+    fault:
+      "The first segment is created under its final name, so a member that crashes during creation never starts again.",
     losesData: false,
     edits: [
       { file: "wal/src/create.ts", find: "const creating = path + CREATING_SUFFIX;", put: "const creating = path;" },
@@ -176,7 +177,8 @@ export const LOG: readonly KnownFault[] = [
   },
   {
     id: "WA-18",
-    fault: "A mark releases all full segments, also those with entries that the database does not have yet.",
+    fault:
+      "A snapshot marker releases all full segments, including those with entries that are not in the database yet.",
     losesData: true,
     edits: [{ file: WAL, find: " && this.#closed[0]!.lastIndex < index;", put: ";" }],
   },

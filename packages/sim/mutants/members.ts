@@ -1,4 +1,4 @@
-/** Puts back the known faults of changing the members. */
+/** Mutants that inject known bugs into membership changes. */
 import type { KnownFault } from "./mutant.ts";
 
 const CORE = "raft/src/raft.ts";
@@ -24,7 +24,8 @@ export const MEMBERS: readonly KnownFault[] = [
       },
     ],
   },
-  // Members change one at a time and never enter a joint configuration, so the half of the fault that can show is put back.
+  // Membership changes one member at a time, without joint configurations, so only the observable half of the bug is
+  // injected.
   {
     id: "MB-03",
     fault: "Raft is told of a change that the members have refused.",
@@ -65,7 +66,8 @@ export const MEMBERS: readonly KnownFault[] = [
   },
   {
     id: "removal-told-early",
-    fault: "The last voter lets the removed one go before the removal is durable, and needs its vote after a crash.",
+    fault:
+      "The remaining voter notifies the removed voter before the removal is durable, and needs its vote after a crash.",
     losesData: false,
     edits: [{ file: OTHERS, find: "state.membership.voters().length > 1", put: "true" }],
   },
@@ -119,13 +121,15 @@ export const MEMBERS: readonly KnownFault[] = [
   },
   {
     id: "MB-09",
-    fault: "The strict check counts on a new voter that has not started, and lets it be added while another is down.",
+    fault:
+      "The strict reconfiguration check counts a new voter that has not started, and allows adding it while another voter is down.",
     losesData: false,
     edits: [{ file: CHANGE, find: "isLearner ? voters.length : voters.length + 1", put: "voters.length" }],
   },
   {
     id: "MB-09b",
-    fault: "The strict check counts a learner as a voter, and refuses the successor of a member that is down.",
+    fault:
+      "The strict reconfiguration check counts a learner as a voter, and rejects the replacement for a member that is down.",
     losesData: false,
     edits: [{ file: CHANGE, find: "isLearner ? voters.length : voters.length + 1", put: "voters.length + 1" }],
   },

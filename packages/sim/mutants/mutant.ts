@@ -1,44 +1,49 @@
 /**
- * Says what a mutant is: a known fault, put back into the product by a few edits. Mutants are data. Only a temporary copy of the
- * packages is ever patched, so the product needs no switch that turns a fault on.
+ * Defines a mutant: a known bug that a few text edits inject into the product. Mutants are data, and only a temporary
+ * copy of the packages is patched, so the product needs no switches that enable bugs.
  */
 
-/** The processor time within which the search has to find a mutant, unless the mutant says otherwise. */
+/** The default CPU time within which the search must find a mutant, in seconds. */
 export const USUAL_SECONDS = 60;
-/** The processor time for a fault that shows only when several rare things meet. */
+/** The CPU time, in seconds, for a bug that appears only when several rare events coincide. */
 export const HARD_SECONDS = 600;
 
 export interface Edit {
   /** The path below `packages/`, such as `raft/src/log.ts`. */
   readonly file: string;
-  /** This text has to occur exactly once in the file, as the mutant's earlier edits have left it. */
+  /** The text to replace. It must occur exactly once in the file, after the mutant's earlier edits. */
   readonly find: string;
-  /** This text takes its place, letter for letter. */
+  /** The replacement text, inserted literally. */
   readonly put: string;
 }
 
 export interface Mutant {
-  /** A row of docs/internals/failure-catalog.md ("RA-01", and "RA-01b" for its second mutant), a report ("hashicorp/raft#695") or a short name. */
+  /**
+   * A row of docs/internals/failure-catalog.md ("RA-01", or "RA-01b" for its second mutant), an upstream bug report
+   * ("hashicorp/raft#695") or a short name.
+   */
   readonly id: string;
-  /** One sentence says what the patched code does wrong. */
+  /** One sentence that describes what the patched code does wrong. */
   readonly fault: string;
-  /** Whether the fault can lose or change a write that was acknowledged. */
+  /** True if the bug can lose or alter an acknowledged write. */
   readonly losesData: boolean;
   readonly edits: readonly Edit[];
-  /** The search has only worlds with observers; otherwise it has none. */
+  /** If set, the search uses only runs with observers. Otherwise it uses no observers. */
   readonly needsObservers?: true;
-  /** The search has only life-cycle worlds; otherwise they get the share of one theme. */
+  /** If set, the search uses only life-cycle runs. Otherwise those runs get the same share as one fault profile. */
   readonly needsLifecycle?: true;
-  /** Seconds of processor time; `USUAL_SECONDS` if it is left out. */
+  /** The search's CPU time limit, in seconds. Defaults to `DEFAULT_SECONDS`. */
   readonly allowedSeconds?: number;
-  /** The world in which the simulator found this fault in the product itself, at the commit before the fix. */
+  /** The run spec with which the simulator found this bug in the product itself, at the commit before the fix. */
   readonly found?: string;
 }
 
-/** A known fault in code that the simulator does not run, such as sockets or an offline tool. It never counts as found. */
+/**
+ * A known bug in code that the simulator does not run, such as sockets or an offline tool. It never counts as found.
+ */
 export interface Outside {
   readonly id: string;
-  /** Says why no patch can be tried, and which test covers the fault. */
+  /** Explains why no mutant is possible, and which test covers the bug. */
   readonly outside: string;
 }
 
@@ -52,12 +57,12 @@ export function allowedSecondsOf(mutant: Mutant): number {
   return mutant.allowedSeconds ?? USUAL_SECONDS;
 }
 
-/** An edit does not fit the code, which has changed since the mutant was written. */
+/** Thrown if an edit does not apply, because the code has changed since the mutant was written. */
 export class StaleEditError extends Error {}
 
 /**
- * Returns the patched text of each file that the mutant edits, by the file's path below `packages/`. `read` returns the text as it
- * is. Throws `StaleEditError` unless each edit finds its text exactly once.
+ * Returns the patched text of each file that the mutant edits, keyed by the path below `packages/`. `read` returns a
+ * file's unpatched text. Throws `StaleEditError` unless each edit matches exactly once.
  */
 export function patchedFiles(mutant: Pick<Mutant, "edits">, read: (file: string) => string): Map<string, string> {
   const texts = new Map<string, string>();

@@ -1,4 +1,6 @@
-/** Keeps the mutants in step with the code that they patch and with docs/internals/failure-catalog.md, without running any of them. */
+/**
+ * Checks, without running any mutant, that the mutants match the code they patch and docs/internals/failure-catalog.md.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
@@ -14,7 +16,7 @@ const ROWS: readonly string[] =
 const IDS = KNOWN_FAULTS.map(({ id }) => id);
 const ROWS_NAMED = IDS.flatMap((id) => /^[A-Z]+-\d+/.exec(id) ?? []);
 
-test("every edit finds its text exactly once, and the patched file is other code that parses", () => {
+test("every edit matches exactly once, and the patched file differs from the original and parses", () => {
   const problems: string[] = [];
   for (const mutant of KNOWN_FAULTS.filter(isMutant)) {
     try {
@@ -30,21 +32,21 @@ test("every edit finds its text exactly once, and the patched file is other code
   assert.deepEqual(problems, []);
 });
 
-test("no two faults have the same id", () => {
+test("no two bugs have the same ID", () => {
   assert.deepEqual(
     IDS.filter((id, i) => IDS.indexOf(id) !== i),
     [],
   );
 });
 
-test("every id that looks like a row of the known failures is one", () => {
+test("every ID in the failure catalog's format is a row of the catalog", () => {
   assert.deepEqual(
     ROWS_NAMED.filter((row) => !ROWS.includes(row)),
     [],
   );
 });
 
-test("every known failure of applying, log, snapshots, storage, raft, members and leases is listed", () => {
+test("every catalog row about applying entries, the WAL, snapshots, storage, Raft, membership and leases is listed", () => {
   const wanted = ROWS.filter((row) => /^(AP|WA|SN|ST|RA|MB|LE|X)-/.test(row));
   assert.equal(wanted.filter((row) => !ROWS_NAMED.includes(row)).join(" "), "");
 });

@@ -1,4 +1,7 @@
-/** Puts faults into observers and into the members' side of their lines. Only worlds with observers can show them. */
+/**
+ * Mutants that inject bugs into observers and into the members' side of replication streams. They need runs with
+ * observers.
+ */
 import type { Edit, Mutant } from "./mutant.ts";
 
 const FEEDS = "member/src/observer/replication-sender.ts";
@@ -8,7 +11,7 @@ function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[
   return { id: `observer-${name}`, fault, losesData, needsObservers: true, edits };
 }
 
-/** The source sends entries up to this index instead of the applied one. */
+/** Returns edits that make the upstream member send entries up to `limit` instead of the applied index. */
 function sendsUpTo(limit: string): Edit[] {
   return [
     { file: FEEDS, find: "session.sentIndex < consensus.appliedIndex", put: `session.sentIndex < ${limit}` },
@@ -23,7 +26,12 @@ export const OBSERVERS: readonly Mutant[] = [
     false,
     ...sendsUpTo("Math.min(consensus.commitIndex, logStorage.lastIndex())"),
   ),
-  mutant("gets-uncommitted", "A source sends its whole log.", true, ...sendsUpTo("logStorage.lastIndex()")),
+  mutant(
+    "gets-uncommitted",
+    "An upstream member sends its entire log, including uncommitted entries.",
+    true,
+    ...sendsUpTo("logStorage.lastIndex()"),
+  ),
   mutant(
     "read-without-round",
     "A leader gives an observer a read index without asking a majority.",
@@ -39,11 +47,16 @@ export const OBSERVERS: readonly Mutant[] = [
       put: "",
     },
   ),
-  mutant("read-without-wait", "An observer answers a confirmed read from the entries that it has.", false, {
-    file: UPSTREAM,
-    find: "message.index = index(readIndex);",
-    put: "message.index = index(Math.min(readIndex, consensus.lastEntry.index));",
-  }),
+  mutant(
+    "read-without-wait",
+    "An observer serves a confirmed read without waiting for the entries up to the read index.",
+    false,
+    {
+      file: UPSTREAM,
+      find: "message.index = index(readIndex);",
+      put: "message.index = index(Math.min(readIndex, consensus.lastEntry.index));",
+    },
+  ),
   mutant(
     "relayed-in-any-term",
     "A member passes an observer's proposals on in a later term, in which they are made again.",
@@ -59,27 +72,27 @@ export const OBSERVERS: readonly Mutant[] = [
     find: "knownCount === 0 ? entries : entries.slice(knownCount)",
     put: "entries",
   }),
-  mutant("window-never-freed", "A source does not free its window when the observer has stored the entries.", false, {
-    file: FEEDS,
-    find: "session.window.freeUpTo(index(session.progress.storedIndex));",
-    put: "",
-  }),
-  mutant("stopped-source-kept", "An observer stays with a source that has stopped sending.", false, {
+  mutant(
+    "window-never-freed",
+    "An upstream member does not free its flow-control window when the observer has stored the entries.",
+    false,
+    {
+      file: FEEDS,
+      find: "session.window.freeUpTo(index(session.progress.storedIndex));",
+      put: "",
+    },
+  ),
+  mutant("stopped-source-kept", "An observer keeps an upstream member that has stopped sending.", false, {
     file: UPSTREAM,
     find: "if (connection === this.#source && !status.isFeeding) this.#source = null;",
     put: "",
   }),
-  mutant(
-    "one-giver",
-    "An observer asks the same member for a database again and again, however often that fails.",
-    false,
-    {
-      file: "member/src/observer/database-fetch.ts",
-      find: "this.#failures.set(donor, this.#failuresOf(donor) + 1);",
-      put: ";",
-    },
-  ),
-  mutant("silent-line-kept", "An observer keeps a line that has broken without a word.", false, {
+  mutant("one-giver", "An observer keeps requesting a database from the same donor, however often that fails.", false, {
+    file: "member/src/observer/database-fetch.ts",
+    find: "this.#failures.set(donor, this.#failuresOf(donor) + 1);",
+    put: ";",
+  }),
+  mutant("silent-line-kept", "An observer keeps a replication stream that has silently failed.", false, {
     file: "member/src/observer/member-connection.ts",
     find: 'this.#end("no data received before the timeout");',
     put: "",

@@ -1,4 +1,4 @@
-/** Puts back the known faults of consensus and of linearizable reads. */
+/** Mutants that inject known bugs into consensus and linearizable reads. */
 import { type Edit, HARD_SECONDS, type KnownFault } from "./mutant.ts";
 
 const CORE = "raft/src/raft.ts";
@@ -137,7 +137,8 @@ const REPLICATION: readonly KnownFault[] = [
     allowedSeconds: HARD_SECONDS,
     edits: [
       { file: LOG, find: " || !this.matches(id)) return false;", put: ") return false;" },
-      // Reads still wait for an entry of the leader's term, or they would betray the fault long before an entry is lost.
+      // Reads still wait for an entry of the leader's term. Otherwise they would expose the bug long before an entry is
+      // lost.
       {
         file: CORE,
         find: "if (this.#earlyReads.length > 0) {",
@@ -159,7 +160,8 @@ const REPLICATION: readonly KnownFault[] = [
   },
   {
     id: "RA-03b",
-    fault: "The end of a write from an earlier term counts for the entries that a newer leader has put in their place.",
+    fault:
+      "The completion of a write from an earlier term is credited to the entries that a newer leader wrote at the same indexes.",
     losesData: true,
     edits: [
       {
@@ -184,7 +186,8 @@ const REPLICATION: readonly KnownFault[] = [
   },
   {
     id: "mark-with-old-hard-state",
-    fault: "A mark that waits behind a later save writes the term, vote and commit index from before that save.",
+    fault:
+      "A snapshot marker that is queued after a later WAL write records the term, vote and commit index from before that write.",
     losesData: true,
     found: "242",
     edits: [{ file: LOG_WRITER, find: "if (waiting !== null && hardState !== null) {", put: "if (false) {" }],

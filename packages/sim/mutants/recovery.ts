@@ -1,4 +1,4 @@
-/** Puts back the known faults of restoring, rescuing and joining a cluster. */
+/** Mutants that inject known bugs into restores, rescues after quorum loss, and joining a cluster. */
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const RESTORED = "lifecycle/src/disaster-recovery/restored-member.ts";

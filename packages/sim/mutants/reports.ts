@@ -1,6 +1,6 @@
 /**
- * Puts in faults that were reported of other Raft libraries in 2026. Those libraries are built differently, so each comment says what
- * happened there and what stands for it here.
+ * Mutants that inject bugs reported in other Raft libraries in 2026. Those libraries have different designs, so each
+ * comment describes the original bug and its equivalent in Quorate.
  */
 import { HARD_SECONDS, type KnownFault } from "./mutant.ts";
 
@@ -8,8 +8,9 @@ const CORE = "raft/src/raft.ts";
 const LOG = "raft/src/log.ts";
 
 export const REPORTS: readonly KnownFault[] = [
-  // There a second thread handles heartbeats, and raises the term while the loop still works as the leader. Here the term rises with
-  // the heartbeat as ever, but the member appends its own proposals as a leader would until that turn has ended.
+  // In the original, a second thread handles heartbeats and raises the term while the main loop still acts as leader.
+  // In the mutant, the heartbeat raises the term as usual, but the member appends its own proposals like a leader until
+  // the event-loop turn ends.
   {
     id: "hashicorp/raft#695",
     fault:
@@ -35,8 +36,8 @@ export const REPORTS: readonly KnownFault[] = [
       },
     ],
   },
-  // There the task that waits for the successor to catch up is never woken if the leader steps down, and so never clears its flag.
-  // Transfers that end in any other way do no harm, there and here.
+  // In the original, the task that waits for the transferee to catch up is never woken if the leader steps down, and so
+  // never clears its flag. Transfers that end in any other way are harmless, both in the original and in the mutant.
   {
     id: "hashicorp/raft#696",
     fault:
@@ -63,11 +64,13 @@ export const REPORTS: readonly KnownFault[] = [
       },
     ],
   },
-  // There the old entries at and behind the snapshot's index stay, and the leader's next message is compared with them. A snapshot is
-  // restored only over a log that conflicts with it, so here it is enough to remember how far that log reached, until the next start.
+  // In the original, the old entries at and after the snapshot's index remain, and the leader's next append is checked
+  // against them. A snapshot is restored only over a conflicting log, so the mutant only has to remember that log's
+  // last index until the next restart.
   {
     id: "hashicorp/raft#697",
-    fault: "A follower keeps its conflicting log under a snapshot, and refuses all entries that follow the snapshot.",
+    fault:
+      "A follower keeps its conflicting log when it installs a snapshot, and rejects all entries after the snapshot.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -84,7 +87,8 @@ export const REPORTS: readonly KnownFault[] = [
       },
     ],
   },
-  // The members with the longest log stay in an earlier term, and those in the latest term have a shorter log. Each side refuses the other.
+  // The members with the longest log stay in an earlier term, and the members in the latest term have a shorter log.
+  // Each group rejects the other's pre-votes.
   {
     id: "databendlabs/openraft#1796",
     fault: "A member does not take the higher term from the refusal of its pre-vote, and asks in vain for ever.",
@@ -98,7 +102,8 @@ export const REPORTS: readonly KnownFault[] = [
       },
     ],
   },
-  // One of five voters is cut off, and the leader reaches only one other. That one stays loyal, and the remaining two need its vote.
+  // One of five voters is partitioned, and the leader reaches only one follower. That follower rejects vote requests,
+  // and the remaining two voters need its vote.
   {
     id: "databendlabs/openraft#2080",
     fault:
@@ -107,8 +112,9 @@ export const REPORTS: readonly KnownFault[] = [
     allowedSeconds: HARD_SECONDS,
     edits: [{ file: CORE, find: "if (this.#checkQuorum) this.#checkQuorumActive();", put: "" }],
   },
-  // There a configuration is in force once it is in the log, here once it is applied. The patch takes over the part that does the harm:
-  // the member with the longest log may not stand, and the others, whose logs lack the removal, need its vote and do not get it.
+  // In the original, a configuration takes effect when it is appended; in Quorate, when it is applied. The mutant
+  // reproduces the harmful part: the member with the longest log may not campaign, and it denies its vote to the other
+  // members, whose logs lack the removal and who need that vote.
   {
     id: "databendlabs/openraft#2091",
     fault: "A member whose own removal is in its log, but not committed, does not stand for election.",

@@ -1,4 +1,4 @@
-/** Shows what came of the mutants: a line for each, the totals, and the table in RESULTS.md. */
+/** Formats mutant results: one terminal line per mutant, the totals, and the table in RESULTS.md. */
 import { allowedSecondsOf, isMutant, type KnownFault, type Mutant, USUAL_SECONDS } from "./mutant.ts";
 import type { Trial, Verdict } from "./trial.ts";
 
@@ -9,19 +9,19 @@ const HEAD = [
   "| --- | --- | --- | --- | --- | ---: | --- |",
 ];
 
-/** The table keeps this much of a trial. */
+/** The part of a search result that the table stores. */
 type Result = Omit<Trial, "detail">;
-/** Results by their mutants' ids. */
+/** Results, keyed by mutant ID. */
 type Results = ReadonlyMap<string, Result>;
 
-/** The line for the terminal; a second one explains a trial that went wrong. */
+/** Returns the terminal line for a mutant, plus a line of detail unless the verdict is "found" or "not found". */
 export function lineOf(id: string, { verdict, world, seconds, oracle, detail }: Trial): string {
   const time = seconds === null ? "" : `${seconds.toFixed(1)} s`;
   const line = `${id.padEnd(28)} ${verdict.padEnd(13)} ${(world ?? "").padEnd(16)} ${time.padStart(8)}  ${oracle ?? ""}`;
   return verdict === "found" || verdict === "not found" ? line.trimEnd() : `${line.trimEnd()}\n    ${detail}`;
 }
 
-/** Sums up `faults`, a sentence for each kind. A mutant without a result counts as not found. */
+/** Returns the totals for `bugs`, one sentence per category. A mutant without a result counts as not found. */
 export function totalsOf(faults: readonly KnownFault[], results: Results): string[] {
   const mutants = faults.filter(isMutant);
   const isHard = (mutant: Mutant): boolean => allowedSecondsOf(mutant) > USUAL_SECONDS;
@@ -44,8 +44,8 @@ export function totalsOf(faults: readonly KnownFault[], results: Results): strin
 }
 
 /**
- * Returns `page` with the table of all `faults` between its marks. A mutant that has no result in `fresh` keeps the one on the page.
- * `machine` says where the fresh ones were measured.
+ * Returns `page` with the table of all `bugs` between its markers. A mutant without a result in `fresh` keeps its
+ * result from the page. `machine` describes where the fresh results were measured.
  */
 export function pageWith(page: string, faults: readonly KnownFault[], fresh: Results, machine: string): string {
   const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];

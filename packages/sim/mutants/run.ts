@@ -1,4 +1,7 @@
-/** `npm run sim:mutants`: puts known faults back into a copy of the code, one at a time, and says which of them the simulator finds. */
+/**
+ * `npm run sim:mutants`: injects known bugs into a copy of the code, one at a time, and reports which of them the
+ * simulator finds.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { constants, cpus } from "node:os";
 import { join } from "node:path";
@@ -35,7 +38,7 @@ The exit code is 1 if a known fault was not found or the unmutated code fails, a
 
 const RESULTS = join(import.meta.dirname, "RESULTS.md");
 
-// Exiting removes the copies, which a signal's default action would leave behind.
+// An explicit exit deletes the temporary copies, which a signal's default action would leave behind.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.on(signal, () => process.exit(128 + constants.signals[signal]));
 }
@@ -66,7 +69,7 @@ async function tryAll(faults: readonly KnownFault[]): Promise<void> {
   const from = numberOf("--from", values.from);
   const jobCount = Math.min(numberOf("--jobs", values.jobs), faults.length);
   const trials = new Map<string, Trial>();
-  // All jobs take from one iterator, so each fault goes to one of them.
+  // All jobs share one iterator, so each bug is tested by exactly one job.
   const waiting = faults.values();
   const work = async (copy: Copy): Promise<void> => {
     for (const fault of waiting) {

@@ -1,4 +1,4 @@
-/** Puts back the known faults of snapshots. */
+/** Mutants that inject known bugs into snapshots. */
 import type { KnownFault } from "./mutant.ts";
 
 const DATABASE_SET = "member/src/startup/database-set.ts";

@@ -1,4 +1,4 @@
-/** Puts back the known faults of the store, its index and its backend, of compaction and of hashes. */
+/** Mutants that inject known bugs into the store, its index and backend, compaction and hashing. */
 import type { KnownFault } from "./mutant.ts";
 
 const BACKEND = "mvcc/src/backend/backend.ts";
@@ -76,7 +76,8 @@ export const STORAGE: readonly KnownFault[] = [
   },
   {
     id: "ST-07",
-    fault: "Whoever differs from the leader is called corrupt, even if the leader differs from all.",
+    fault:
+      "Any member that differs from the leader is reported as corrupt, even if the leader differs from all members.",
     losesData: false,
     edits: [{ file: HASHES, find: "all.find((each) => each.length >= quorum)", put: "all[0]" }],
   },

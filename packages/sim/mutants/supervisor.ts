@@ -1,4 +1,7 @@
-/** Puts wrong transitions into the state machine that decides what happens to a data directory. */
+/**
+ * Mutants that inject wrong transitions into the supervisor's state machine, which decides what happens to a data
+ * directory.
+ */
 import type { KnownFault } from "./mutant.ts";
 
 const STATE_MACHINE = "lifecycle/src/supervisor/state-machine.ts";

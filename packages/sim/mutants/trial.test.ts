@@ -1,4 +1,7 @@
-/** A mutant counts as found only if its fault broke a promise, and the table of results keeps what was not tried again. */
+/**
+ * Tests that a mutant counts as found only if its bug violated a guarantee, and that the results table keeps rows that
+ * were not rerun.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -46,7 +49,7 @@ for (const [claim, patched, unpatched, verdict] of CASES) {
   });
 }
 
-test("writing some results keeps the others, and counts neither an untried mutant nor an outside fault as found", () => {
+test("writing some results keeps the other rows, and counts neither an untested mutant nor an unsimulated bug as found", () => {
   const faults = [
     MUTANT,
     { ...MUTANT, id: "second" },

@@ -1,12 +1,15 @@
 /**
- * Tries one mutant and judges what came of it. Every mutant meets the same search, which is told only whether it needs observers or life-cycle worlds. A
- * violation counts only if the fault caused it: the patch has to be sound code, and the unpatched code has to keep every promise in
- * the same world.
+ * Runs the search against one mutant and returns a verdict. Every mutant gets the same search, which knows only whether
+ * to use observers or life-cycle runs. A violation counts only if the injected bug caused it: the patch must be valid
+ * code, and the unpatched code must pass the same run.
  */
 import type { Copy, Exit } from "./copy.ts";
 import { type Mutant, StaleEditError } from "./mutant.ts";
 
-/** A search starts, and ends its last world, within so much processor time beyond its own. After that it hangs. */
+/**
+ * The extra CPU time, in seconds, for a search to start up and finish its last run. A search that exceeds it counts as
+ * hanging.
+ */
 const GRACE_SECONDS = 15;
 const CONTROL_SECONDS_MAX = 60;
 const OUT_OF_MEMORY = /out of memory|allocation failed|bad_alloc/i;
@@ -16,15 +19,15 @@ export type Verdict = "found" | "not found" | "hangs" | "out of memory" | "broke
 
 export interface Trial {
   readonly verdict: Verdict;
-  /** The argument of `npm run sim` that replays the violation. */
+  /** The run spec that replays the violation with `npm run sim`. */
   readonly world: string | null;
   readonly oracle: string | null;
-  /** The search's processor time, if it ended by itself. */
+  /** The search's CPU time in seconds, or null if the search did not finish normally. */
   readonly seconds: number | null;
   readonly detail: string;
 }
 
-/** The line that the simulator prints with `--json`. */
+/** The line that the simulator prints with `--json`. `world` is the run spec of the failing run. */
 interface Report {
   readonly world: string | null;
   readonly oracle: string | null;
@@ -33,13 +36,13 @@ interface Report {
 }
 
 export interface Search {
-  /** Seconds of processor time. */
+  /** The CPU time limit, in seconds. */
   readonly seconds: number;
   /** The search's seed. */
   readonly from: number;
 }
 
-/** Searches the patched copy, and replays what was found in the unpatched one. */
+/** Searches the patched copy, then replays any failing run on the unpatched code as a control. */
 export async function tryMutant(
   copy: Pick<Copy, "patched" | "simulate">,
   mutant: Mutant,
@@ -75,10 +78,10 @@ function reportOf({ stdout, signal }: Exit): Report | null {
   return signal === null && line.startsWith("{") ? JSON.parse(line) : null;
 }
 
-/** Judges a run that ended without its report. */
+/** Returns the verdict for a process that exited without printing its report. */
 function judgeSilence({ code, signal, stderr }: Exit): Trial {
   if (signal === "SIGXCPU") return unreported("hangs", "the run did not end within its processor time");
-  // Node ends with this code when a module waits for a promise that nothing can settle.
+  // Node exits with this code when a top-level await can never settle.
   if (code === 13) return unreported("hangs", "the run waits for something that never comes");
   if (OUT_OF_MEMORY.test(stderr)) return unreported("out of memory", "the run went beyond its memory");
   const error = /^\w*Error\b.*/m.exec(stderr)?.[0] ?? stderr.trim().split("\n")[0];

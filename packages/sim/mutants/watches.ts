@@ -1,4 +1,4 @@
-/** Puts back the known faults of watches. */
+/** Mutants that inject known bugs into watches. */
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const HUB = "mvcc/src/watch/watch-hub.ts";

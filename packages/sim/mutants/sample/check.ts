@@ -1,23 +1,24 @@
 /**
- * The process that runs checks inside a copy: `check.ts OUTPUT WORLD...` or `check.ts OUTPUT TEST_FILE`. It appends one line of JSON to
- * OUTPUT for each world or test file, and stops at the first failure.
+ * The child process that runs checks inside a temporary copy: `check-process.ts OUTPUT SPEC...` or `check-process.ts
+ * OUTPUT TEST_FILE`. It appends one line of JSON to OUTPUT for each simulation run or test file, and stops at the first
+ * failure.
  */
 import { appendFileSync } from "node:fs";
 import { resolve } from "node:path";
 
 export interface Checked {
-  /** A world's recipe, or the path of a test file. */
+  /** A run spec, or the path of a test file. */
   readonly name: string;
-  /** The oracle or the test that objected. Null: the check passed. */
+  /** The oracle or test that failed, or null if the check passed. */
   readonly failure: string | null;
-  /** Processor time, which includes the start of the process for its first check. */
+  /** The CPU time in seconds. The first check of a process includes the startup time. */
   readonly seconds: number;
-  /** How often each probe was reached, by the index of its site. */
+  /** The hit count of each probe, keyed by site index. */
   readonly reached: Readonly<Record<number, number>>;
 }
 
 const SITES_MAX = 1 << 16;
-/** A test that uses less processor time than this within a minute waits for something that never comes, and has failed. */
+/** A test that uses less CPU time than this within a minute is considered deadlocked, and fails. */
 const IDLE_MICROSECONDS = 50_000;
 const [output, ...names] = process.argv.slice(2) as [string, ...string[]];
 const record = recorder();
@@ -55,7 +56,10 @@ async function runWorlds(): Promise<void> {
   }
 }
 
-/** Installs the probes' counter. The returned function records a check, with what was reached and used since the last. */
+/**
+ * Installs the probe counters. The returned function records a check, with the probe hits and CPU time since the
+ * previous check.
+ */
 function recorder(): (name: string, failure: string | null) => void {
   const counts = new Float64Array(SITES_MAX);
   let recordedSeconds = 0;

@@ -1,7 +1,7 @@
-/** A file with one line of JSON for each result, from which an interrupted run resumes. */
+/** A journal file with one line of JSON per result, from which an interrupted sample resumes. */
 import { appendFileSync, existsSync, readFileSync, truncateSync } from "node:fs";
 
-/** Returns the results so far. A last line that an interruption has cut short is removed from the file. */
+/** Returns the results so far. Truncates an incomplete last line that an interruption left in the file. */
 export function readJournal<T>(path: string): T[] {
   if (!existsSync(path)) return [];
   const bytes = readFileSync(path);

@@ -1,4 +1,4 @@
-/** Chooses the worlds or test files that can notice a mutation, runs them, and says what came of it. */
+/** Selects the simulation runs or test files that can detect a mutation, runs them, and returns a verdict. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type Copy, type Exit, SIMULATOR } from "../copy.ts";
@@ -6,17 +6,23 @@ import type { Checked } from "./check.ts";
 import { readJournal } from "./journal.ts";
 import type { Site } from "./sites.ts";
 
-/** A mutation survives after worlds, or test files, that took so much processor time in the survey. */
+/**
+ * The budget per mutation, in seconds of CPU time as measured in the baseline. A mutation that passes that many runs or
+ * test files survives.
+ */
 export const WORLD_SECONDS = 10;
 export const TEST_SECONDS = 15;
-/** A run hangs when it has taken so many times its time in the survey, and the grace. Worlds take twice as long until they are compiled. */
+/**
+ * A process hangs if it exceeds this multiple of its baseline time plus the grace period. Runs take twice as long until
+ * the JIT has compiled them.
+ */
 const HANG_FACTOR = 3;
 const GRACE_SECONDS = 5;
 
 export interface Judgement {
   /** "hangs" includes running out of memory, and does not count as found. */
   readonly verdict: "found" | "hangs" | "survives" | "not reached";
-  /** The world and its oracle, or the file and its test. */
+  /** The run spec and its violated oracle, or the test file and its failed test. */
   readonly by: string;
   readonly seconds: number;
 }
@@ -25,7 +31,7 @@ export function isTest(name: string): boolean {
   return name.endsWith(".test.ts");
 }
 
-/** Runs worlds, or one test file, in one process. Checks behind the first failure are not run. */
+/** Executes simulation runs, or one test file, in one process. Stops at the first failure. */
 export async function runChecks(
   copy: Pick<Copy, "root" | "run">,
   names: readonly string[],
@@ -38,7 +44,7 @@ export async function runChecks(
   return { checked: readJournal(output), exit };
 }
 
-/** The worlds that reach the site most often for their cost come first. */
+/** Returns the simulation runs for a site, ordered by probe hits per second of CPU time, highest first. */
 export function worldsFor(index: number, survey: readonly Checked[]): Checked[] {
   const rate = ({ reached, seconds }: Checked): number => reached[index]! / seconds;
   const worlds = reaching(index, survey).filter(({ name }) => !isTest(name));
@@ -48,7 +54,10 @@ export function worldsFor(index: number, survey: readonly Checked[]): Checked[] 
   );
 }
 
-/** The test file of the site's own file comes first, then those of its folder, then the others. Among equals, the cheapest is first. */
+/**
+ * Returns the test files for a site: its own file's test, then the tests in its directory, then all others. Within each
+ * group, the fastest is first.
+ */
 export function testsFor(index: number, site: Site, survey: readonly Checked[]): Checked[] {
   const stem = `packages/${site.file.replace(/ts$/, "")}`;
   const folder = stem.slice(0, stem.lastIndexOf("/") + 1);
@@ -60,7 +69,10 @@ export function testsFor(index: number, site: Site, survey: readonly Checked[]):
   );
 }
 
-/** A check that the unmutated code fails proves nothing about a mutation. */
+/**
+ * Returns the checks that reach the site and pass. A check that fails on unmutated code proves nothing about a
+ * mutation.
+ */
 function reaching(index: number, survey: readonly Checked[]): Checked[] {
   return survey.filter(({ failure, reached }) => failure === null && index in reached);
 }
@@ -73,7 +85,7 @@ export function secondsOf(runs: readonly { readonly seconds: number }[]): number
   return runs.reduce((sum, { seconds }) => sum + seconds, 0);
 }
 
-/** Runs each batch in a process of the copy, which the caller has mutated, until a check fails. */
+/** Runs each batch in its own process, in the copy that the caller has mutated, until a check fails. */
 export async function judge(
   copy: Pick<Copy, "root" | "run">,
   batches: readonly (readonly Checked[])[],

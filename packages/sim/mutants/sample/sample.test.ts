@@ -56,7 +56,7 @@ test("probes change no result, and a guard is reached only when its condition ho
   ]);
 });
 
-test("a seed decides the draw, and paths narrow it", () => {
+test("the seed determines the sample, and paths restrict it", () => {
   const sites = Array.from({ length: 200 }, (_each, at) => ({ ...SITES[0]!, file: at < 100 ? "a.ts" : "b.ts" }));
   const draw = (seed: number, ...paths: string[]): number[] => drawFrom(sites, { seed, count: 20, paths });
   assert.deepEqual(draw(1), draw(1));
@@ -65,7 +65,7 @@ test("a seed decides the draw, and paths narrow it", () => {
   assert.ok(draw(1).some((index) => index < 100) && draw(1, "b").every((index) => index >= 100));
 });
 
-test("a mutation meets only checks that pass and reach it, the most promising first, within the budget", () => {
+test("a mutation is tested only with checks that pass and reach it, the most promising first, within the budget", () => {
   const survey = [
     checked("1:8s", 1, { 0: 1 }),
     checked("2:8s", 1, { 0: 9 }),
@@ -81,7 +81,7 @@ test("a mutation meets only checks that pass and reach it, the most promising fi
   );
 });
 
-test("the first test that fails finds a mutation, and a process that is ended does not", async () => {
+test("the first failing test finds a mutation, and a killed process does not", async () => {
   const copy = new Copy();
   const judged = async (...bodies: string[]): Promise<string> => {
     const batches = bodies.map((body, at) => {
@@ -100,7 +100,7 @@ test("the first test that fails finds a mutation, and a process that is ended do
   assert.equal(await judged('process.kill(process.pid, "SIGXCPU"); for (;;);'), "hangs 0.test.ts");
 });
 
-test("a journal resumes behind its last whole line", () => {
+test("a journal resumes after its last complete line", () => {
   const path = join(root, "journal");
   appendToJournal(path, 1);
   appendFileSync(path, '{"cut');

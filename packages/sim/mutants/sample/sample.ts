@@ -1,9 +1,10 @@
 /**
  * `npm run sim:mutants -- --sample SEED`: measures how many mechanical mutations the simulator and the unit tests find.
  *
- * A survey first runs every world and test file once, on unmutated code with a probe at each site. It shows that they pass, what they
- * cost, and which sites they reach. Each mutation then meets only checks that reach its site. Worlds are deterministic, so a world that
- * does not reach a site cannot notice its mutation.
+ * A baseline pass first executes every simulation run and test file once, on unmutated code with a probe at each
+ * mutation site. It shows that they pass, how long they take, and which sites they reach. Each mutation is then tested
+ * only with the checks that reach its site. Runs are deterministic, so a run that does not reach a site cannot detect
+ * its mutation.
  */
 import { createHash } from "node:crypto";
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -17,7 +18,10 @@ import { lineOf, pageWith, type Result, scoresOf } from "./scores.ts";
 import { type Draw, drawFrom, mutated, probed, type Site, sitesOf } from "./sites.ts";
 
 const SOURCES = "{raft,member,mvcc,lease,auth,lifecycle}/src/**/*.ts";
-/** Every fourth world has observers, as in `npm run sim -- --seeds`. Short worlds waste least, and some faults take a long one. */
+/**
+ * Every fourth run has observers, as in `npm run sim -- --seeds`. Short runs waste the least time, but some bugs need a
+ * long run.
+ */
 const WORLDS = [
   ...Array.from({ length: 160 }, (_, i) => `${i % 4 === 3 ? "o" : ""}${i + 1}:${[8, 12, 15, 20, 30][i % 5]}s`),
   ...Array.from({ length: 48 }, (_, i) => `l${i + 1}:1s`),

@@ -1,4 +1,4 @@
-/** Turns the results of a sample into lines for the terminal and a section of SAMPLES.md. */
+/** Formats the results of a sample as terminal lines and as a section of SAMPLES.md. */
 import type { Checked } from "./check.ts";
 import { isTest, type Judgement, secondsOf } from "./judge.ts";
 import type { Draw, Site } from "./sites.ts";
@@ -65,7 +65,7 @@ export function scoresOf(results: readonly Result[], siteCount: number, survey: 
   ].join("\n");
 }
 
-/** Replaces the section of this draw, up to the next heading, or adds it at the end. */
+/** Replaces this sample's section of the page, up to the next heading, or appends the section. */
 export function pageWith(page: string, { seed, paths }: Draw, scores: string): string {
   const heading = `## Sample ${seed}${paths.length > 0 ? ` of ${paths.join(", ")}` : ""}\n`;
   const sections = page.trimEnd().split(/\n\n(?=#)/);

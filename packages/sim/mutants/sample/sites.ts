@@ -1,4 +1,4 @@
-/** Finds the places where the code can be mutated mechanically, by TypeScript's own parser, and draws from them by a seed. */
+/** Finds the sites where code can be mutated mechanically, using TypeScript's parser, and samples them by a seed. */
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ export interface Site {
   readonly file: string;
   readonly line: number;
   readonly kind: Kind;
-  /** The expression is `text`, from `start` to `end` in the file's UTF-16 units. The mutation replaces it with `put`. */
+  /** `text` is the expression from `start` to `end`, in UTF-16 code units. The mutation replaces it with `put`. */
   readonly start: number;
   readonly end: number;
   readonly text: string;
@@ -22,7 +22,7 @@ export interface Site {
 export interface Draw {
   readonly seed: number;
   readonly count: number;
-  /** Only files whose paths begin with one of these are drawn from. Empty: all files. */
+  /** Only files with one of these path prefixes are sampled. If empty, all files are sampled. */
   readonly paths: readonly string[];
 }
 
@@ -34,7 +34,7 @@ const OPPOSITES: Readonly<Record<string, string>> = {
   ">": "<=",
   "<=": ">",
 };
-/** Correct code never fails an assertion, so no test could notice that one is gone. */
+/** Correct code never fails an assertion, so no test could detect the removal of one. */
 const ASSERTION = /^(assert\w*|unreachable)$/;
 
 /** Lists the sites of `files`, which are paths below `root`/packages. Writes a project file into `root`. */
@@ -65,7 +65,7 @@ function sitesIn(file: string, source: ast.SourceFile, code: string): Site[] {
   const visit = (node: ast.Node): void => {
     if (ast.isCallExpression(node) && ASSERTION.test(textOf(node.expression))) return;
     if (ast.isIfStatement(node) && node.elseStatement === undefined && leaves(node.thenStatement)) {
-      // The condition is still evaluated, because it may have effects.
+      // The condition is still evaluated, because it may have side effects.
       add("guard removed", node.expression, `(${textOf(node.expression)}) && false`);
     } else if (ast.isBinaryExpression(node)) {
       const opposite = OPPOSITES[textOf(node.operatorToken)];
@@ -95,7 +95,10 @@ function leaves(statement: ast.Statement): boolean {
   );
 }
 
-/** Returns indexes into `sites`. Every site has the same chance, and its rank does not depend on other files or on line numbers. */
+/**
+ * Returns indexes into `sites`. Every site is equally likely, and its rank does not depend on other files or on line
+ * numbers.
+ */
 export function drawFrom(sites: readonly Site[], { seed, count, paths }: Draw): number[] {
   const repeats = new Map<string, number>();
   return sites
@@ -122,8 +125,8 @@ export function mutated(code: string, { start, end, put }: Site): string {
 }
 
 /**
- * Returns the code of `file` with a probe at each of its sites. A probe changes no behaviour. It calls `$reach` with the site's index
- * whenever the mutation would take effect: for a guard, that is only when its condition holds.
+ * Returns the code of `file` with a coverage probe at each of its sites. A probe does not change behavior. It calls
+ * `$reach` with the site's index whenever the mutation would take effect: for a guard, only when its condition holds.
  */
 export function probed(code: string, file: string, sites: readonly Site[]): string {
   const before = new Map<number, string>();
