@@ -1,5 +1,5 @@
 /** Mutants that inject known bugs into the code that applies committed entries. */
-import type { Edit, KnownFault } from "./mutant.ts";
+import type { Edit, KnownBug } from "./mutant.ts";
 
 const APPLIER = "member/src/state-machine/applier.ts";
 const BACKEND = "mvcc/src/backend/backend.ts";
@@ -17,13 +17,13 @@ const TERM_MAY_GO_BACK: Edit = {
   find: 'assert(term >= this.#appliedTerm, "the applied term never goes back");',
   put: "",
 };
-const APPLIES_UNSAVED: Edit = {
+const APPLIES_UNSTABLE: Edit = {
   file: LOG,
   find: "if (allowUnstable || this.#committed < this.#unstable.offset) return",
   put: "if (true) return",
 };
 
-export const APPLYING: readonly KnownFault[] = [
+export const APPLY: readonly KnownBug[] = [
   {
     id: "AP-01",
     fault: "A commit of the database names the entry that is being applied, whose effects it lacks.",
@@ -96,7 +96,7 @@ export const APPLYING: readonly KnownFault[] = [
         find: "          this.#appends.add(message);",
         put: "          this.#appends.add(message);\n          for (const each of message.responses) if (this.#isSoleVoter && each.type === MessageType.AppResp && each.to === this.#raft.id) this.#stepOwn(each);",
       },
-      APPLIES_UNSAVED,
+      APPLIES_UNSTABLE,
     ],
   },
   {
@@ -167,7 +167,7 @@ export const APPLYING: readonly KnownFault[] = [
         find: "          this.#appends.add(message);",
         put: "          this.#appends.add(message);\n          for (const each of message.responses) if (!this.#isSoleVoter && each.type === MessageType.AppResp && each.to === this.#raft.id) this.#stepOwn(each);",
       },
-      APPLIES_UNSAVED,
+      APPLIES_UNSTABLE,
     ],
   },
   {

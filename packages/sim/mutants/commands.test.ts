@@ -42,8 +42,8 @@ test("a mutant is found, its run shrinks to a short trace, and the command print
 
 test("invalid arguments are rejected with the usage text", () => {
   const malformed = ["x", "1 2", "--seeds 5..1", "--search soon", "--seeds 1..2 --theme none", "--steps 5"];
-  for (const words of [...malformed, "42 --seconds 5"]) {
-    const { status, stderr } = run(`npm run sim -- ${words}`);
-    assert.deepEqual([status, /\n\nusage: /.test(stderr)], [2, true], words);
+  for (const args of [...malformed, "42 --seconds 5"]) {
+    const { status, stderr } = run(`npm run sim -- ${args}`);
+    assert.deepEqual([status, /\n\nusage: /.test(stderr)], [2, true], args);
   }
 });

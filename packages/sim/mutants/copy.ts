@@ -53,7 +53,7 @@ export interface RunOptions {
   readonly isShown?: boolean;
 }
 
-export class Copy {
+export class WorkspaceCopy {
   readonly root: string = mkdtempSync(join(tmpdir(), "quorate-mutants-"));
   #child: ChildProcess | null = null;
 
@@ -95,18 +95,18 @@ export class Copy {
   }
 
   /** Runs the copy's simulator with the arguments of `npm run sim`. */
-  simulate(words: readonly string[], options: RunOptions): Promise<Exit> {
-    return this.run([...SIMULATOR, ...words], options);
+  simulate(args: readonly string[], options: RunOptions): Promise<Exit> {
+    return this.run([...SIMULATOR, ...args], options);
   }
 
   /** Runs Node with these arguments in the copy's root. */
-  async run(words: readonly string[], { secondsMax, isShown = false }: RunOptions): Promise<Exit> {
+  async run(args: readonly string[], { secondsMax, isShown = false }: RunOptions): Promise<Exit> {
     const limits = ["-c 0", `-d ${MEMORY_KIBIBYTES_MAX}`];
     if (secondsMax !== undefined) limits.push(`-t ${Math.ceil(secondsMax)}`);
     const script = `${limits.map((limit) => `ulimit -S ${limit};`).join(" ")} exec "$@"`;
     const node = [process.execPath, `--max-old-space-size=${HEAP_MEBIBYTES_MAX}`];
     const output = isShown ? "inherit" : "pipe";
-    const child = spawn("sh", ["-c", script, "sh", ...node, ...words], {
+    const child = spawn("sh", ["-c", script, "sh", ...node, ...args], {
       cwd: this.root,
       stdio: ["ignore", output, output],
       env: {

@@ -1,11 +1,11 @@
 /** Mutants that inject bugs into the database's file handling: fsyncs, file deletion and space reclamation. */
-import { HARD_SECONDS, type KnownFault } from "./mutant.ts";
+import { HARD_SECONDS, type KnownBug } from "./mutant.ts";
 
 const DIRECTORY = "mvcc/src/storage/database-directory.ts";
 const FILE_WRITER = "mvcc/src/storage/file-writer.ts";
 const STORAGE_WRITER = "mvcc/src/storage/storage-writer.ts";
 
-export const FILES: readonly KnownFault[] = [
+export const DATABASE_FILES: readonly KnownBug[] = [
   {
     id: "ST-11",
     fault: "A defragmentation that finds no room leaves the database unusable.",

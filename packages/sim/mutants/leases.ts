@@ -1,12 +1,12 @@
 /** Mutants that inject known bugs into leases, locks, elections and authentication. */
-import type { Edit, KnownFault } from "./mutant.ts";
+import type { Edit, KnownBug } from "./mutant.ts";
 
 const LESSOR = "lease/src/lessor.ts";
-const DUTIES = "member/src/leader/leader-tasks.ts";
-const CERTAINTY = "member/src/leader/leader-lease.ts";
+const LEADER_TASKS = "member/src/leader/leader-tasks.ts";
+const LEADER_LEASE = "member/src/leader/leader-lease.ts";
 const KEEP_ALIVE = "member/src/services/lease/keep-alive.ts";
 const LEASE_SERVICE = "member/src/services/lease/lease.ts";
-const QUEUE_WAIT = "member/src/services/locks/lock-queue.ts";
+const LOCK_QUEUE = "member/src/services/locks/lock-queue.ts";
 const APPLIER = "member/src/state-machine/applier.ts";
 const PROPOSALS = "member/src/proposals/proposals.ts";
 const MEMBER = "member/src/member.ts";
@@ -19,20 +19,24 @@ const DENIES_WITHOUT_ROUND: Edit = {
   find: ROUND_BEFORE_RENEWAL,
   put: "member.leaderLease.mayRenew()",
 };
-const FORWARDS_DUTIES: Edit = {
-  file: DUTIES,
+const FORWARDS_LEADER_PROPOSALS: Edit = {
+  file: LEADER_TASKS,
   find: "proposals.proposeOwn(op, bytes, handler, consensus.term);",
   put: "proposals.proposeOwn(op, bytes, handler);",
 };
 
-const EXPIRY: readonly KnownFault[] = [
+const EXPIRY: readonly KnownBug[] = [
   {
     id: "LE-01",
     fault: "A leader that was replaced while it stood still revokes leases by its own clock, through its successor.",
     losesData: true,
     edits: [
-      { file: DUTIES, find: "leaderLease.confirm((isLeader) => {", put: "((revoke) => revoke(true))((isLeader) => {" },
-      FORWARDS_DUTIES,
+      {
+        file: LEADER_TASKS,
+        find: "leaderLease.confirm((isLeader) => {",
+        put: "((revoke) => revoke(true))((isLeader) => {",
+      },
+      FORWARDS_LEADER_PROPOSALS,
     ],
   },
   {
@@ -58,7 +62,7 @@ const EXPIRY: readonly KnownFault[] = [
         find: "      lease.expiryMs = Number.POSITIVE_INFINITY;\n      lease.checkpoint = null;\n",
         put: "",
       },
-      FORWARDS_DUTIES,
+      FORWARDS_LEADER_PROPOSALS,
     ],
   },
   {
@@ -162,13 +166,13 @@ const EXPIRY: readonly KnownFault[] = [
   },
 ];
 
-const RENEWALS: readonly KnownFault[] = [
+const RENEWALS: readonly KnownBug[] = [
   {
     id: "LE-02",
     fault: "A leader renews leases without asking whether it was replaced while it stood still.",
     losesData: true,
     edits: [
-      { file: CERTAINTY, find: "  mayRenew(): boolean {", put: "  mayRenew(): boolean { return this.#isLeader;" },
+      { file: LEADER_LEASE, find: "  mayRenew(): boolean {", put: "  mayRenew(): boolean { return this.#isLeader;" },
     ],
   },
   {
@@ -238,14 +242,14 @@ const RENEWALS: readonly KnownFault[] = [
     fault:
       "A leader that is cut off renews leases for as long as it ticks, and promises more than its successor gives.",
     losesData: true,
-    edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "0" }],
+    edits: [{ file: LEADER_LEASE, find: ROUND_AGE, put: "0" }],
   },
   {
     id: "renewed-after-suspend",
     fault:
       "A leader whose monotonic clock stopped during a suspend treats the quorum confirmation from before the suspend as recent.",
     losesData: true,
-    edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "nowMs - this.#confirmedMs" }],
+    edits: [{ file: LEADER_LEASE, find: ROUND_AGE, put: "nowMs - this.#confirmedMs" }],
   },
   {
     id: "checkpoint-under-way",
@@ -260,25 +264,25 @@ const RENEWALS: readonly KnownFault[] = [
       "A member forgets its checkpoints when it restarts, so a renewal leaves a checkpoint in effect on the other members.",
     losesData: true,
     found: "13:15s",
-    edits: [{ file: DUTIES, find: "if (!persistsCheckpoints(membership.clusterVersion)) return;", put: "" }],
+    edits: [{ file: LEADER_TASKS, find: "if (!persistsCheckpoints(membership.clusterVersion)) return;", put: "" }],
   },
 ];
 
-const LOCKS: readonly KnownFault[] = [
+const LOCKS: readonly KnownBug[] = [
   {
     id: "LO-01",
     fault: "A waiter gets the lock although its lease has expired in the queue.",
     losesData: false,
     edits: [
-      { file: QUEUE_WAIT, find: "if (own?.createRevision !== this.#position!.createRevision) {", put: "if (false) {" },
-      { file: QUEUE_WAIT, find: "[before.key, own.key]", put: "[before.key]" },
+      { file: LOCK_QUEUE, find: "if (own?.createRevision !== this.#position!.createRevision) {", put: "if (false) {" },
+      { file: LOCK_QUEUE, find: "[before.key, own.key]", put: "[before.key]" },
     ],
   },
   {
     id: "LO-03",
     fault: "A waiter learns that its session has ended only when the holder leaves.",
     losesData: false,
-    edits: [{ file: QUEUE_WAIT, find: "[before.key, own.key]", put: "[before.key]" }],
+    edits: [{ file: LOCK_QUEUE, find: "[before.key, own.key]", put: "[before.key]" }],
   },
   {
     id: "LO-04",
@@ -296,11 +300,11 @@ const LOCKS: readonly KnownFault[] = [
     id: "LO-05",
     fault: "A call that is cancelled leaves its key in the queue.",
     losesData: false,
-    edits: [{ file: QUEUE_WAIT, find: "if (this.#position === null || !this.#isOurs) {", put: "if (true) {" }],
+    edits: [{ file: LOCK_QUEUE, find: "if (this.#position === null || !this.#isOurs) {", put: "if (true) {" }],
   },
 ];
 
-const USERS: readonly KnownFault[] = [
+const USERS: readonly KnownBug[] = [
   {
     id: "AP-10",
     fault: "Changes of users are saved without the applied index, and are applied again after a start.",
@@ -363,4 +367,4 @@ const USERS: readonly KnownFault[] = [
   },
 ];
 
-export const LEASES: readonly KnownFault[] = [...EXPIRY, ...RENEWALS, ...LOCKS, ...USERS];
+export const LEASES: readonly KnownBug[] = [...EXPIRY, ...RENEWALS, ...LOCKS, ...USERS];

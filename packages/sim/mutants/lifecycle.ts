@@ -1,5 +1,5 @@
 /** Mutants that inject bugs into fencing, the reporting of unmerged writes, and the replacement of a member's files. */
-import type { KnownFault, Mutant } from "./mutant.ts";
+import type { KnownBug, Mutant } from "./mutant.ts";
 
 const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
 const UNMERGED = "lifecycle/src/disaster-recovery/unmerged-writes.ts";
@@ -119,4 +119,4 @@ const MUTANTS: readonly Mutant[] = [
   },
 ];
 
-export const LIFECYCLE: readonly KnownFault[] = MUTANTS.map((mutant) => ({ ...mutant, needsLifecycle: true }));
+export const LIFECYCLE: readonly KnownBug[] = MUTANTS.map((mutant) => ({ ...mutant, needsLifecycle: true }));

@@ -1,5 +1,5 @@
 /** Mutants that inject known bugs into the WAL and the handling of disk failures. */
-import type { KnownFault } from "./mutant.ts";
+import type { KnownBug } from "./mutant.ts";
 
 const WAL = "wal/src/wal.ts";
 const OPEN = "wal/src/open.ts";
@@ -9,7 +9,7 @@ const CONSENSUS = "member/src/consensus/consensus.ts";
 
 const CHECKSUM_MISMATCH = 'throw this.corrupt(start, "checksum mismatch in a batch that was written completely");';
 
-export const LOG: readonly KnownFault[] = [
+export const WAL_BUGS: readonly KnownBug[] = [
   {
     id: "WA-01",
     fault: "A last save that a power failure has torn keeps the member from starting.",

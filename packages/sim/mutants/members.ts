@@ -1,13 +1,13 @@
 /** Mutants that inject known bugs into membership changes. */
-import type { KnownFault } from "./mutant.ts";
+import type { KnownBug } from "./mutant.ts";
 
 const CORE = "raft/src/raft.ts";
-const OTHERS = "member/src/peer-manager.ts";
+const PEER_MANAGER = "member/src/peer-manager.ts";
 const CHANGE = "membership/src/change.ts";
 const MEMBERSHIP = "membership/src/membership.ts";
 const SERVICE = "member/src/services/cluster/cluster.ts";
 
-export const MEMBERS: readonly KnownFault[] = [
+export const MEMBERS: readonly KnownBug[] = [
   {
     id: "X-04",
     fault:
@@ -55,21 +55,21 @@ export const MEMBERS: readonly KnownFault[] = [
     id: "MB-05",
     fault: "The removed one of two voters ends after a second, although the other may still need its vote.",
     losesData: false,
-    edits: [{ file: OTHERS, find: "last === undefined || more.length > 0", put: "true" }],
+    edits: [{ file: PEER_MANAGER, find: "last === undefined || more.length > 0", put: "true" }],
   },
   {
     id: "removed-refuses-vote",
     fault:
       "The removed one of two voters has the longer log and refuses its vote to the other, which cannot learn of the commit.",
     losesData: false,
-    edits: [{ file: OTHERS, find: "consensus.trustLogOf(last.id);", put: "" }],
+    edits: [{ file: PEER_MANAGER, find: "consensus.trustLogOf(last.id);", put: "" }],
   },
   {
     id: "removal-told-early",
     fault:
       "The remaining voter notifies the removed voter before the removal is durable, and needs its vote after a crash.",
     losesData: false,
-    edits: [{ file: OTHERS, find: "state.membership.voters().length > 1", put: "true" }],
+    edits: [{ file: PEER_MANAGER, find: "state.membership.voters().length > 1", put: "true" }],
   },
   {
     id: "MB-06",

@@ -4,7 +4,7 @@
  */
 
 /** The default CPU time within which the search must find a mutant, in seconds. */
-export const USUAL_SECONDS = 60;
+export const DEFAULT_SECONDS = 60;
 /** The CPU time, in seconds, for a bug that appears only when several rare events coincide. */
 export const HARD_SECONDS = 600;
 
@@ -41,20 +41,20 @@ export interface Mutant {
 /**
  * A known bug in code that the simulator does not run, such as sockets or an offline tool. It never counts as found.
  */
-export interface Outside {
+export interface UnsimulatedBug {
   readonly id: string;
   /** Explains why no mutant is possible, and which test covers the bug. */
   readonly outside: string;
 }
 
-export type KnownFault = Mutant | Outside;
+export type KnownBug = Mutant | UnsimulatedBug;
 
-export function isMutant(fault: KnownFault): fault is Mutant {
-  return "edits" in fault;
+export function isMutant(bug: KnownBug): bug is Mutant {
+  return "edits" in bug;
 }
 
 export function allowedSecondsOf(mutant: Mutant): number {
-  return mutant.allowedSeconds ?? USUAL_SECONDS;
+  return mutant.allowedSeconds ?? DEFAULT_SECONDS;
 }
 
 /** Thrown if an edit does not apply, because the code has changed since the mutant was written. */

@@ -6,19 +6,19 @@ import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
-import { KNOWN_FAULTS } from "./all.ts";
+import { KNOWN_BUGS } from "./all.ts";
 import { isMutant, patchedFiles } from "./mutant.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "../..", file), "utf8");
 
 const ROWS: readonly string[] =
   read("../docs/internals/failure-catalog.md").match(/(?<=^\| )[A-Z]+-\d+(?= \|)/gm) ?? [];
-const IDS = KNOWN_FAULTS.map(({ id }) => id);
+const IDS = KNOWN_BUGS.map(({ id }) => id);
 const ROWS_NAMED = IDS.flatMap((id) => /^[A-Z]+-\d+/.exec(id) ?? []);
 
 test("every edit matches exactly once, and the patched file differs from the original and parses", () => {
   const problems: string[] = [];
-  for (const mutant of KNOWN_FAULTS.filter(isMutant)) {
+  for (const mutant of KNOWN_BUGS.filter(isMutant)) {
     try {
       assert.notEqual(mutant.edits.length, 0, "it has no edits");
       for (const [file, text] of patchedFiles(mutant, read)) {

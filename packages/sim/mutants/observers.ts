@@ -4,7 +4,7 @@
  */
 import type { Edit, Mutant } from "./mutant.ts";
 
-const FEEDS = "member/src/observer/replication-sender.ts";
+const REPLICATION_SENDER = "member/src/observer/replication-sender.ts";
 const UPSTREAM = "member/src/observer/upstream.ts";
 
 function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[]): Mutant {
@@ -14,8 +14,12 @@ function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[
 /** Returns edits that make the upstream member send entries up to `limit` instead of the applied index. */
 function sendsUpTo(limit: string): Edit[] {
   return [
-    { file: FEEDS, find: "session.sentIndex < consensus.appliedIndex", put: `session.sentIndex < ${limit}` },
-    { file: FEEDS, find: "index(consensus.appliedIndex + 1)", put: `index(${limit} + 1)` },
+    {
+      file: REPLICATION_SENDER,
+      find: "session.sentIndex < consensus.appliedIndex",
+      put: `session.sentIndex < ${limit}`,
+    },
+    { file: REPLICATION_SENDER, find: "index(consensus.appliedIndex + 1)", put: `index(${limit} + 1)` },
   ];
 }
 
@@ -37,12 +41,12 @@ export const OBSERVERS: readonly Mutant[] = [
     "A leader gives an observer a read index without asking a majority.",
     false,
     {
-      file: FEEDS,
+      file: REPLICATION_SENDER,
       find: "consensus.read({",
       put: "((waiter) => (consensus.isLeader ? waiter.readReady() : consensus.read(waiter)))({",
     },
     {
-      file: FEEDS,
+      file: REPLICATION_SENDER,
       find: "if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);",
       put: "",
     },
@@ -62,7 +66,7 @@ export const OBSERVERS: readonly Mutant[] = [
     "A member passes an observer's proposals on in a later term, in which they are made again.",
     true,
     {
-      file: FEEDS,
+      file: REPLICATION_SENDER,
       find: "consensus.relay(message.entries, message.term)",
       put: "consensus.relay(message.entries, 0)",
     },
@@ -77,7 +81,7 @@ export const OBSERVERS: readonly Mutant[] = [
     "An upstream member does not free its flow-control window when the observer has stored the entries.",
     false,
     {
-      file: FEEDS,
+      file: REPLICATION_SENDER,
       find: "session.window.freeUpTo(index(session.progress.storedIndex));",
       put: "",
     },
@@ -97,13 +101,13 @@ export const OBSERVERS: readonly Mutant[] = [
     find: 'this.#end("no data received before the timeout");',
     put: "",
   }),
-  mutant("silent-feed-kept", "A member keeps the line of an observer that is gone.", false, {
-    file: FEEDS,
+  mutant("silent-feed-kept", "A member keeps the replication stream of an observer that is gone.", false, {
+    file: REPLICATION_SENDER,
     find: 'this.#end(session, "no data received before the timeout");',
     put: ";",
   }),
-  mutant("history-unchecked", "A member takes any observer's log for a beginning of its own.", false, {
-    file: FEEDS,
+  mutant("history-unchecked", "A member assumes that any observer's log is a prefix of its own.", false, {
+    file: REPLICATION_SENDER,
     find: "if (!containsPosition(this.#deps, position)) this.#markDiverged(session);",
     put: "",
   }),

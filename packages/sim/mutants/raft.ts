@@ -1,19 +1,19 @@
 /** Mutants that inject known bugs into consensus and linearizable reads. */
-import { type Edit, HARD_SECONDS, type KnownFault } from "./mutant.ts";
+import { type Edit, HARD_SECONDS, type KnownBug } from "./mutant.ts";
 
 const CORE = "raft/src/raft.ts";
 const LOG = "raft/src/log.ts";
 const PROGRESS = "raft/src/progress.ts";
 const CONSENSUS = "member/src/consensus/consensus.ts";
-const LOG_WRITER = "member/src/consensus/wal-writer.ts";
-const READ_ROUNDS = "member/src/consensus/read-index-batcher.ts";
+const WAL_WRITER = "member/src/consensus/wal-writer.ts";
+const READ_INDEX_BATCHER = "member/src/consensus/read-index-batcher.ts";
 const OPEN_MEMBER = "member/src/startup/open-member.ts";
 const MEMBER = "member/src/member.ts";
 
 const NO_PRE_VOTE: Edit = { file: CORE, find: "this.#preVote = config.preVote;", put: "this.#preVote = false;" };
-const NO_LOYALTY: Edit = { file: CORE, find: "if (!isTransfer && isLeaderAlive) {", put: "if (false) {" };
+const NO_LEADER_STICKINESS: Edit = { file: CORE, find: "if (!isTransfer && isLeaderAlive) {", put: "if (false) {" };
 
-const ELECTIONS: readonly KnownFault[] = [
+const ELECTIONS: readonly KnownBug[] = [
   {
     id: "RA-02",
     fault: "A member that starts again has forgotten its vote.",
@@ -36,7 +36,7 @@ const ELECTIONS: readonly KnownFault[] = [
     id: "RA-02c",
     fault: "A vote in a term that is stored already is not written before it leaves.",
     losesData: true,
-    edits: [{ file: LOG_WRITER, find: " || vote !== this.#hardState.vote;", put: ";" }],
+    edits: [{ file: WAL_WRITER, find: " || vote !== this.#hardState.vote;", put: ";" }],
   },
   {
     id: "RA-02d",
@@ -73,7 +73,7 @@ const ELECTIONS: readonly KnownFault[] = [
     id: "RA-09b",
     fault: "Members that hear their leader grant pre-votes and votes to one that does not.",
     losesData: false,
-    edits: [NO_LOYALTY],
+    edits: [NO_LEADER_STICKINESS],
   },
   {
     id: "RA-10",
@@ -92,7 +92,7 @@ const ELECTIONS: readonly KnownFault[] = [
     fault:
       "A member that can send but not receive calls one election after the other, and the others follow it into each.",
     losesData: false,
-    edits: [NO_PRE_VOTE, NO_LOYALTY],
+    edits: [NO_PRE_VOTE, NO_LEADER_STICKINESS],
   },
   {
     id: "RA-12",
@@ -125,11 +125,11 @@ const ELECTIONS: readonly KnownFault[] = [
     id: "X-09",
     fault: "A leader whose disk does not answer goes on sending heartbeats, so that no other is elected.",
     losesData: false,
-    edits: [{ file: LOG_WRITER, find: "return isStalled;", put: "return false;" }],
+    edits: [{ file: WAL_WRITER, find: "return isStalled;", put: "return false;" }],
   },
 ];
 
-const REPLICATION: readonly KnownFault[] = [
+const REPLICATION: readonly KnownBug[] = [
   {
     id: "RA-01",
     fault: "A leader commits an entry of an earlier term by counting its copies (figure 8 of the Raft paper).",
@@ -178,7 +178,7 @@ const REPLICATION: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: LOG_WRITER,
+        file: WAL_WRITER,
         find: "while (joined.length > 0 && joined[joined.length - 1]!.index >= entries[0]!.index) joined.pop();",
         put: "",
       },
@@ -190,7 +190,7 @@ const REPLICATION: readonly KnownFault[] = [
       "A snapshot marker that is queued after a later WAL write records the term, vote and commit index from before that write.",
     losesData: true,
     found: "242",
-    edits: [{ file: LOG_WRITER, find: "if (waiting !== null && hardState !== null) {", put: "if (false) {" }],
+    edits: [{ file: WAL_WRITER, find: "if (waiting !== null && hardState !== null) {", put: "if (false) {" }],
   },
   {
     id: "RA-13",
@@ -252,7 +252,7 @@ const REPLICATION: readonly KnownFault[] = [
   },
 ];
 
-const PROPOSALS: readonly KnownFault[] = [
+const PROPOSALS: readonly KnownBug[] = [
   {
     id: "RA-16",
     fault: "The count of uncommitted bytes only grows, until every proposal is refused.",
@@ -300,7 +300,7 @@ const PROPOSALS: readonly KnownFault[] = [
   },
 ];
 
-const READS: readonly KnownFault[] = [
+const READS: readonly KnownBug[] = [
   {
     id: "RA-04",
     fault: "A new leader answers reads before it has committed an entry of its own term.",
@@ -327,8 +327,12 @@ const READS: readonly KnownFault[] = [
     fault: "A member asks for all its rounds of reads under one id, so a late answer to one round confirms the next.",
     losesData: false,
     edits: [
-      { file: READ_ROUNDS, find: "  #round: Round | null = null;", put: "  #round: Round | null = null;\n  #id;" },
-      { file: READ_ROUNDS, find: "ids.next()", put: "(this.#id ??= ids.next())" },
+      {
+        file: READ_INDEX_BATCHER,
+        find: "  #round: Round | null = null;",
+        put: "  #round: Round | null = null;\n  #id;",
+      },
+      { file: READ_INDEX_BATCHER, find: "ids.next()", put: "(this.#id ??= ids.next())" },
     ],
   },
   {
@@ -347,7 +351,7 @@ const READS: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: READ_ROUNDS,
+        file: READ_INDEX_BATCHER,
         find: "if (nowMs - round.startedMs >= requestTimeoutMs) {",
         put: "if (round.index === null) return;\n    if (nowMs - round.startedMs >= requestTimeoutMs) {",
       },
@@ -361,7 +365,7 @@ const READS: readonly KnownFault[] = [
   },
 ];
 
-const EARLIER_TERMS: readonly KnownFault[] = [
+const EARLIER_TERMS: readonly KnownBug[] = [
   {
     id: "stranger-not-told-term",
     fault: "A member that lags ignores a candidate whom it does not know, and whose term stays below its own for ever.",
@@ -384,4 +388,4 @@ const EARLIER_TERMS: readonly KnownFault[] = [
   },
 ];
 
-export const RAFT: readonly KnownFault[] = [...ELECTIONS, ...REPLICATION, ...PROPOSALS, ...READS, ...EARLIER_TERMS];
+export const RAFT: readonly KnownBug[] = [...ELECTIONS, ...REPLICATION, ...PROPOSALS, ...READS, ...EARLIER_TERMS];

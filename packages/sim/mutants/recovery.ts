@@ -1,16 +1,16 @@
 /** Mutants that inject known bugs into restores, rescues after quorum loss, and joining a cluster. */
-import type { Edit, KnownFault } from "./mutant.ts";
+import type { Edit, KnownBug } from "./mutant.ts";
 
 const RESTORED = "lifecycle/src/disaster-recovery/restored-member.ts";
 const FORCED = "member/src/startup/force-new-cluster.ts";
 const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
-const WHOLE_LOG = "lifecycle/src/disaster-recovery/wal-replay.ts";
-const RECEPTION = "lifecycle/src/join/join-service.ts";
+const WAL_REPLAY = "lifecycle/src/disaster-recovery/wal-replay.ts";
+const JOIN_SERVICE = "lifecycle/src/join/join-service.ts";
 const CLIENT_SNAPSHOTS = "member/src/snapshots/client-snapshots.ts";
 
 const FORCES_AGAIN: Edit = { file: FORCED, find: "if (marker.exists()) {", put: "if (false) {" };
 
-const RESTORES: readonly KnownFault[] = [
+const RESTORES: readonly KnownBug[] = [
   {
     id: "stale-backup",
     fault: "A client's snapshot is made of the database as it is, without the writes that are not flushed yet.",
@@ -57,7 +57,7 @@ const RESTORES: readonly KnownFault[] = [
   },
 ];
 
-const FORCED_STARTS: readonly KnownFault[] = [
+const FORCED_STARTS: readonly KnownBug[] = [
   {
     id: "MB-11",
     fault: "--force-new-cluster leaves learners in the cluster.",
@@ -84,7 +84,7 @@ const FORCED_STARTS: readonly KnownFault[] = [
   },
 ];
 
-const RESCUES: readonly KnownFault[] = [
+const RESCUES: readonly KnownBug[] = [
   {
     id: "MB-20",
     fault: "A rescued cluster does not tell the members of the old one, which elect a leader among themselves.",
@@ -103,7 +103,7 @@ const RESCUES: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: WHOLE_LOG,
+        file: WAL_REPLAY,
         find: "const last = raft.lastEntryId;",
         put: "const last = { ...raft.lastEntryId, index: raft.committed };",
       },
@@ -111,19 +111,19 @@ const RESCUES: readonly KnownFault[] = [
   },
 ];
 
-const INVITATIONS: readonly KnownFault[] = [
+const JOIN_TOKENS: readonly KnownBug[] = [
   {
     id: "invitation-twice",
     fault: "Two machines that ask with one invitation at the same time are both given its place.",
     losesData: true,
-    edits: [{ file: RECEPTION, find: "if (!added.peerUrls.includes(peerUrl)) return usedBy(added);", put: "" }],
+    edits: [{ file: JOIN_SERVICE, find: "if (!added.peerUrls.includes(peerUrl)) return usedBy(added);", put: "" }],
   },
   {
     id: "invitation-for-ever",
     fault: "An invitation is still good after its end.",
     losesData: false,
-    edits: [{ file: RECEPTION, find: "known === undefined && clock.wallMs() > untilMs", put: "false" }],
+    edits: [{ file: JOIN_SERVICE, find: "known === undefined && clock.wallMs() > untilMs", put: "false" }],
   },
 ];
 
-export const RECOVERY: readonly KnownFault[] = [...RESTORES, ...FORCED_STARTS, ...RESCUES, ...INVITATIONS];
+export const RECOVERY: readonly KnownBug[] = [...RESTORES, ...FORCED_STARTS, ...RESCUES, ...JOIN_TOKENS];

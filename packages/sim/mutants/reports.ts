@@ -2,12 +2,12 @@
  * Mutants that inject bugs reported in other Raft libraries in 2026. Those libraries have different designs, so each
  * comment describes the original bug and its equivalent in Quorate.
  */
-import { HARD_SECONDS, type KnownFault } from "./mutant.ts";
+import { HARD_SECONDS, type KnownBug } from "./mutant.ts";
 
 const CORE = "raft/src/raft.ts";
 const LOG = "raft/src/log.ts";
 
-export const REPORTS: readonly KnownFault[] = [
+export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
   // In the original, a second thread handles heartbeats and raises the term while the main loop still acts as leader.
   // In the mutant, the heartbeat raises the term as usual, but the member appends its own proposals like a leader until
   // the event-loop turn ends.

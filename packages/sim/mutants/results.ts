@@ -1,6 +1,6 @@
 /** Formats mutant results: one terminal line per mutant, the totals, and the table in RESULTS.md. */
-import { allowedSecondsOf, isMutant, type KnownFault, type Mutant, USUAL_SECONDS } from "./mutant.ts";
-import type { Trial, Verdict } from "./trial.ts";
+import { allowedSecondsOf, DEFAULT_SECONDS, isMutant, type KnownBug, type Mutant } from "./mutant.ts";
+import type { SearchResult, Verdict } from "./trial.ts";
 
 const BEGIN = "<!-- begin of what `npm run sim:mutants -- --write` writes -->";
 const END = "<!-- end of what it writes -->";
@@ -10,21 +10,21 @@ const HEAD = [
 ];
 
 /** The part of a search result that the table stores. */
-type Result = Omit<Trial, "detail">;
+type Result = Omit<SearchResult, "detail">;
 /** Results, keyed by mutant ID. */
 type Results = ReadonlyMap<string, Result>;
 
 /** Returns the terminal line for a mutant, plus a line of detail unless the verdict is "found" or "not found". */
-export function lineOf(id: string, { verdict, world, seconds, oracle, detail }: Trial): string {
+export function lineOf(id: string, { verdict, world, seconds, oracle, detail }: SearchResult): string {
   const time = seconds === null ? "" : `${seconds.toFixed(1)} s`;
   const line = `${id.padEnd(28)} ${verdict.padEnd(13)} ${(world ?? "").padEnd(16)} ${time.padStart(8)}  ${oracle ?? ""}`;
   return verdict === "found" || verdict === "not found" ? line.trimEnd() : `${line.trimEnd()}\n    ${detail}`;
 }
 
 /** Returns the totals for `bugs`, one sentence per category. A mutant without a result counts as not found. */
-export function totalsOf(faults: readonly KnownFault[], results: Results): string[] {
-  const mutants = faults.filter(isMutant);
-  const isHard = (mutant: Mutant): boolean => allowedSecondsOf(mutant) > USUAL_SECONDS;
+export function totalsOf(bugs: readonly KnownBug[], results: Results): string[] {
+  const mutants = bugs.filter(isMutant);
+  const isHard = (mutant: Mutant): boolean => allowedSecondsOf(mutant) > DEFAULT_SECONDS;
   const share = (name: string, some: readonly Mutant[]): string[] => {
     if (some.length === 0) return [];
     const missed = some.filter(({ id }) => results.get(id)?.verdict !== "found").map(({ id }) => id);
@@ -36,10 +36,10 @@ export function totalsOf(faults: readonly KnownFault[], results: Results): strin
   const losing = usual.filter(({ losesData }) => losesData);
   const hard = mutants.filter(isHard);
   return [
-    ...share(`Found within ${USUAL_SECONDS} s`, usual),
+    ...share(`Found within ${DEFAULT_SECONDS} s`, usual),
     ...share("Found of those among them that lose data", losing),
     ...share(`Found of the hard ones, within ${Math.max(...hard.map(allowedSecondsOf))} s`, hard),
-    `Outside of the simulator, and not counted above: ${faults.length - mutants.length}.`,
+    `Outside of the simulator, and not counted above: ${bugs.length - mutants.length}.`,
   ];
 }
 
@@ -47,28 +47,28 @@ export function totalsOf(faults: readonly KnownFault[], results: Results): strin
  * Returns `page` with the table of all `bugs` between its markers. A mutant without a result in `fresh` keeps its
  * result from the page. `machine` describes where the fresh results were measured.
  */
-export function pageWith(page: string, faults: readonly KnownFault[], fresh: Results, machine: string): string {
+export function pageWith(page: string, bugs: readonly KnownBug[], fresh: Results, machine: string): string {
   const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];
   if (begin < 0 || end < begin) throw new Error(`the page of results lacks the marks ${BEGIN} and ${END}`);
   const results = new Map([...resultsIn(page.slice(begin, end)), ...fresh]);
-  const totals = totalsOf(faults, results).map((total) => `- ${total}`);
-  const rows = faults.map((fault) => rowOf(fault, results.get(fault.id)));
+  const totals = totalsOf(bugs, results).map((total) => `- ${total}`);
+  const rows = bugs.map((bug) => rowOf(bug, results.get(bug.id)));
   const lines = [BEGIN, "", `Last written on ${machine}.`, "", ...totals, "", ...HEAD, ...rows, "", ""];
   return page.slice(0, begin) + lines.join("\n") + page.slice(end);
 }
 
-function rowOf(fault: KnownFault, result: Result | undefined): string {
-  const cells = isMutant(fault)
+function rowOf(bug: KnownBug, result: Result | undefined): string {
+  const cells = isMutant(bug)
     ? [
-        fault.fault,
-        fault.losesData ? "yes" : "",
+        bug.fault,
+        bug.losesData ? "yes" : "",
         result?.verdict,
         result?.world,
         result?.seconds?.toFixed(1),
         result?.oracle,
       ]
-    : [fault.outside, "", "outside", "", "", ""];
-  return `| ${[fault.id, ...cells].map((cell) => (cell ?? "").replaceAll("|", "\\|")).join(" | ")} |`;
+    : [bug.outside, "", "outside", "", "", ""];
+  return `| ${[bug.id, ...cells].map((cell) => (cell ?? "").replaceAll("|", "\\|")).join(" | ")} |`;
 }
 
 function* resultsIn(table: string): Generator<[string, Result]> {

@@ -6,11 +6,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { constants, cpus } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { KNOWN_FAULTS } from "./all.ts";
-import { Copy } from "./copy.ts";
-import { allowedSecondsOf, isMutant, type KnownFault, StaleEditError } from "./mutant.ts";
+import { KNOWN_BUGS } from "./all.ts";
+import { WorkspaceCopy } from "./copy.ts";
+import { allowedSecondsOf, isMutant, type KnownBug, StaleEditError } from "./mutant.ts";
 import { lineOf, pageWith, totalsOf } from "./results.ts";
-import { type Trial, tryMutant } from "./trial.ts";
+import { type SearchResult, searchForMutant } from "./trial.ts";
 
 const HELP = `usage: npm run sim:mutants -- [ID...] [--seconds N] [--from N] [--jobs N] [--write]
        npm run sim:mutants -- ID --replay WORLD [--shrink] [-- ARGUMENTS]
@@ -43,9 +43,9 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.on(signal, () => process.exit(128 + constants.signals[signal]));
 }
 
-const words = process.argv.slice(2);
-const passedOn = words.includes("--") ? words.splice(words.indexOf("--")).slice(1) : [];
-const { values, positionals } = parsed(words);
+const args = process.argv.slice(2);
+const forwardedArgs = args.includes("--") ? args.splice(args.indexOf("--")).slice(1) : [];
+const { values, positionals } = parsed(args);
 if (values.help) {
   console.log(HELP);
 } else if (values.sample !== undefined) {
@@ -57,51 +57,51 @@ if (values.help) {
   };
   process.exitCode = await runSample(draw, values.write === true);
 } else if (values.replay !== undefined) {
-  await replay(positionals, [values.replay, ...(values.shrink ? ["--shrink"] : []), ...passedOn]);
-} else if (values.shrink || passedOn.length > 0) {
+  await replay(positionals, [values.replay, ...(values.shrink ? ["--shrink"] : []), ...forwardedArgs]);
+} else if (values.shrink || forwardedArgs.length > 0) {
   usage("--shrink and arguments after -- need --replay");
 } else {
-  await tryAll(chosen(positionals));
+  await searchAll(chosen(positionals));
 }
 
-async function tryAll(faults: readonly KnownFault[]): Promise<void> {
+async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
   const secondsMax = values.seconds === undefined ? Number.POSITIVE_INFINITY : numberOf("--seconds", values.seconds);
   const from = numberOf("--from", values.from);
-  const jobCount = Math.min(numberOf("--jobs", values.jobs), faults.length);
-  const trials = new Map<string, Trial>();
+  const jobCount = Math.min(numberOf("--jobs", values.jobs), bugs.length);
+  const results = new Map<string, SearchResult>();
   // All jobs share one iterator, so each bug is tested by exactly one job.
-  const waiting = faults.values();
-  const work = async (copy: Copy): Promise<void> => {
-    for (const fault of waiting) {
-      if (!isMutant(fault)) {
-        console.log(`${fault.id.padEnd(28)} ${"outside".padEnd(13)} ${fault.outside}`);
+  const waiting = bugs.values();
+  const work = async (copy: WorkspaceCopy): Promise<void> => {
+    for (const bug of waiting) {
+      if (!isMutant(bug)) {
+        console.log(`${bug.id.padEnd(28)} ${"outside".padEnd(13)} ${bug.outside}`);
         continue;
       }
-      const trial = await tryMutant(copy, fault, { seconds: Math.min(secondsMax, allowedSecondsOf(fault)), from });
-      trials.set(fault.id, trial);
-      console.log(lineOf(fault.id, trial));
+      const result = await searchForMutant(copy, bug, { seconds: Math.min(secondsMax, allowedSecondsOf(bug)), from });
+      results.set(bug.id, result);
+      console.log(lineOf(bug.id, result));
     }
   };
-  await Promise.all(Array.from({ length: jobCount }, () => work(new Copy())));
+  await Promise.all(Array.from({ length: jobCount }, () => work(new WorkspaceCopy())));
 
-  console.log(`\n${totalsOf(faults, trials).join("\n")}`);
+  console.log(`\n${totalsOf(bugs, results).join("\n")}`);
   if (values.seconds !== undefined) console.log(`No search was given more than ${secondsMax} s.`);
-  for (const { verdict, detail } of trials.values()) {
+  for (const { verdict, detail } of results.values()) {
     if (verdict === "CONTROL FAILS") console.log(detail);
     if (verdict !== "found") process.exitCode = 1;
   }
   if (!values.write) return;
   const machine = `${cpus()[0]?.model.trim() ?? "an unknown processor"} with Node ${process.versions.node}`;
-  writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_FAULTS, trials, machine));
+  writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_BUGS, results, machine));
 }
 
-async function replay(ids: readonly string[], simulatorWords: readonly string[]): Promise<void> {
+async function replay(ids: readonly string[], simulatorArgs: readonly string[]): Promise<void> {
   if (ids.length !== 1) usage("--replay takes the id of one mutant");
-  const mutant = KNOWN_FAULTS.filter(isMutant).find(({ id }) => id === ids[0]) ?? usage(`there is no mutant ${ids[0]}`);
+  const mutant = KNOWN_BUGS.filter(isMutant).find(({ id }) => id === ids[0]) ?? usage(`there is no mutant ${ids[0]}`);
   const repeat = ["--repeat-with", `npm run sim:mutants -- ${mutant.id} --replay`];
-  const copy = new Copy();
+  const copy = new WorkspaceCopy();
   try {
-    const { code } = await copy.patched(mutant, () => copy.simulate([...simulatorWords, ...repeat], { isShown: true }));
+    const { code } = await copy.patched(mutant, () => copy.simulate([...simulatorArgs, ...repeat], { isShown: true }));
     process.exitCode = code ?? 1;
   } catch (error) {
     if (!(error instanceof StaleEditError)) throw error;
@@ -110,11 +110,11 @@ async function replay(ids: readonly string[], simulatorWords: readonly string[])
   }
 }
 
-function chosen(prefixes: readonly string[]): readonly KnownFault[] {
+function chosen(prefixes: readonly string[]): readonly KnownBug[] {
   for (const prefix of prefixes) {
-    if (!KNOWN_FAULTS.some(({ id }) => id.startsWith(prefix))) usage(`no id begins with ${prefix}`);
+    if (!KNOWN_BUGS.some(({ id }) => id.startsWith(prefix))) usage(`no id begins with ${prefix}`);
   }
-  return KNOWN_FAULTS.filter(({ id }) => prefixes.length === 0 || prefixes.some((prefix) => id.startsWith(prefix)));
+  return KNOWN_BUGS.filter(({ id }) => prefixes.length === 0 || prefixes.some((prefix) => id.startsWith(prefix)));
 }
 
 function parsed(args: string[]) {

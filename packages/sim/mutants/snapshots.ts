@@ -1,11 +1,11 @@
 /** Mutants that inject known bugs into snapshots. */
-import type { KnownFault } from "./mutant.ts";
+import type { KnownBug } from "./mutant.ts";
 
 const DATABASE_SET = "member/src/startup/database-set.ts";
 const REPLICATION = "raft/src/replication.ts";
 const STORAGE = "mvcc/src/storage/revision-storage.ts";
 
-export const SNAPSHOTS: readonly KnownFault[] = [
+export const SNAPSHOTS: readonly KnownBug[] = [
   {
     id: "SN-01",
     fault: "The log's mark speaks of a received database whose directory's name is not durable.",

@@ -1,5 +1,5 @@
 /** Mutants that inject known bugs into the store, its index and backend, compaction and hashing. */
-import type { KnownFault } from "./mutant.ts";
+import type { KnownBug } from "./mutant.ts";
 
 const BACKEND = "mvcc/src/backend/backend.ts";
 const COMPACTOR = "mvcc/src/store/compactor.ts";
@@ -7,7 +7,7 @@ const HASH = "mvcc/src/store/hash.ts";
 const HASHES = "member/src/corruption/hashes.ts";
 const KEY_INDEX = "mvcc/src/key-index/key-index.ts";
 
-export const STORAGE: readonly KnownFault[] = [
+export const STORAGE: readonly KnownBug[] = [
   {
     id: "ST-01",
     fault: "The compacted revision is stored only when the compaction has ended, so that a crash meanwhile lowers it.",

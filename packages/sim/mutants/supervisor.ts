@@ -2,11 +2,11 @@
  * Mutants that inject wrong transitions into the supervisor's state machine, which decides what happens to a data
  * directory.
  */
-import type { KnownFault } from "./mutant.ts";
+import type { KnownBug } from "./mutant.ts";
 
 const STATE_MACHINE = "lifecycle/src/supervisor/state-machine.ts";
 
-export const SUPERVISOR: readonly KnownFault[] = [
+export const SUPERVISOR: readonly KnownBug[] = [
   {
     id: "supervisor-skips-repair",
     fault: "A member whose corrupt database cannot be opened exits instead of repairing it.",

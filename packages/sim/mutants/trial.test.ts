@@ -9,7 +9,7 @@ import { test } from "node:test";
 import type { Exit } from "./copy.ts";
 import type { Mutant } from "./mutant.ts";
 import { pageWith } from "./results.ts";
-import { tryMutant, type Verdict } from "./trial.ts";
+import { searchForMutant, type Verdict } from "./trial.ts";
 
 const MUTANT: Mutant = { id: "first", fault: "It errs.", losesData: true, edits: [] };
 
@@ -18,19 +18,29 @@ function reported(world: string | null, detail = ""): Exit {
   return { code: world === null ? 0 : 1, signal: null, stdout: `${JSON.stringify(report)}\n`, stderr: "" };
 }
 
-function ended(signal: NodeJS.Signals | null, stderr: string): Exit {
+function killedOrFailed(signal: NodeJS.Signals | null, stderr: string): Exit {
   return { code: signal === null ? 1 : null, signal, stdout: "", stderr };
 }
 
 const CASES: readonly [claim: string, patched: Exit, unpatched: Exit, verdict: Verdict][] = [
   ["a violation that only the patched code shows", reported("7"), reported(null), "found"],
   ["a violation that the unpatched code shows too", reported("7"), reported("7"), "CONTROL FAILS"],
-  ["a world in which the unpatched code hangs", reported("7"), ended("SIGXCPU", ""), "CONTROL FAILS"],
+  ["a world in which the unpatched code hangs", reported("7"), killedOrFailed("SIGXCPU", ""), "CONTROL FAILS"],
   ["a search without a violation", reported(null), reported(null), "not found"],
   ["a name that the patch lacks", reported("7", "ReferenceError: x is not defined"), reported(null), "broken mutant"],
-  ["a patch that does not load", ended(null, "SyntaxError: Unexpected token"), reported(null), "broken mutant"],
-  ["a search beyond its processor time", ended("SIGXCPU", ""), reported(null), "hangs"],
-  ["a search beyond its memory", ended("SIGABRT", "JavaScript heap out of memory"), reported(null), "out of memory"],
+  [
+    "a patch that does not load",
+    killedOrFailed(null, "SyntaxError: Unexpected token"),
+    reported(null),
+    "broken mutant",
+  ],
+  ["a search beyond its processor time", killedOrFailed("SIGXCPU", ""), reported(null), "hangs"],
+  [
+    "a search beyond its memory",
+    killedOrFailed("SIGABRT", "JavaScript heap out of memory"),
+    reported(null),
+    "out of memory",
+  ],
 ];
 
 for (const [claim, patched, unpatched, verdict] of CASES) {
@@ -45,20 +55,15 @@ for (const [claim, patched, unpatched, verdict] of CASES) {
       },
       simulate: async (): Promise<Exit> => (isPatched ? patched : unpatched),
     };
-    assert.equal((await tryMutant(copy, MUTANT, { seconds: 1, from: 1 })).verdict, verdict);
+    assert.equal((await searchForMutant(copy, MUTANT, { seconds: 1, from: 1 })).verdict, verdict);
   });
 }
 
 test("writing some results keeps the other rows, and counts neither an untested mutant nor an unsimulated bug as found", () => {
-  const faults = [
-    MUTANT,
-    { ...MUTANT, id: "second" },
-    { ...MUTANT, id: "third" },
-    { id: "fourth", outside: "Sockets." },
-  ];
+  const bugs = [MUTANT, { ...MUTANT, id: "second" }, { ...MUTANT, id: "third" }, { id: "fourth", outside: "Sockets." }];
   const found = { verdict: "found", world: "7", oracle: "this | that", seconds: 2 } as const;
   let page = readFileSync(join(import.meta.dirname, "RESULTS.md"), "utf8");
-  for (const id of ["first", "second"]) page = pageWith(page, faults, new Map([[id, found]]), "some machine");
+  for (const id of ["first", "second"]) page = pageWith(page, bugs, new Map([[id, found]]), "some machine");
   assert.ok(page.includes("| first | It errs. | yes | found | 7 | 2.0 | this \\| that |"));
   assert.ok(page.includes("Found within 60 s: 2 of 3 (66 %); not third."));
 });

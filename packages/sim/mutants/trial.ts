@@ -3,7 +3,7 @@
  * to use observers or life-cycle runs. A violation counts only if the injected bug caused it: the patch must be valid
  * code, and the unpatched code must pass the same run.
  */
-import type { Copy, Exit } from "./copy.ts";
+import type { Exit, WorkspaceCopy } from "./copy.ts";
 import { type Mutant, StaleEditError } from "./mutant.ts";
 
 /**
@@ -13,11 +13,11 @@ import { type Mutant, StaleEditError } from "./mutant.ts";
 const GRACE_SECONDS = 15;
 const CONTROL_SECONDS_MAX = 60;
 const OUT_OF_MEMORY = /out of memory|allocation failed|bad_alloc/i;
-const UNSOUND_PATCH = /\bReferenceError\b|\bis not defined\b|\bis not a function\b/;
+const INVALID_PATCH = /\bReferenceError\b|\bis not defined\b|\bis not a function\b/;
 
 export type Verdict = "found" | "not found" | "hangs" | "out of memory" | "broken mutant" | "CONTROL FAILS";
 
-export interface Trial {
+export interface SearchResult {
   readonly verdict: Verdict;
   /** The run spec that replays the violation with `npm run sim`. */
   readonly world: string | null;
@@ -43,34 +43,34 @@ export interface Search {
 }
 
 /** Searches the patched copy, then replays any failing run on the unpatched code as a control. */
-export async function tryMutant(
-  copy: Pick<Copy, "patched" | "simulate">,
+export async function searchForMutant(
+  copy: Pick<WorkspaceCopy, "patched" | "simulate">,
   mutant: Mutant,
   search: Search,
-): Promise<Trial> {
-  const words = ["--search", String(search.seconds), "--from", String(search.from), "--json"];
-  if (mutant.needsObservers) words.push("--observers");
-  if (mutant.needsLifecycle) words.push("--theme", "lifecycle");
+): Promise<SearchResult> {
+  const args = ["--search", String(search.seconds), "--from", String(search.from), "--json"];
+  if (mutant.needsObservers) args.push("--observers");
+  if (mutant.needsLifecycle) args.push("--theme", "lifecycle");
   let exit: Exit;
   try {
-    exit = await copy.patched(mutant, () => copy.simulate(words, { secondsMax: search.seconds + GRACE_SECONDS }));
+    exit = await copy.patched(mutant, () => copy.simulate(args, { secondsMax: search.seconds + GRACE_SECONDS }));
   } catch (error) {
     if (!(error instanceof StaleEditError)) throw error;
     return unreported("broken mutant", error.message);
   }
   const report = reportOf(exit);
-  if (report === null) return judgeSilence(exit);
+  if (report === null) return resultWithoutReport(exit);
   const { world, oracle, seconds, detail } = report;
-  const trial = { world, oracle, seconds, detail };
-  if (world === null) return { ...trial, verdict: "not found" };
-  if (UNSOUND_PATCH.test(detail)) return { ...trial, verdict: "broken mutant" };
-  if (OUT_OF_MEMORY.test(detail)) return { ...trial, verdict: "out of memory" };
+  const result = { world, oracle, seconds, detail };
+  if (world === null) return { ...result, verdict: "not found" };
+  if (INVALID_PATCH.test(detail)) return { ...result, verdict: "broken mutant" };
+  if (OUT_OF_MEMORY.test(detail)) return { ...result, verdict: "out of memory" };
 
   const controlExit = await copy.simulate([world, "--json"], { secondsMax: CONTROL_SECONDS_MAX });
   const control = reportOf(controlExit);
-  if (control?.oracle === null) return { ...trial, verdict: "found" };
-  const how = control === null ? judgeSilence(controlExit).detail : `${control.oracle}: ${control.detail}`;
-  return { ...trial, verdict: "CONTROL FAILS", detail: `THE UNPATCHED CODE FAILS in npm run sim -- ${world}: ${how}` };
+  if (control?.oracle === null) return { ...result, verdict: "found" };
+  const how = control === null ? resultWithoutReport(controlExit).detail : `${control.oracle}: ${control.detail}`;
+  return { ...result, verdict: "CONTROL FAILS", detail: `THE UNPATCHED CODE FAILS in npm run sim -- ${world}: ${how}` };
 }
 
 function reportOf({ stdout, signal }: Exit): Report | null {
@@ -79,7 +79,7 @@ function reportOf({ stdout, signal }: Exit): Report | null {
 }
 
 /** Returns the verdict for a process that exited without printing its report. */
-function judgeSilence({ code, signal, stderr }: Exit): Trial {
+function resultWithoutReport({ code, signal, stderr }: Exit): SearchResult {
   if (signal === "SIGXCPU") return unreported("hangs", "the run did not end within its processor time");
   // Node exits with this code when a top-level await can never settle.
   if (code === 13) return unreported("hangs", "the run waits for something that never comes");
@@ -88,6 +88,6 @@ function judgeSilence({ code, signal, stderr }: Exit): Trial {
   return unreported("broken mutant", `the run ended with ${signal ?? `exit code ${code}`}: ${error}`);
 }
 
-function unreported(verdict: Verdict, detail: string): Trial {
+function unreported(verdict: Verdict, detail: string): SearchResult {
   return { verdict, world: null, oracle: null, seconds: null, detail };
 }

@@ -1,26 +1,26 @@
 /** Mutants that inject known bugs into watches. */
-import type { Edit, KnownFault } from "./mutant.ts";
+import type { Edit, KnownBug } from "./mutant.ts";
 
 const HUB = "mvcc/src/watch/watch-hub.ts";
-const ROSTER = "mvcc/src/watch/watcher-registry.ts";
+const WATCHER_REGISTRY = "mvcc/src/watch/watcher-registry.ts";
 
 const MAY_MOVE_BACK: Edit = {
-  file: ROSTER,
+  file: WATCHER_REGISTRY,
   find: 'assert(watcher.state === "synced" && next >= watcher.next, "positions never move back");',
   put: "",
 };
 const MAY_REPEAT: Edit = {
-  file: ROSTER,
+  file: WATCHER_REGISTRY,
   find: 'assert(events.firstRevision > watcher.deliveredRevision, "a watcher gets nothing twice");',
   put: "",
 };
 const MAY_COME_EARLY: Edit = {
-  file: ROSTER,
+  file: WATCHER_REGISTRY,
   find: 'assert(events.firstRevision >= watcher.startRevision, "a watcher gets nothing from before its start");',
   put: "",
 };
 
-export const WATCHES: readonly KnownFault[] = [
+export const WATCHES: readonly KnownBug[] = [
   {
     id: "WT-01",
     fault: "A watcher that a compaction has overtaken goes on from now, without a word.",

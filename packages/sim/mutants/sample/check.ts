@@ -6,7 +6,7 @@
 import { appendFileSync } from "node:fs";
 import { resolve } from "node:path";
 
-export interface Checked {
+export interface CheckResult {
   /** A run spec, or the path of a test file. */
   readonly name: string;
   /** The oracle or test that failed, or null if the check passed. */
@@ -24,7 +24,7 @@ const [output, ...names] = process.argv.slice(2) as [string, ...string[]];
 const record = recorder();
 
 if (names[0]!.endsWith(".test.ts")) await runTests(names[0]!);
-else await runWorlds();
+else await runSimulations();
 
 async function runTests(file: string): Promise<void> {
   const { afterEach } = await import("node:test");
@@ -46,7 +46,7 @@ async function runTests(file: string): Promise<void> {
   await import(resolve(file));
 }
 
-async function runWorlds(): Promise<void> {
+async function runSimulations(): Promise<void> {
   const { simulate } = await import("../../src/simulation.ts");
   const { parseRunSpec } = await import("../../src/engine/run-spec.ts");
   for (const name of names) {
@@ -71,6 +71,6 @@ function recorder(): (name: string, failure: string | null) => void {
     const reached: Record<number, number> = {};
     for (let index = 0; index < SITES_MAX; index++) if (counts[index]! > 0) reached[index] = counts[index]!;
     counts.fill(0);
-    appendFileSync(output, `${JSON.stringify({ name, failure, seconds, reached } satisfies Checked)}\n`);
+    appendFileSync(output, `${JSON.stringify({ name, failure, seconds, reached } satisfies CheckResult)}\n`);
   };
 }

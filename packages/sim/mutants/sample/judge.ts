@@ -1,8 +1,8 @@
 /** Selects the simulation runs or test files that can detect a mutation, runs them, and returns a verdict. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Copy, type Exit, SIMULATOR } from "../copy.ts";
-import type { Checked } from "./check.ts";
+import { type Exit, SIMULATOR, type WorkspaceCopy } from "../copy.ts";
+import type { CheckResult } from "./check.ts";
 import { readJournal } from "./journal.ts";
 import type { Site } from "./sites.ts";
 
@@ -10,7 +10,7 @@ import type { Site } from "./sites.ts";
  * The budget per mutation, in seconds of CPU time as measured in the baseline. A mutation that passes that many runs or
  * test files survives.
  */
-export const WORLD_SECONDS = 10;
+export const SIMULATION_SECONDS = 10;
 export const TEST_SECONDS = 15;
 /**
  * A process hangs if it exceeds this multiple of its baseline time plus the grace period. Runs take twice as long until
@@ -19,7 +19,7 @@ export const TEST_SECONDS = 15;
 const HANG_FACTOR = 3;
 const GRACE_SECONDS = 5;
 
-export interface Judgement {
+export interface MutationOutcome {
   /** "hangs" includes running out of memory, and does not count as found. */
   readonly verdict: "found" | "hangs" | "survives" | "not reached";
   /** The run spec and its violated oracle, or the test file and its failed test. */
@@ -33,10 +33,10 @@ export function isTest(name: string): boolean {
 
 /** Executes simulation runs, or one test file, in one process. Stops at the first failure. */
 export async function runChecks(
-  copy: Pick<Copy, "root" | "run">,
+  copy: Pick<WorkspaceCopy, "root" | "run">,
   names: readonly string[],
   secondsMax: number,
-): Promise<{ checked: Checked[]; exit: Exit }> {
+): Promise<{ checked: CheckResult[]; exit: Exit }> {
   const output = join(copy.root, "checked.jsonl");
   rmSync(output, { force: true });
   const flags = isTest(names[0]!) ? ["--test-force-exit"] : SIMULATOR.slice(0, -1);
@@ -45,12 +45,12 @@ export async function runChecks(
 }
 
 /** Returns the simulation runs for a site, ordered by probe hits per second of CPU time, highest first. */
-export function worldsFor(index: number, survey: readonly Checked[]): Checked[] {
-  const rate = ({ reached, seconds }: Checked): number => reached[index]! / seconds;
-  const worlds = reaching(index, survey).filter(({ name }) => !isTest(name));
+export function runsFor(index: number, baseline: readonly CheckResult[]): CheckResult[] {
+  const rate = ({ reached, seconds }: CheckResult): number => reached[index]! / seconds;
+  const runs = reaching(index, baseline).filter(({ name }) => !isTest(name));
   return within(
-    WORLD_SECONDS,
-    worlds.sort((a, b) => rate(b) - rate(a)),
+    SIMULATION_SECONDS,
+    runs.sort((a, b) => rate(b) - rate(a)),
   );
 }
 
@@ -58,11 +58,11 @@ export function worldsFor(index: number, survey: readonly Checked[]): Checked[] 
  * Returns the test files for a site: its own file's test, then the tests in its directory, then all others. Within each
  * group, the fastest is first.
  */
-export function testsFor(index: number, site: Site, survey: readonly Checked[]): Checked[] {
+export function testsFor(index: number, site: Site, baseline: readonly CheckResult[]): CheckResult[] {
   const stem = `packages/${site.file.replace(/ts$/, "")}`;
-  const folder = stem.slice(0, stem.lastIndexOf("/") + 1);
-  const distance = ({ name }: Checked): number => (name.startsWith(stem) ? 0 : name.startsWith(folder) ? 1 : 2);
-  const tests = reaching(index, survey).filter(({ name }) => isTest(name));
+  const directory = stem.slice(0, stem.lastIndexOf("/") + 1);
+  const distance = ({ name }: CheckResult): number => (name.startsWith(stem) ? 0 : name.startsWith(directory) ? 1 : 2);
+  const tests = reaching(index, baseline).filter(({ name }) => isTest(name));
   return within(
     TEST_SECONDS,
     tests.sort((a, b) => distance(a) - distance(b) || a.seconds - b.seconds),
@@ -73,11 +73,11 @@ export function testsFor(index: number, site: Site, survey: readonly Checked[]):
  * Returns the checks that reach the site and pass. A check that fails on unmutated code proves nothing about a
  * mutation.
  */
-function reaching(index: number, survey: readonly Checked[]): Checked[] {
-  return survey.filter(({ failure, reached }) => failure === null && index in reached);
+function reaching(index: number, baseline: readonly CheckResult[]): CheckResult[] {
+  return baseline.filter(({ failure, reached }) => failure === null && index in reached);
 }
 
-function within(seconds: number, checks: readonly Checked[]): Checked[] {
+function within(seconds: number, checks: readonly CheckResult[]): CheckResult[] {
   return checks.filter((_, i) => secondsOf(checks.slice(0, i)) < seconds);
 }
 
@@ -86,11 +86,11 @@ export function secondsOf(runs: readonly { readonly seconds: number }[]): number
 }
 
 /** Runs each batch in its own process, in the copy that the caller has mutated, until a check fails. */
-export async function judge(
-  copy: Pick<Copy, "root" | "run">,
-  batches: readonly (readonly Checked[])[],
-): Promise<Judgement> {
-  let judgement: Judgement = { verdict: "not reached", by: "", seconds: 0 };
+export async function testMutation(
+  copy: Pick<WorkspaceCopy, "root" | "run">,
+  batches: readonly (readonly CheckResult[])[],
+): Promise<MutationOutcome> {
+  let outcome: MutationOutcome = { verdict: "not reached", by: "", seconds: 0 };
   for (const batch of batches.filter(({ length }) => length > 0)) {
     const secondsMax = HANG_FACTOR * secondsOf(batch) + GRACE_SECONDS;
     const { checked, exit } = await runChecks(
@@ -98,13 +98,13 @@ export async function judge(
       batch.map(({ name }) => name),
       secondsMax,
     );
-    const seconds = judgement.seconds + (exit.signal === "SIGXCPU" ? secondsMax : secondsOf(checked));
+    const seconds = outcome.seconds + (exit.signal === "SIGXCPU" ? secondsMax : secondsOf(checked));
     const failed = checked.find(({ failure }) => failure !== null);
     if (failed !== undefined) return { verdict: "found", by: `${failed.name}: ${failed.failure}`, seconds };
     const unfinished = batch[checked.length]?.name;
-    if (unfinished === undefined) judgement = { verdict: "survives", by: "", seconds };
+    if (unfinished === undefined) outcome = { verdict: "survives", by: "", seconds };
     else if (exit.code === 1) return { verdict: "found", by: `${unfinished}: an uncaught error`, seconds };
     else return { verdict: "hangs", by: unfinished, seconds };
   }
-  return judgement;
+  return outcome;
 }

@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { runInNewContext } from "node:vm";
-import { Copy } from "../copy.ts";
-import type { Checked } from "./check.ts";
+import { WorkspaceCopy } from "../copy.ts";
+import type { CheckResult } from "./check.ts";
 import { appendToJournal, readJournal } from "./journal.ts";
-import { judge, TEST_SECONDS, testsFor, worldsFor } from "./judge.ts";
+import { runsFor, TEST_SECONDS, testMutation, testsFor } from "./judge.ts";
 import { pageWith } from "./scores.ts";
-import { drawFrom, mutated, probed, sitesOf } from "./sites.ts";
+import { mutated, probed, sampleSites, sitesOf } from "./sites.ts";
 
 const CODE = `// Characters beyond ASCII move no site: ─▶ 𝄞 a < b
 function write(log: Array<string>, count: number): string {
@@ -30,7 +30,12 @@ function write(code: string, count: number, $reach?: (index: number) => void): s
   return runInNewContext(`${stripTypeScriptTypes(code)}; write([], ${count})`, { assert, $reach });
 }
 
-function checked(name: string, seconds: number, reached: Checked["reached"], failure: string | null = null): Checked {
+function checked(
+  name: string,
+  seconds: number,
+  reached: CheckResult["reached"],
+  failure: string | null = null,
+): CheckResult {
   return { name, seconds, reached, failure };
 }
 
@@ -58,7 +63,7 @@ test("probes change no result, and a guard is reached only when its condition ho
 
 test("the seed determines the sample, and paths restrict it", () => {
   const sites = Array.from({ length: 200 }, (_each, at) => ({ ...SITES[0]!, file: at < 100 ? "a.ts" : "b.ts" }));
-  const draw = (seed: number, ...paths: string[]): number[] => drawFrom(sites, { seed, count: 20, paths });
+  const draw = (seed: number, ...paths: string[]): number[] => sampleSites(sites, { seed, count: 20, paths });
   assert.deepEqual(draw(1), draw(1));
   assert.notDeepEqual(draw(1), draw(2));
   assert.equal(new Set(draw(1)).size, 20);
@@ -66,7 +71,7 @@ test("the seed determines the sample, and paths restrict it", () => {
 });
 
 test("a mutation is tested only with checks that pass and reach it, the most promising first, within the budget", () => {
-  const survey = [
+  const baseline = [
     checked("1:8s", 1, { 0: 1 }),
     checked("2:8s", 1, { 0: 9 }),
     checked("3:8s", 1, { 1: 9 }),
@@ -76,14 +81,14 @@ test("a mutation is tested only with checks that pass and reach it, the most pro
     checked("packages/a.test.ts", 2, { 0: 1 }),
   ];
   assert.deepEqual(
-    [...worldsFor(0, survey), ...testsFor(0, SITES[0]!, survey)].map(({ name }) => name),
+    [...runsFor(0, baseline), ...testsFor(0, SITES[0]!, baseline)].map(({ name }) => name),
     ["2:8s", "1:8s", "packages/a.test.ts", "packages/slow.test.ts"],
   );
 });
 
 test("the first failing test finds a mutation, and a killed process does not", async () => {
-  const copy = new Copy();
-  const judged = async (...bodies: string[]): Promise<string> => {
+  const copy = new WorkspaceCopy();
+  const verdictOf = async (...bodies: string[]): Promise<string> => {
     const batches = bodies.map((body, at) => {
       writeFileSync(
         join(copy.root, `${at}.test.ts`),
@@ -91,13 +96,13 @@ test("the first failing test finds a mutation, and a killed process does not", a
       );
       return [checked(`${at}.test.ts`, 10, {})];
     });
-    const { verdict, by } = await judge(copy, batches);
+    const { verdict, by } = await testMutation(copy, batches);
     return `${verdict} ${by}`.trim();
   };
-  assert.equal(await judged(), "not reached");
-  assert.equal(await judged(""), "survives");
-  assert.equal(await judged("", "throw 1", "throw 2"), "found 1.test.ts: claim");
-  assert.equal(await judged('process.kill(process.pid, "SIGXCPU"); for (;;);'), "hangs 0.test.ts");
+  assert.equal(await verdictOf(), "not reached");
+  assert.equal(await verdictOf(""), "survives");
+  assert.equal(await verdictOf("", "throw 1", "throw 2"), "found 1.test.ts: claim");
+  assert.equal(await verdictOf('process.kill(process.pid, "SIGXCPU"); for (;;);'), "hangs 0.test.ts");
 });
 
 test("a journal resumes after its last complete line", () => {

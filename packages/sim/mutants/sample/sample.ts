@@ -9,29 +9,29 @@
 import { createHash } from "node:crypto";
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Copy } from "../copy.ts";
+import { WorkspaceCopy } from "../copy.ts";
 import type { Mutant } from "../mutant.ts";
-import type { Checked } from "./check.ts";
+import type { CheckResult } from "./check.ts";
 import { appendToJournal, readJournal } from "./journal.ts";
-import { isTest, judge, runChecks, testsFor, worldsFor } from "./judge.ts";
+import { isTest, runChecks, runsFor, testMutation, testsFor } from "./judge.ts";
 import { lineOf, pageWith, type Result, scoresOf } from "./scores.ts";
-import { type Draw, drawFrom, mutated, probed, type Site, sitesOf } from "./sites.ts";
+import { mutated, probed, type SampleOptions, type Site, sampleSites, sitesOf } from "./sites.ts";
 
 const SOURCES = "{raft,member,mvcc,lease,auth,lifecycle}/src/**/*.ts";
 /**
  * Every fourth run has observers, as in `npm run sim -- --seeds`. Short runs waste the least time, but some bugs need a
  * long run.
  */
-const WORLDS = [
+const RUN_SPECS = [
   ...Array.from({ length: 160 }, (_, i) => `${i % 4 === 3 ? "o" : ""}${i + 1}:${[8, 12, 15, 20, 30][i % 5]}s`),
   ...Array.from({ length: 48 }, (_, i) => `l${i + 1}:1s`),
 ];
-const SURVEY_SECONDS_MAX = 600;
+const BASELINE_SECONDS_MAX = 600;
 const PAGE = join(import.meta.dirname, "../SAMPLES.md");
 
 /** Returns the exit code: 1 if the unmutated code fails a check. */
-export async function runSample(draw: Draw, writesPage: boolean): Promise<number> {
-  const copy = new Copy();
+export async function runSample(draw: SampleOptions, writesPage: boolean): Promise<number> {
+  const copy = new WorkspaceCopy();
   const packages = join(copy.root, "packages");
   const read = (file: string): string => readFileSync(join(packages, file), "utf8");
   const sources = globSync(SOURCES, { cwd: packages }).sort();
@@ -56,50 +56,55 @@ export async function runSample(draw: Draw, writesPage: boolean): Promise<number
   writeFileSync(join(directory, "sites.json"), JSON.stringify(sites));
   console.log(`${sites.length} sites in ${files.length} files; results are kept in ${directory}`);
 
-  const checks = [...WORLDS, ...sources.filter(isTest).map((file) => `packages/${file}`)];
+  const checks = [...RUN_SPECS, ...sources.filter(isTest).map((file) => `packages/${file}`)];
   const probes = rewriting(files, (code, file) => probed(code, file, sites));
-  const survey = await copy.patched(probes, () => runSurvey(copy, checks, join(directory, "survey.jsonl")));
-  const failing = survey.filter(({ failure }) => failure !== null);
+  const baseline = await copy.patched(probes, () => runBaseline(copy, checks, join(directory, "survey.jsonl")));
+  const failing = baseline.filter(({ failure }) => failure !== null);
   for (const { name, failure } of failing)
     console.log(`THE UNMUTATED CODE FAILS ${name}, which is left out: ${failure}`);
 
   const journal = join(directory, "results.jsonl");
   const known = new Map(readJournal<Result>(journal).map((result) => [result.index, result]));
   const results: Result[] = [];
-  for (const index of drawFrom(sites, draw)) {
+  for (const index of sampleSites(sites, draw)) {
     const site = sites[index]!;
     const mutation = rewriting([site.file], (code) => mutated(code, site));
-    const result = known.get(index) ?? (await copy.patched(mutation, () => tryMutation(copy, index, site, survey)));
+    const result = known.get(index) ?? (await copy.patched(mutation, () => tryMutation(copy, index, site, baseline)));
     if (!known.has(index)) appendToJournal(journal, result);
     console.log(`${results.push(result)}. ${lineOf(result)}`);
   }
-  const scores = scoresOf(results, sites.length, survey);
+  const scores = scoresOf(results, sites.length, baseline);
   console.log(`\n${scores}`);
   if (writesPage) writeFileSync(PAGE, pageWith(readFileSync(PAGE, "utf8"), draw, scores));
   return failing.length > 0 ? 1 : 0;
 }
 
-async function runSurvey(copy: Copy, checks: readonly string[], journal: string): Promise<Checked[]> {
-  const survey = readJournal<Checked>(journal);
-  while (survey.length < checks.length) {
-    const name = checks[survey.length]!;
+async function runBaseline(copy: WorkspaceCopy, checks: readonly string[], journal: string): Promise<CheckResult[]> {
+  const baseline = readJournal<CheckResult>(journal);
+  while (baseline.length < checks.length) {
+    const name = checks[baseline.length]!;
     const { checked, exit } = await runChecks(
       copy,
-      isTest(name) ? [name] : WORLDS.slice(survey.length),
-      SURVEY_SECONDS_MAX,
+      isTest(name) ? [name] : RUN_SPECS.slice(baseline.length),
+      BASELINE_SECONDS_MAX,
     );
     if (checked.length === 0) checked.push({ name, failure: exit.signal ?? exit.stderr, seconds: 0, reached: {} });
     for (const each of checked) appendToJournal(journal, each);
-    survey.push(...checked);
+    baseline.push(...checked);
   }
-  return survey;
+  return baseline;
 }
 
-async function tryMutation(copy: Copy, index: number, site: Site, survey: readonly Checked[]): Promise<Result> {
-  const simulator = await judge(copy, [worldsFor(index, survey)]);
-  const tests = await judge(
+async function tryMutation(
+  copy: WorkspaceCopy,
+  index: number,
+  site: Site,
+  baseline: readonly CheckResult[],
+): Promise<Result> {
+  const simulator = await testMutation(copy, [runsFor(index, baseline)]);
+  const tests = await testMutation(
     copy,
-    testsFor(index, site, survey).map((file) => [file]),
+    testsFor(index, site, baseline).map((file) => [file]),
   );
   return { index, site, simulator, tests };
 }

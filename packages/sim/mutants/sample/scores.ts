@@ -1,38 +1,39 @@
 /** Formats the results of a sample as terminal lines and as a section of SAMPLES.md. */
-import type { Checked } from "./check.ts";
-import { isTest, type Judgement, secondsOf } from "./judge.ts";
-import type { Draw, Site } from "./sites.ts";
+import type { CheckResult } from "./check.ts";
+import { isTest, type MutationOutcome, secondsOf } from "./judge.ts";
+import type { SampleOptions, Site } from "./sites.ts";
 
 export interface Result {
   /** The site's index among all sites. */
   readonly index: number;
   readonly site: Site;
-  readonly simulator: Judgement;
-  readonly tests: Judgement;
+  readonly simulator: MutationOutcome;
+  readonly tests: MutationOutcome;
 }
 
 const CODE_CHARACTERS_MAX = 70;
 
 export function lineOf({ site, simulator, tests }: Result): string {
-  const told = ({ verdict, by, seconds }: Judgement): string => `${verdict}, ${seconds.toFixed(1)} s ${by}`.trim();
-  return `${site.file}:${site.line} ${site.kind}: ${codeOf(site)}\n    simulator: ${told(simulator)}\n    unit tests: ${told(tests)}`;
+  const describe = ({ verdict, by, seconds }: MutationOutcome): string =>
+    `${verdict}, ${seconds.toFixed(1)} s ${by}`.trim();
+  return `${site.file}:${site.line} ${site.kind}: ${codeOf(site)}\n    simulator: ${describe(simulator)}\n    unit tests: ${describe(tests)}`;
 }
 
 /** Returns Markdown: the scores, their cost, and the mutations that neither the simulator nor the unit tests found. */
-export function scoresOf(results: readonly Result[], siteCount: number, survey: readonly Checked[]): string {
+export function scoresOf(results: readonly Result[], siteCount: number, baseline: readonly CheckResult[]): string {
   const isFound = ({ simulator, tests }: Result): boolean => simulator.verdict === "found" || tests.verdict === "found";
   const row = (name: string, some: readonly Result[]): string => {
     const found = (by: "simulator" | "tests"): number => some.filter((each) => each[by].verdict === "found").length;
     return `| ${name} | ${some.length} | ${found("simulator")} | ${found("tests")} | ${some.filter(isFound).length} |`;
   };
-  const account = (name: string, checks: readonly Checked[], judgements: readonly Judgement[]): string => {
-    const count = (verdict: string): number => judgements.filter((each) => each.verdict === verdict).length;
+  const summary = (name: string, checks: readonly CheckResult[], outcomes: readonly MutationOutcome[]): string => {
+    const count = (verdict: string): number => outcomes.filter((each) => each.verdict === verdict).length;
     const reached = new Set(checks.flatMap((each) => Object.keys(each.reached))).size;
     const failing = checks.filter(({ failure }) => failure !== null).length;
     return (
       `- ${checks.length} ${name} reach ${reached} of all ${siteCount} sites, and ${failing} fail without a mutation. ` +
       `Missed: ${count("not reached")} not reached, ${count("survives")} reached, ${count("hangs")} hanging. ` +
-      `Processor time: ${secondsOf(checks).toFixed(0)} s for the survey, ${secondsOf(judgements).toFixed(0)} s for the mutations.`
+      `Processor time: ${secondsOf(checks).toFixed(0)} s for the survey, ${secondsOf(outcomes).toFixed(0)} s for the mutations.`
     );
   };
   const byPackage = [...Map.groupBy(results, ({ site }) => site.file.split("/")[0]!)].sort(([a], [b]) =>
@@ -45,14 +46,14 @@ export function scoresOf(results: readonly Result[], siteCount: number, survey: 
     ...byPackage.map(([name, some]) => row(name, some)),
     row("**all**", results),
     "",
-    account(
+    summary(
       "worlds",
-      survey.filter(({ name }) => !isTest(name)),
+      baseline.filter(({ name }) => !isTest(name)),
       results.map(({ simulator }) => simulator),
     ),
-    account(
+    summary(
       "test files",
-      survey.filter(({ name }) => isTest(name)),
+      baseline.filter(({ name }) => isTest(name)),
       results.map(({ tests }) => tests),
     ),
     "",
@@ -66,7 +67,7 @@ export function scoresOf(results: readonly Result[], siteCount: number, survey: 
 }
 
 /** Replaces this sample's section of the page, up to the next heading, or appends the section. */
-export function pageWith(page: string, { seed, paths }: Draw, scores: string): string {
+export function pageWith(page: string, { seed, paths }: SampleOptions, scores: string): string {
   const heading = `## Sample ${seed}${paths.length > 0 ? ` of ${paths.join(", ")}` : ""}\n`;
   const sections = page.trimEnd().split(/\n\n(?=#)/);
   const at = sections.findIndex((section) => section.startsWith(heading));

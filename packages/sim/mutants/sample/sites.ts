@@ -19,7 +19,7 @@ export interface Site {
   readonly put: string;
 }
 
-export interface Draw {
+export interface SampleOptions {
   readonly seed: number;
   readonly count: number;
   /** Only files with one of these path prefixes are sampled. If empty, all files are sampled. */
@@ -64,7 +64,7 @@ function sitesIn(file: string, source: ast.SourceFile, code: string): Site[] {
   };
   const visit = (node: ast.Node): void => {
     if (ast.isCallExpression(node) && ASSERTION.test(textOf(node.expression))) return;
-    if (ast.isIfStatement(node) && node.elseStatement === undefined && leaves(node.thenStatement)) {
+    if (ast.isIfStatement(node) && node.elseStatement === undefined && endsInJump(node.thenStatement)) {
       // The condition is still evaluated, because it may have side effects.
       add("guard removed", node.expression, `(${textOf(node.expression)}) && false`);
     } else if (ast.isBinaryExpression(node)) {
@@ -84,7 +84,7 @@ function sitesIn(file: string, source: ast.SourceFile, code: string): Site[] {
   return sites;
 }
 
-function leaves(statement: ast.Statement): boolean {
+function endsInJump(statement: ast.Statement): boolean {
   const last = ast.isBlock(statement) ? statement.statements.at(-1) : statement;
   if (last === undefined) return false;
   return (
@@ -99,7 +99,7 @@ function leaves(statement: ast.Statement): boolean {
  * Returns indexes into `sites`. Every site is equally likely, and its rank does not depend on other files or on line
  * numbers.
  */
-export function drawFrom(sites: readonly Site[], { seed, count, paths }: Draw): number[] {
+export function sampleSites(sites: readonly Site[], { seed, count, paths }: SampleOptions): number[] {
   const repeats = new Map<string, number>();
   return sites
     .map(({ file, kind, text }, index) => {
