@@ -12,7 +12,7 @@ async function compact(cluster: Cluster, revision: number): Promise<void> {
   await calls.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, { revision, physical: true });
 }
 
-/** Returns the value of a metric from the members. */
+/** Returns the sum of a metric over all running members. */
 async function metric(cluster: Cluster, name: string): Promise<number> {
   const texts = await Promise.all(
     cluster.running.map(async ({ clientUrl }) => (await fetch(`${clientUrl}/metrics`)).text()),
