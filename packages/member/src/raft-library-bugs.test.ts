@@ -1,6 +1,6 @@
 /**
  * Replays scenarios in which other Raft libraries were reported to diverge or stall. Each test fails with the mutant
- * for its report (sim/mutants/reports.ts), which shows that the mutant is a real bug and which events the simulator
+ * for its report (sim/mutants/raft-library-bugs.ts), which shows that the mutant is a real bug and which events the simulator
  * must produce.
  */
 import assert from "node:assert/strict";

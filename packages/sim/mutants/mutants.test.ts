@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
-import { KNOWN_BUGS } from "./all.ts";
+import { KNOWN_BUGS } from "./known-bugs.ts";
 import { isMutant, patchedFiles } from "./mutant.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "../..", file), "utf8");

@@ -6,11 +6,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { constants, cpus } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { KNOWN_BUGS } from "./all.ts";
-import { WorkspaceCopy } from "./copy.ts";
+import { KNOWN_BUGS } from "./known-bugs.ts";
 import { allowedSecondsOf, isMutant, type KnownBug, StaleEditError } from "./mutant.ts";
-import { lineOf, pageWith, totalsOf } from "./results.ts";
-import { type SearchResult, searchForMutant } from "./trial.ts";
+import { type SearchResult, searchForMutant } from "./mutant-search.ts";
+import { lineOf, pageWith, totalsOf } from "./results-table.ts";
+import { WorkspaceCopy } from "./workspace-copy.ts";
 
 const HELP = `usage: npm run sim:mutants -- [ID...] [--seconds N] [--from N] [--jobs N] [--write]
        npm run sim:mutants -- ID --replay WORLD [--shrink] [-- ARGUMENTS]

@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { runInNewContext } from "node:vm";
-import { WorkspaceCopy } from "../copy.ts";
-import type { CheckResult } from "./check.ts";
-import { appendToJournal, readJournal } from "./journal.ts";
-import { runsFor, TEST_SECONDS, testMutation, testsFor } from "./judge.ts";
-import { pageWith } from "./scores.ts";
-import { mutated, probed, sampleSites, sitesOf } from "./sites.ts";
+import { WorkspaceCopy } from "../workspace-copy.ts";
+import type { CheckResult } from "./check-process.ts";
+import { runsFor, TEST_SECONDS, testMutation, testsFor } from "./mutation-runner.ts";
+import { mutated, probed, sampleSites, sitesOf } from "./mutation-sites.ts";
+import { appendToJournal, readJournal } from "./result-journal.ts";
+import { pageWith } from "./score-report.ts";
 
 const CODE = `// Characters beyond ASCII move no site: ─▶ 𝄞 a < b
 function write(log: Array<string>, count: number): string {

@@ -9,13 +9,13 @@
 import { createHash } from "node:crypto";
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { WorkspaceCopy } from "../copy.ts";
 import type { Mutant } from "../mutant.ts";
-import type { CheckResult } from "./check.ts";
-import { appendToJournal, readJournal } from "./journal.ts";
-import { isTest, runChecks, runsFor, testMutation, testsFor } from "./judge.ts";
-import { lineOf, pageWith, type Result, scoresOf } from "./scores.ts";
-import { mutated, probed, type SampleOptions, type Site, sampleSites, sitesOf } from "./sites.ts";
+import { WorkspaceCopy } from "../workspace-copy.ts";
+import type { CheckResult } from "./check-process.ts";
+import { isTest, runChecks, runsFor, testMutation, testsFor } from "./mutation-runner.ts";
+import { mutated, probed, type SampleOptions, type Site, sampleSites, sitesOf } from "./mutation-sites.ts";
+import { appendToJournal, readJournal } from "./result-journal.ts";
+import { lineOf, pageWith, type Result, scoresOf } from "./score-report.ts";
 
 const SOURCES = "{raft,member,mvcc,lease,auth,lifecycle}/src/**/*.ts";
 /**

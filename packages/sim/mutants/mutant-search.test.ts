@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { Exit } from "./copy.ts";
 import type { Mutant } from "./mutant.ts";
-import { pageWith } from "./results.ts";
-import { searchForMutant, type Verdict } from "./trial.ts";
+import { searchForMutant, type Verdict } from "./mutant-search.ts";
+import { pageWith } from "./results-table.ts";
+import type { Exit } from "./workspace-copy.ts";
 
 const MUTANT: Mutant = { id: "first", fault: "It errs.", losesData: true, edits: [] };
 

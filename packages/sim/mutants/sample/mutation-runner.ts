@@ -1,10 +1,10 @@
 /** Selects the simulation runs or test files that can detect a mutation, runs them, and returns a verdict. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Exit, SIMULATOR, type WorkspaceCopy } from "../copy.ts";
-import type { CheckResult } from "./check.ts";
-import { readJournal } from "./journal.ts";
-import type { Site } from "./sites.ts";
+import { type Exit, SIMULATOR, type WorkspaceCopy } from "../workspace-copy.ts";
+import type { CheckResult } from "./check-process.ts";
+import type { Site } from "./mutation-sites.ts";
+import { readJournal } from "./result-journal.ts";
 
 /**
  * The budget per mutation, in seconds of CPU time as measured in the baseline. A mutation that passes that many runs or
@@ -40,7 +40,9 @@ export async function runChecks(
   const output = join(copy.root, "checked.jsonl");
   rmSync(output, { force: true });
   const flags = isTest(names[0]!) ? ["--test-force-exit"] : SIMULATOR.slice(0, -1);
-  const exit = await copy.run([...flags, "packages/sim/mutants/sample/check.ts", output, ...names], { secondsMax });
+  const exit = await copy.run([...flags, "packages/sim/mutants/sample/check-process.ts", output, ...names], {
+    secondsMax,
+  });
   return { checked: readJournal(output), exit };
 }
 

@@ -1,7 +1,7 @@
 /** Formats the results of a sample as terminal lines and as a section of SAMPLES.md. */
-import type { CheckResult } from "./check.ts";
-import { isTest, type MutationOutcome, secondsOf } from "./judge.ts";
-import type { SampleOptions, Site } from "./sites.ts";
+import type { CheckResult } from "./check-process.ts";
+import { isTest, type MutationOutcome, secondsOf } from "./mutation-runner.ts";
+import type { SampleOptions, Site } from "./mutation-sites.ts";
 
 export interface Result {
   /** The site's index among all sites. */

@@ -3,8 +3,9 @@
  * to use observers or life-cycle runs. A violation counts only if the injected bug caused it: the patch must be valid
  * code, and the unpatched code must pass the same run.
  */
-import type { Exit, WorkspaceCopy } from "./copy.ts";
+
 import { type Mutant, StaleEditError } from "./mutant.ts";
+import type { Exit, WorkspaceCopy } from "./workspace-copy.ts";
 
 /**
  * The extra CPU time, in seconds, for a search to start up and finish its last run. A search that exceeds it counts as

@@ -1,6 +1,6 @@
 /** Formats mutant results: one terminal line per mutant, the totals, and the table in RESULTS.md. */
 import { allowedSecondsOf, DEFAULT_SECONDS, isMutant, type KnownBug, type Mutant } from "./mutant.ts";
-import type { SearchResult, Verdict } from "./trial.ts";
+import type { SearchResult, Verdict } from "./mutant-search.ts";
 
 const BEGIN = "<!-- begin of what `npm run sim:mutants -- --write` writes -->";
 const END = "<!-- end of what it writes -->";
