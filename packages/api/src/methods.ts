@@ -1,7 +1,7 @@
 /**
  * The table of all RPC methods that a member serves: path, kind, message types, JSON gateway paths, required
- * permission, and whether a learner serves it. A method without a row is not served. methods.test.ts checks the rows of
- * etcd's methods against proto/.
+ * permission, and whether a learner serves it. A method without a row is not served. methods.test.ts checks the rows
+ * against proto/.
  */
 
 export type MethodKind = "unary" | "serverStream" | "bidi";

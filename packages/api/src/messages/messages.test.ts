@@ -7,6 +7,7 @@ import { BOUND_MAX, InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import fc from "fast-check";
 import { mutated, someMessage } from "../testing/message-generators.ts";
 import {
+  ALL_MESSAGE_TYPES,
   descriptorOf,
   hasForeignWireType,
   referenceDecode,
@@ -15,15 +16,7 @@ import {
   ScalarType,
   typeOf,
 } from "../testing/reference-codec.ts";
-import {
-  AlarmRequest,
-  KeyValue,
-  LeaseGrantRequest,
-  MESSAGE_TYPES,
-  Member,
-  RequestOp,
-  StatusResponse,
-} from "./index.ts";
+import { AlarmRequest, KeyValue, LeaseGrantRequest, Member, RequestOp, StatusResponse } from "./index.ts";
 import type { Field } from "./message-type.ts";
 
 const scalarKinds: Readonly<Partial<Record<ScalarType, readonly string[]>>> = {
@@ -38,13 +31,13 @@ const scalarKinds: Readonly<Partial<Record<ScalarType, readonly string[]>>> = {
 test("every message of proto/ has a table and every table a message", () => {
   const inProto: string[] = [];
   for (const type of registry) if (type.kind === "message") inProto.push(type.typeName);
-  const ours = [...MESSAGE_TYPES.keys()].filter((name) => !name.endsWith("Entry"));
+  const ours = [...ALL_MESSAGE_TYPES.keys()].filter((name) => !name.endsWith("Entry"));
   assert.deepEqual(ours.sort(), inProto.sort());
   assert.ok(inProto.length > 130);
 });
 
 test("every table has the field numbers, names, types and oneofs of proto/", () => {
-  for (const type of MESSAGE_TYPES.values()) {
+  for (const type of ALL_MESSAGE_TYPES.values()) {
     if (type.name.endsWith("Entry")) continue;
     const desc = descriptorOf(type.name);
     assert.deepEqual(
@@ -61,7 +54,7 @@ test("every table has the field numbers, names, types and oneofs of proto/", () 
 });
 
 property("encoding gives the reference's bytes, and decoding gives back what was encoded", (round) => {
-  for (const type of MESSAGE_TYPES.values()) {
+  for (const type of ALL_MESSAGE_TYPES.values()) {
     if (type.name.endsWith("Entry")) continue;
     fc.assert(
       fc.property(someMessage(type), (message) => {

@@ -35,13 +35,19 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../index.ts";
-import { type Field, MESSAGE_TYPES, type MessageType } from "../messages/index.ts";
+import { EXTENSION_MESSAGE_TYPES, type Field, MESSAGE_TYPES, type MessageType } from "../messages/index.ts";
 
 const INT64_MAX = 2n ** 63n - 1n;
 const MIN_INT64 = -(2n ** 63n);
 
 /** proto/, compiled when the tests start, so that it is never out of date. */
 export const registry: FileRegistry = compile();
+
+/** The field tables of etcd's messages and of Quorate's extensions, by full name. */
+export const ALL_MESSAGE_TYPES: ReadonlyMap<string, MessageType<object>> = new Map([
+  ...MESSAGE_TYPES,
+  ...EXTENSION_MESSAGE_TYPES,
+]);
 
 export function descriptorOf(name: string): DescMessage {
   const desc = registry.getMessage(name);
@@ -97,7 +103,7 @@ export function hasForeignWireType(type: MessageType<object>, bytes: Uint8Array)
 }
 
 export function typeOf(name: string): MessageType<object> {
-  const type = MESSAGE_TYPES.get(name);
+  const type = ALL_MESSAGE_TYPES.get(name);
   if (type === undefined) throw new Error(`there is no table of ${name}`);
   return type;
 }
