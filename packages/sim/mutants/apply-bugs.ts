@@ -26,13 +26,13 @@ const APPLIES_UNSTABLE: Edit = {
 export const APPLY: readonly KnownBug[] = [
   {
     id: "AP-01",
-    fault: "A commit of the database names the entry that is being applied, whose effects it lacks.",
+    fault: "A database commit records the index of the entry being applied, without that entry's effects.",
     losesData: true,
     edits: [{ file: BACKEND, find: "bigEndian64(index));", put: "bigEndian64(this.isTxnOpen ? index + 1 : index));" }],
   },
   {
     id: "AP-02",
-    fault: "After a snapshot the old applied index overwrites the new one.",
+    fault: "After a snapshot is installed, the old applied index overwrites the new one.",
     losesData: true,
     edits: [
       INDEX_MAY_GO_BACK,
@@ -46,7 +46,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-03",
-    fault: "A defragmentation commits what was applied without the applied index.",
+    fault: "Defragmentation commits applied changes without the applied index.",
     losesData: true,
     edits: [
       {
@@ -63,7 +63,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-04",
-    fault: "An entry that is refused does not move the applied index.",
+    fault: "A rejected entry does not advance the applied index.",
     losesData: false,
     edits: [
       {
@@ -75,7 +75,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-05",
-    fault: "A step of a compaction takes the applied index back to the one in storage.",
+    fault: "A compaction step resets the applied index to the flushed index.",
     losesData: true,
     edits: [
       INDEX_MAY_GO_BACK,
@@ -88,7 +88,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-06",
-    fault: "A cluster of one commits a write before its log is synced.",
+    fault: "A single-member cluster commits a write before the WAL is fsynced.",
     losesData: true,
     edits: [
       {
@@ -101,7 +101,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-07",
-    fault: "Members at which no client waits leave out the ranges of a transaction, and so miss that it is refused.",
+    fault: "Members with no waiting client skip a transaction's ranges, and so do not notice that it must be rejected.",
     losesData: true,
     edits: [
       {
@@ -118,7 +118,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-08",
-    fault: "A range that is refused in the middle of a transaction leaves the writes before it applied.",
+    fault: "A range that fails in the middle of a transaction leaves the earlier writes applied.",
     losesData: true,
     edits: [
       {
@@ -135,7 +135,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-09",
-    fault: "An entry whose call has passed its deadline ends the member that applies it.",
+    fault: "An entry whose request has passed its deadline crashes the member that applies it.",
     losesData: false,
     edits: [
       {
@@ -147,7 +147,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-12",
-    fault: "When committed entries are applied in portions, the commit index shrinks to the portion.",
+    fault: "When committed entries are applied in batches, the commit index drops to the end of the batch.",
     losesData: false,
     edits: [
       {
@@ -159,7 +159,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-13",
-    fault: "A leader counts its own copy before it is durable, so that clients read what a crash takes back.",
+    fault: "A leader counts its own copy of an entry before it is durable, so clients read writes that a crash undoes.",
     losesData: true,
     edits: [
       {
@@ -172,7 +172,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "AP-14",
-    fault: "A member takes any error while it applies an entry for a refusal, and goes on.",
+    fault: "A member treats any error while applying an entry as a rejected request, and continues.",
     losesData: true,
     edits: [
       { file: APPLIER, find: "return error.kind;\n  throw error;", put: 'return error.kind;\n  return "Corrupt";' },
@@ -180,7 +180,7 @@ export const APPLY: readonly KnownBug[] = [
   },
   {
     id: "applied-again-after-start",
-    fault: "A member that starts applies the last entry that its database has once more.",
+    fault: "On startup, a member reapplies the last entry that its database contains.",
     losesData: true,
     edits: [
       {

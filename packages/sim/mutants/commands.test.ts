@@ -32,8 +32,8 @@ test("the documented simulator commands succeed", () => {
 test("a mutant is found, its run shrinks to a short trace, and the command printed after the trace replays it", () => {
   const found = run("npm run sim:mutants -- vote-without-comparing-logs");
   assert.equal(found.status, 0, found.stdout + found.stderr);
-  const [, world] = /^vote\S+ +found +(\S+)/m.exec(found.stdout)!;
-  const shrunk = run(SHOWN.find((command) => command.includes("SPEC"))!.replace("SPEC", world!));
+  const [, spec] = /^vote\S+ +found +(\S+)/m.exec(found.stdout)!;
+  const shrunk = run(SHOWN.find((command) => command.includes("SPEC"))!.replace("SPEC", spec!));
   const [, before, after] = /shrunk from (\d+) steps to (\d+)/.exec(shrunk.stdout)!;
   assert.ok(Number(after) * 3 < Number(before), shrunk.stdout);
   const again = run(/^repeat it with: (.+)$/m.exec(shrunk.stdout)![1]!);

@@ -8,7 +8,7 @@ const STORAGE_WRITER = "mvcc/src/storage/storage-writer.ts";
 export const DATABASE_FILES: readonly KnownBug[] = [
   {
     id: "ST-11",
-    fault: "A defragmentation that finds no room leaves the database unusable.",
+    fault: "A defragmentation that runs out of disk space leaves the database unusable.",
     losesData: false,
     edits: [
       {
@@ -20,7 +20,7 @@ export const DATABASE_FILES: readonly KnownBug[] = [
   },
   {
     id: "ST-12",
-    fault: "No commit is made until a defragmentation has ended.",
+    fault: "Commits are blocked until defragmentation has finished.",
     losesData: false,
     edits: [
       {
@@ -32,7 +32,7 @@ export const DATABASE_FILES: readonly KnownBug[] = [
   },
   {
     id: "ST-17",
-    fault: "A database that states a newer format is opened.",
+    fault: "A database with a newer format version is opened.",
     losesData: false,
     edits: [
       { file: DIRECTORY, find: "format === null ? hasData : format !== FORMAT", put: "format === null && hasData" },
@@ -40,19 +40,19 @@ export const DATABASE_FILES: readonly KnownBug[] = [
   },
   {
     id: "records-not-synced",
-    fault: "A revision file is not synced before the manifest names its records.",
+    fault: "A revision file is not fsynced before the manifest refers to its records.",
     losesData: true,
     edits: [{ file: FILE_WRITER, find: "this.#handle.sync();", put: "" }],
   },
   {
     id: "new-name-not-synced",
-    fault: "The name of a new revision file is not synced.",
+    fault: "The directory entry of a new revision file is not fsynced.",
     losesData: true,
     edits: [{ file: FILE_WRITER, find: "if (this.#hasNewName) this.#disk.syncDirectory(this.#directory);", put: "" }],
   },
   {
     id: "deleted-before-edit",
-    fault: "A file is deleted before the edit that gives it up is durable.",
+    fault: "A file is deleted before the manifest edit that removes it is durable.",
     losesData: true,
     edits: [
       {
@@ -64,7 +64,7 @@ export const DATABASE_FILES: readonly KnownBug[] = [
   },
   {
     id: "manifest-end-not-rewritten",
-    fault: "A start does not write the manifest's unconfirmed end again, whose sync may have failed.",
+    fault: "Startup does not rewrite the manifest's unconfirmed tail, whose fsync may have failed.",
     losesData: true,
     edits: [
       {
@@ -76,14 +76,14 @@ export const DATABASE_FILES: readonly KnownBug[] = [
   },
   {
     id: "rewritten-name-not-synced",
-    fault: "The name of a rewritten file is not synced.",
+    fault: "The directory entry of a rewritten file is not fsynced.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [{ file: STORAGE_WRITER, find: "this.#platform.disk.syncDirectory(this.#directory);", put: ";" }],
   },
   {
     id: "renamed-manifest-not-synced",
-    fault: "A start does not sync the name of a manifest that a killed process has renamed.",
+    fault: "Startup does not fsync the directory entry of a manifest that a killed process renamed.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [

@@ -28,7 +28,7 @@ const FORWARDS_LEADER_PROPOSALS: Edit = {
 const EXPIRY: readonly KnownBug[] = [
   {
     id: "LE-01",
-    fault: "A leader that was replaced while it stood still revokes leases by its own clock, through its successor.",
+    fault: "A leader that was deposed while paused revokes leases by its own clock, through the new leader.",
     losesData: true,
     edits: [
       {
@@ -41,7 +41,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-05",
-    fault: "A new leader gives every lease its full time again, although checkpoints are on.",
+    fault: "A new leader resets every lease to its full TTL, although checkpoints are enabled.",
     losesData: false,
     edits: [
       {
@@ -53,7 +53,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-06",
-    fault: "A member that has led goes on recording remaining times as a follower.",
+    fault: "A former leader keeps checkpointing remaining TTLs as a follower.",
     losesData: true,
     edits: [
       { file: LESSOR, find: "    this.#checkpoints.clear();\n", put: "" },
@@ -67,7 +67,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-07",
-    fault: "A revocation that is lost is never proposed again.",
+    fault: "A lost revocation is never proposed again.",
     losesData: false,
     edits: [
       {
@@ -79,13 +79,13 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-08",
-    fault: "With authentication on, the leader's own revocations name no user and are refused.",
+    fault: "With authentication enabled, the leader's own revocations carry no user and are rejected.",
     losesData: false,
     edits: [{ file: PROPOSALS, find: "call === null ? MEMBER_ITSELF :", put: "call === null ? null :" }],
   },
   {
     id: "LE-09",
-    fault: "A member that starts again loses the leases with negative ids.",
+    fault: "A member loses the leases with negative IDs when it restarts.",
     losesData: true,
     edits: [
       {
@@ -97,7 +97,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-10",
-    fault: "A very large TTL overflows, and the lease expires at once.",
+    fault: "A very large TTL overflows, and the lease expires immediately.",
     losesData: true,
     edits: [
       {
@@ -109,7 +109,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-11",
-    fault: "Leases go by the wall clock.",
+    fault: "Lease expiry uses the wall clock.",
     losesData: true,
     edits: [
       {
@@ -121,7 +121,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-12",
-    fault: "Expiries are neither spread nor revoked at a limited rate.",
+    fault: "Lease expiries are neither spread out nor rate limited.",
     losesData: false,
     edits: [
       { file: LESSOR, find: "const LEASE_COUNT_PER_EXPIRY = 500;", put: "const LEASE_COUNT_PER_EXPIRY = Infinity;" },
@@ -130,13 +130,13 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "LE-14",
-    fault: "A put whose lease is revoked before the put is applied attaches its key all the same.",
+    fault: "A put whose lease is revoked before the put is applied still attaches its key.",
     losesData: false,
     edits: [{ file: APPLIER, find: "if (put.lease !== 0n && !lessor.exists(put.lease)) {", put: "if (false) {" }],
   },
   {
     id: "LE-15",
-    fault: "Followers schedule the checkpoints that only a leader takes.",
+    fault: "Followers schedule lease checkpoints, which only a leader processes.",
     losesData: false,
     edits: [
       {
@@ -148,7 +148,7 @@ const EXPIRY: readonly KnownBug[] = [
   },
   {
     id: "SN-13",
-    fault: "A member that came by a snapshot cannot act as root, so its revocations are refused.",
+    fault: "A member that has installed a snapshot cannot act as root, so its revocations are rejected.",
     losesData: false,
     edits: [
       { file: PROPOSALS, find: "  stateReplaced(): void {", put: "  stateReplaced(): void { this.isReplaced = true;" },
@@ -169,7 +169,7 @@ const EXPIRY: readonly KnownBug[] = [
 const RENEWALS: readonly KnownBug[] = [
   {
     id: "LE-02",
-    fault: "A leader renews leases without asking whether it was replaced while it stood still.",
+    fault: "A leader renews leases without checking whether it was deposed while paused.",
     losesData: true,
     edits: [
       { file: LEADER_LEASE, find: "  mayRenew(): boolean {", put: "  mayRenew(): boolean { return this.#isLeader;" },
@@ -177,7 +177,7 @@ const RENEWALS: readonly KnownBug[] = [
   },
   {
     id: "LE-03",
-    fault: "A renewal that has waited succeeds although its lease was revoked meanwhile.",
+    fault: "A delayed renewal succeeds although its lease was revoked in the meantime.",
     losesData: true,
     edits: [
       {
@@ -190,7 +190,7 @@ const RENEWALS: readonly KnownBug[] = [
   },
   {
     id: "LE-04",
-    fault: "A leader calls a lease unknown whose grant is committed and not applied yet.",
+    fault: "A leader reports a lease as not found when its grant is committed but not yet applied.",
     losesData: false,
     edits: [
       DENIES_WITHOUT_ROUND,
@@ -204,7 +204,7 @@ const RENEWALS: readonly KnownBug[] = [
   },
   {
     id: "LE-13",
-    fault: "A follower fails a time to live when the leader that it asks does not answer as the leader.",
+    fault: "A follower fails a LeaseTimeToLive request when the member that it forwards to does not respond as leader.",
     losesData: false,
     edits: [
       {
@@ -222,7 +222,7 @@ const RENEWALS: readonly KnownBug[] = [
   {
     id: "denied-by-old-leader",
     found: "6:15s",
-    fault: "A leader that was replaced without knowing says that a lease which its successor granted does not exist.",
+    fault: "A leader that is unaware of being deposed reports that a lease granted by the new leader does not exist.",
     losesData: false,
     edits: [
       {
@@ -240,7 +240,7 @@ const RENEWALS: readonly KnownBug[] = [
   {
     id: "renewed-by-old-leader",
     fault:
-      "A leader that is cut off renews leases for as long as it ticks, and promises more than its successor gives.",
+      "A partitioned leader renews leases for as long as it ticks, and promises more time than the new leader allows.",
     losesData: true,
     edits: [{ file: LEADER_LEASE, find: ROUND_AGE, put: "0" }],
   },
@@ -254,7 +254,7 @@ const RENEWALS: readonly KnownBug[] = [
   {
     id: "checkpoint-under-way",
     fault:
-      "A renewal does not clear a checkpoint that is proposed and not applied, so the next leader ends the lease early.",
+      "A renewal does not clear a checkpoint that is proposed but not applied, so the next leader expires the lease early.",
     losesData: true,
     edits: [{ file: LESSOR, find: "lease.ownCheckpoint = ++this.#ownCheckpointCount;", put: "" }],
   },
@@ -271,7 +271,7 @@ const RENEWALS: readonly KnownBug[] = [
 const LOCKS: readonly KnownBug[] = [
   {
     id: "LO-01",
-    fault: "A waiter gets the lock although its lease has expired in the queue.",
+    fault: "A waiter acquires the lock although its lease expired while it was queued.",
     losesData: false,
     edits: [
       { file: LOCK_QUEUE, find: "if (own?.createRevision !== this.#position!.createRevision) {", put: "if (false) {" },
@@ -280,13 +280,13 @@ const LOCKS: readonly KnownBug[] = [
   },
   {
     id: "LO-03",
-    fault: "A waiter learns that its session has ended only when the holder leaves.",
+    fault: "A waiter learns that its session has expired only when the holder releases the lock.",
     losesData: false,
     edits: [{ file: LOCK_QUEUE, find: "[before.key, own.key]", put: "[before.key]" }],
   },
   {
     id: "LO-04",
-    fault: "A resignation that comes again takes away a newer place of the same session.",
+    fault: "A repeated resignation deletes a newer queue entry of the same session.",
     losesData: true,
     edits: [
       {
@@ -298,7 +298,7 @@ const LOCKS: readonly KnownBug[] = [
   },
   {
     id: "LO-05",
-    fault: "A call that is cancelled leaves its key in the queue.",
+    fault: "A canceled call leaves its key in the queue.",
     losesData: false,
     edits: [{ file: LOCK_QUEUE, find: "if (this.#position === null || !this.#isOurs) {", put: "if (true) {" }],
   },
@@ -307,7 +307,7 @@ const LOCKS: readonly KnownBug[] = [
 const USERS: readonly KnownBug[] = [
   {
     id: "AP-10",
-    fault: "Changes of users are saved without the applied index, and are applied again after a start.",
+    fault: "User changes are saved without the applied index, and are applied again after a restart.",
     losesData: true,
     edits: [
       {
@@ -324,7 +324,7 @@ const USERS: readonly KnownBug[] = [
   },
   {
     id: "AP-11",
-    fault: "The permissions that a member keeps in memory are not read again after a start or a snapshot.",
+    fault: "A member's cached permissions are not reloaded after a restart or a snapshot.",
     losesData: true,
     edits: [
       {
@@ -336,7 +336,7 @@ const USERS: readonly KnownBug[] = [
   },
   {
     id: "AU-01",
-    fault: "A write is applied although users have changed since its caller was checked.",
+    fault: "A write is applied although users have changed since its caller was authorized.",
     losesData: false,
     edits: [
       {
@@ -348,7 +348,7 @@ const USERS: readonly KnownBug[] = [
   },
   {
     id: "AU-02",
-    fault: "A token is good only on the member that issued it.",
+    fault: "A token is valid only on the member that issued it.",
     losesData: false,
     edits: [
       { file: MEMBER, find: "loggedIn: (login) => this.options.tokens.loggedIn(login),", put: "loggedIn: () => {}," },
@@ -361,7 +361,7 @@ const USERS: readonly KnownBug[] = [
   },
   {
     id: "AU-02b",
-    fault: "A token outlives its user and its password.",
+    fault: "A token stays valid after its user is deleted or the password is changed.",
     losesData: false,
     edits: [{ file: MEMBER, find: "tokens.dropUser(user);", put: "" }],
   },

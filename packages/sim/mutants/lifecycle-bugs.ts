@@ -8,7 +8,7 @@ const MUTANTS: readonly Mutant[] = [
   {
     id: "fencing-with-fixed-timeout",
     fault:
-      "An old member ignores the rejection of its dial and asks instead, with a fixed timeout that a slow link exceeds.",
+      "An old member ignores the rejection of its connection and sends a query instead, with a fixed timeout that a slow link exceeds.",
     losesData: true,
     edits: [
       { file: LINEAGE, find: "else this.#onSuperseded(news, id, peerUrls);", put: "else this.#ask(id, peerUrls);" },
@@ -21,7 +21,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "rivals-ignored",
-    fault: "Two clusters that were restored from one take each other for strangers, and both go on.",
+    fault: "Two clusters restored from the same cluster treat each other as unrelated, and both keep running.",
     losesData: true,
     edits: [
       {
@@ -57,7 +57,7 @@ const MUTANTS: readonly Mutant[] = [
   {
     id: "diverged-rejoins",
     fault:
-      "A member that holds writes which its cluster has lost takes itself for rolled back, and rejoins without them.",
+      "A member that holds writes which its cluster has lost treats that as a log rollback, and rejoins without them.",
     losesData: true,
     edits: [
       {
@@ -69,7 +69,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "recovery-lock-open",
-    fault: "Two restores at once both get the recovery locks.",
+    fault: "Two concurrent restores both acquire the recovery locks.",
     losesData: false,
     edits: [
       {
@@ -81,13 +81,13 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "rejoin-without-waiting",
-    fault: "A member with a corrupt WAL exits if the others have no leader yet.",
+    fault: "A member with a corrupt WAL exits if the other members have no leader yet.",
     losesData: false,
     edits: [{ file: "lifecycle/src/supervisor/rejoin.ts", find: '? "now" : "later"', put: '? "now" : "never"' }],
   },
   {
     id: "swap-ignores-wal-mount",
-    fault: "A restore renames member/ although member/wal is a mount point or a link.",
+    fault: "A restore renames member/ although member/wal is a mount point or a symbolic link.",
     losesData: false,
     edits: [
       {
@@ -99,7 +99,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "conversion-not-resumed",
-    fault: "A start does not notice that a conversion of etcd's directory was interrupted.",
+    fault: "Startup does not detect that the conversion of an etcd data directory was interrupted.",
     losesData: true,
     edits: [
       {
@@ -111,7 +111,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "bootstrap-despite-doubts",
-    fault: "Machines with a shared secret bootstrap a cluster although others do not answer.",
+    fault: "Machines with a shared secret bootstrap a cluster although other machines do not respond.",
     losesData: true,
     edits: [
       { file: "lifecycle/src/bootstrap/election.ts", find: "if (doubts.length > 0) return", put: "if (false) return" },

@@ -11,7 +11,7 @@ export const MEMBERS: readonly KnownBug[] = [
   {
     id: "X-04",
     fault:
-      "A leader that is cut off puts a removal in force without a majority, and goes on with the members that it reaches.",
+      "A partitioned leader applies a member removal without a quorum, and continues with the members that it can reach.",
     losesData: true,
     edits: [
       {
@@ -28,7 +28,7 @@ export const MEMBERS: readonly KnownBug[] = [
   // injected.
   {
     id: "MB-03",
-    fault: "Raft is told of a change that the members have refused.",
+    fault: "A membership change that validation rejected is still applied to Raft.",
     losesData: true,
     edits: [
       {
@@ -45,7 +45,7 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-04b",
-    fault: "A restart loses the part of the configuration that names the learners.",
+    fault: "A restart loses the learners from the configuration.",
     losesData: false,
     edits: [
       { file: "member/src/state-machine/applied-state.ts", find: 'learners: ids("learners"),', put: "learners: []," },
@@ -53,14 +53,14 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-05",
-    fault: "The removed one of two voters ends after a second, although the other may still need its vote.",
+    fault: "The removed one of two voters exits after a second, although the remaining voter may still need its vote.",
     losesData: false,
     edits: [{ file: PEER_MANAGER, find: "last === undefined || more.length > 0", put: "true" }],
   },
   {
     id: "removed-refuses-vote",
     fault:
-      "The removed one of two voters has the longer log and refuses its vote to the other, which cannot learn of the commit.",
+      "The removed one of two voters has the longer log and denies its vote to the remaining voter, which cannot learn of the commit.",
     losesData: false,
     edits: [{ file: PEER_MANAGER, find: "consensus.trustLogOf(last.id);", put: "" }],
   },
@@ -73,13 +73,13 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-06",
-    fault: "A removed member that comes back is listened to, and is never told that it was removed.",
+    fault: "Messages from a removed member are accepted, and the member is never notified of its removal.",
     losesData: false,
     edits: [{ file: MEMBERSHIP, find: "return this.#removed.has(id);", put: "return false;" }],
   },
   {
     id: "MB-07",
-    fault: "A member that has lost its disk starts again under its old id.",
+    fault: "A member that has lost its disk restarts with its old ID.",
     losesData: true,
     edits: [
       {
@@ -93,7 +93,7 @@ export const MEMBERS: readonly KnownBug[] = [
     id: "join-stops-at-newcomer",
     found: "221:40s",
     fault:
-      "A new voter gives up joining when another newcomer answers first, although no leader can be elected without it.",
+      "A new voter aborts its join when another joining member responds first, although no leader can be elected without the new voter.",
     losesData: false,
     edits: [
       {
@@ -107,13 +107,13 @@ export const MEMBERS: readonly KnownBug[] = [
     id: "join-stops-at-old-list",
     found: "1309",
     fault:
-      "A new voter gives up joining when a member that lags answers first, although no leader can be elected without it.",
+      "A new voter aborts its join when a lagging member responds first, although no leader can be elected without the new voter.",
     losesData: false,
     edits: [{ file: "lifecycle/src/bootstrap/join-existing-cluster.ts", find: "mismatch ??= new", put: "throw new" }],
   },
   {
     id: "MB-08",
-    fault: "A member takes messages from the members of another cluster.",
+    fault: "A member accepts messages from the members of another cluster.",
     losesData: true,
     edits: [
       { file: "lifecycle/src/identity/compatibility.ts", find: "clusterId !== idText(local.clusterId)", put: "false" },
@@ -135,7 +135,7 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-10",
-    fault: "A learner is promoted in memory and not in the database, and is a learner again after a restart.",
+    fault: "A learner is promoted in memory but not in the database, and is a learner again after a restart.",
     losesData: false,
     edits: [
       {
@@ -156,20 +156,20 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-13",
-    fault: "A change of its URLs makes a learner a voter.",
+    fault: "Updating a learner's URLs turns it into a voter.",
     losesData: false,
     edits: [{ file: MEMBERSHIP, find: "{ ...member, peerUrls }", put: "{ ...member, peerUrls, isLearner: false }" }],
   },
   {
     id: "MB-14",
     fault:
-      "A follower passes a promotion on without its caller's identity, and the leader refuses it while authentication is on.",
+      "A follower forwards a promotion without the caller's identity, and the leader rejects it when authentication is enabled.",
     losesData: false,
     edits: [{ file: SERVICE, find: "presentedToken(call), done)", put: "null, done)" }],
   },
   {
     id: "MB-15",
-    fault: "A learner that has not heard of its promotion refuses to vote.",
+    fault: "A learner that has not learned of its promotion does not vote.",
     losesData: false,
     edits: [
       {
@@ -181,7 +181,7 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-16",
-    fault: "A member that is no learner yet refuses the snapshot that makes it one.",
+    fault: "A member that is not a learner yet rejects the snapshot that adds it as a learner.",
     losesData: false,
     edits: [
       {
@@ -193,7 +193,7 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-17",
-    fault: "The promotion of an unknown member is proposed and applied, and ends the members.",
+    fault: "The promotion of an unknown member is proposed and applied, and crashes the members.",
     losesData: false,
     edits: [
       { file: CHANGE, find: 'if (match === null) return "MemberNotFound";', put: "if (match === null) return null;" },
@@ -206,24 +206,24 @@ export const MEMBERS: readonly KnownBug[] = [
   },
   {
     id: "MB-17b",
-    fault: "A member is given a URL with a wrong scheme.",
+    fault: "A member URL with an invalid scheme is accepted.",
     losesData: false,
     edits: [{ file: SERVICE, find: "if (peerUrlsOf(peerURLs) === null) return", put: "if (false) return" }],
   },
   {
     id: "MB-18",
-    outside: "Redirects belong to HTTP on sockets, which server/src/peers/peer-handler.test.ts covers.",
+    outside: "HTTP redirects exist only on real sockets. server/src/peers/peer-handler.test.ts covers them.",
   },
   {
     id: "X-06",
     fault:
-      "The strict check refuses to remove a member that is down, so that one that has lost its disk cannot be replaced.",
+      "The strict reconfiguration check rejects the removal of a member that is down, so a member that lost its disk cannot be replaced.",
     losesData: false,
     edits: [{ file: CHANGE, find: " || (!target.isSelf && target.activeMs === null)", put: "" }],
   },
   {
     id: "LI-06",
-    fault: "The leader raises the cluster's version as soon as one member is new enough.",
+    fault: "The leader raises the cluster version as soon as one member is new enough.",
     losesData: false,
     edits: [
       {

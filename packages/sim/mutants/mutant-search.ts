@@ -21,7 +21,7 @@ export type Verdict = "found" | "not found" | "hangs" | "out of memory" | "broke
 export interface SearchResult {
   readonly verdict: Verdict;
   /** The run spec that replays the violation with `npm run sim`. */
-  readonly world: string | null;
+  readonly spec: string | null;
   readonly oracle: string | null;
   /** The search's CPU time in seconds, or null if the search did not finish normally. */
   readonly seconds: number | null;
@@ -61,17 +61,17 @@ export async function searchForMutant(
   }
   const report = reportOf(exit);
   if (report === null) return resultWithoutReport(exit);
-  const { world, oracle, seconds, detail } = report;
-  const result = { world, oracle, seconds, detail };
-  if (world === null) return { ...result, verdict: "not found" };
+  const { world: spec, oracle, seconds, detail } = report;
+  const result = { spec, oracle, seconds, detail };
+  if (spec === null) return { ...result, verdict: "not found" };
   if (INVALID_PATCH.test(detail)) return { ...result, verdict: "broken mutant" };
   if (OUT_OF_MEMORY.test(detail)) return { ...result, verdict: "out of memory" };
 
-  const controlExit = await copy.simulate([world, "--json"], { secondsMax: CONTROL_SECONDS_MAX });
+  const controlExit = await copy.simulate([spec, "--json"], { secondsMax: CONTROL_SECONDS_MAX });
   const control = reportOf(controlExit);
   if (control?.oracle === null) return { ...result, verdict: "found" };
   const how = control === null ? resultWithoutReport(controlExit).detail : `${control.oracle}: ${control.detail}`;
-  return { ...result, verdict: "CONTROL FAILS", detail: `THE UNPATCHED CODE FAILS in npm run sim -- ${world}: ${how}` };
+  return { ...result, verdict: "CONTROL FAILS", detail: `THE UNPATCHED CODE FAILS in npm run sim -- ${spec}: ${how}` };
 }
 
 function reportOf({ stdout, signal }: Exit): Report | null {
@@ -81,14 +81,14 @@ function reportOf({ stdout, signal }: Exit): Report | null {
 
 /** Returns the verdict for a process that exited without printing its report. */
 function resultWithoutReport({ code, signal, stderr }: Exit): SearchResult {
-  if (signal === "SIGXCPU") return unreported("hangs", "the run did not end within its processor time");
+  if (signal === "SIGXCPU") return unreported("hangs", "the process exceeded its CPU time limit");
   // Node exits with this code when a top-level await can never settle.
-  if (code === 13) return unreported("hangs", "the run waits for something that never comes");
-  if (OUT_OF_MEMORY.test(stderr)) return unreported("out of memory", "the run went beyond its memory");
+  if (code === 13) return unreported("hangs", "the process awaits a promise that never settles");
+  if (OUT_OF_MEMORY.test(stderr)) return unreported("out of memory", "the process exceeded its memory limit");
   const error = /^\w*Error\b.*/m.exec(stderr)?.[0] ?? stderr.trim().split("\n")[0];
-  return unreported("broken mutant", `the run ended with ${signal ?? `exit code ${code}`}: ${error}`);
+  return unreported("broken mutant", `the process exited with ${signal ?? `exit code ${code}`}: ${error}`);
 }
 
 function unreported(verdict: Verdict, detail: string): SearchResult {
-  return { verdict, world: null, oracle: null, seconds: null, detail };
+  return { verdict, spec: null, oracle: null, seconds: null, detail };
 }

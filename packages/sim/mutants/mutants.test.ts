@@ -22,7 +22,7 @@ test("every edit matches exactly once, and the patched file differs from the ori
     try {
       assert.notEqual(mutant.edits.length, 0, "it has no edits");
       for (const [file, text] of patchedFiles(mutant, read)) {
-        assert.ok(text !== read(file), `it leaves ${file} as it is`);
+        assert.ok(text !== read(file), `it does not change ${file}`);
         stripTypeScriptTypes(text);
       }
     } catch (error) {

@@ -26,7 +26,7 @@ function sendsUpTo(limit: string): Edit[] {
 export const OBSERVERS: readonly Mutant[] = [
   mutant(
     "gets-unapplied",
-    "A source sends what its log in memory has up to the commit index, applied or not.",
+    "An upstream member sends its in-memory log up to the commit index, applied or not.",
     false,
     ...sendsUpTo("Math.min(consensus.commitIndex, logStorage.lastIndex())"),
   ),
@@ -38,7 +38,7 @@ export const OBSERVERS: readonly Mutant[] = [
   ),
   mutant(
     "read-without-round",
-    "A leader gives an observer a read index without asking a majority.",
+    "A leader gives an observer a read index without confirmation by a quorum.",
     false,
     {
       file: REPLICATION_SENDER,
@@ -63,7 +63,7 @@ export const OBSERVERS: readonly Mutant[] = [
   ),
   mutant(
     "relayed-in-any-term",
-    "A member passes an observer's proposals on in a later term, in which they are made again.",
+    "A member forwards an observer's proposals in a later term, in which they are also proposed again.",
     true,
     {
       file: REPLICATION_SENDER,
@@ -71,7 +71,7 @@ export const OBSERVERS: readonly Mutant[] = [
       put: "consensus.relay(message.entries, 0)",
     },
   ),
-  mutant("overlap-kept", "An observer does not skip the entries of a frame that it has already.", false, {
+  mutant("overlap-kept", "An observer does not skip the entries of a frame that it already has.", false, {
     file: UPSTREAM,
     find: "knownCount === 0 ? entries : entries.slice(knownCount)",
     put: "entries",

@@ -16,13 +16,13 @@ const NO_LEADER_STICKINESS: Edit = { file: CORE, find: "if (!isTransfer && isLea
 const ELECTIONS: readonly KnownBug[] = [
   {
     id: "RA-02",
-    fault: "A member that starts again has forgotten its vote.",
+    fault: "A member forgets its vote when it restarts.",
     losesData: true,
     edits: [{ file: CORE, find: "this.vote = state.vote;", put: "" }],
   },
   {
     id: "RA-02b",
-    fault: "A vote leaves before it is durable.",
+    fault: "A vote is sent before it is durable.",
     losesData: true,
     edits: [
       {
@@ -34,19 +34,19 @@ const ELECTIONS: readonly KnownBug[] = [
   },
   {
     id: "RA-02c",
-    fault: "A vote in a term that is stored already is not written before it leaves.",
+    fault: "A vote in an already persisted term is not written before it is sent.",
     losesData: true,
     edits: [{ file: WAL_WRITER, find: " || vote !== this.#hardState.vote;", put: ";" }],
   },
   {
     id: "RA-02d",
-    fault: "A member that has joined and has no entries yet forgets term and vote when it starts again.",
+    fault: "A member that has joined but has no entries yet forgets its term and vote when it restarts.",
     losesData: true,
     edits: [{ file: OPEN_MEMBER, find: "logStorage.restore(replay, flushedIndex);", put: "" }],
   },
   {
     id: "RA-02e",
-    fault: "A candidate asks for votes, and counts its own, before its new term is durable.",
+    fault: "A candidate requests votes, and counts its own, before its new term is durable.",
     losesData: true,
     edits: [
       { file: CONSENSUS, find: "voteRequests.push(message);", put: "this.#outbox.send(message);" },
@@ -59,25 +59,25 @@ const ELECTIONS: readonly KnownBug[] = [
   },
   {
     id: "vote-without-comparing-logs",
-    fault: "A member votes for a candidate whose log is behind its own.",
+    fault: "A member votes for a candidate whose log is less up to date than its own.",
     losesData: true,
     edits: [{ file: CORE, find: " && isComplete;", put: ";" }],
   },
   {
     id: "RA-09",
-    fault: "A member that is cut off raises its term without a pre-vote, and deposes the leader when it comes back.",
+    fault: "A partitioned member increments its term without a pre-vote, and deposes the leader when it reconnects.",
     losesData: false,
     edits: [NO_PRE_VOTE],
   },
   {
     id: "RA-09b",
-    fault: "Members that hear their leader grant pre-votes and votes to one that does not.",
+    fault: "Members in contact with their leader grant pre-votes and votes to a member that has lost contact.",
     losesData: false,
     edits: [NO_LEADER_STICKINESS],
   },
   {
     id: "RA-10",
-    fault: "A pre-vote of an earlier term gets no answer, so its sender never learns the newer term.",
+    fault: "A pre-vote with a stale term gets no response, so its sender never learns the newer term.",
     losesData: false,
     edits: [
       {
@@ -90,7 +90,7 @@ const ELECTIONS: readonly KnownBug[] = [
   {
     id: "RA-11",
     fault:
-      "A member that can send but not receive calls one election after the other, and the others follow it into each.",
+      "A member that can send but not receive starts one election after another, and the other members adopt each new term.",
     losesData: false,
     edits: [NO_PRE_VOTE, NO_LEADER_STICKINESS],
   },
@@ -102,19 +102,19 @@ const ELECTIONS: readonly KnownBug[] = [
   },
   {
     id: "RA-22",
-    fault: "A leader tells its successor to stand for election before the successor has caught up.",
+    fault: "A leader tells the transferee to campaign before the transferee has caught up.",
     losesData: false,
     edits: [{ file: CORE, find: "if (to.match === this.raftLog.lastIndex()) {", put: "if (true) {" }],
   },
   {
     id: "RA-22b",
-    fault: "A transfer of leadership that does not happen is never given up, and the leader takes no writes.",
+    fault: "A leadership transfer that does not complete is never aborted, and the leader accepts no writes.",
     losesData: false,
     edits: [{ file: CORE, find: "if (this.role === Role.Leader) this.leadTransferee = NO_NODE;", put: "" }],
   },
   {
     id: "RA-23",
-    fault: "All members wait equally long before an election, and none gives way to another.",
+    fault: "All members use the same election timeout, and no candidate yields to another.",
     losesData: false,
     edits: [
       { file: CORE, find: " + this.#random.below(this.#electionTicks);", put: ";" },
@@ -123,7 +123,7 @@ const ELECTIONS: readonly KnownBug[] = [
   },
   {
     id: "X-09",
-    fault: "A leader whose disk does not answer goes on sending heartbeats, so that no other is elected.",
+    fault: "A leader with an unresponsive disk keeps sending heartbeats, so no other member is elected.",
     losesData: false,
     edits: [{ file: WAL_WRITER, find: "return isStalled;", put: "return false;" }],
   },
@@ -132,7 +132,7 @@ const ELECTIONS: readonly KnownBug[] = [
 const REPLICATION: readonly KnownBug[] = [
   {
     id: "RA-01",
-    fault: "A leader commits an entry of an earlier term by counting its copies (figure 8 of the Raft paper).",
+    fault: "A leader commits an entry of an earlier term by counting replicas (figure 8 of the Raft paper).",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -174,7 +174,7 @@ const REPLICATION: readonly KnownBug[] = [
   },
   {
     id: "joined-writes",
-    fault: "Two writes of the log are joined without dropping the entries that the second replaces.",
+    fault: "Two WAL writes are merged without dropping the entries that the second overwrites.",
     losesData: false,
     edits: [
       {
@@ -195,7 +195,7 @@ const REPLICATION: readonly KnownBug[] = [
   {
     id: "RA-13",
     fault:
-      "The term of an index outside the log reads as 0, so an empty message behind a compacted entry seems to fit.",
+      "The term of an index outside the Raft log reads as 0, so an empty append after a compacted entry appears to match.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -205,17 +205,17 @@ const REPLICATION: readonly KnownBug[] = [
   {
     id: "RA-14",
     outside:
-      "The transport checks sender and receiver on its sockets, and the simulated network never misdelivers. server/src/peers/transport.test.ts covers it.",
+      "The transport checks sender and receiver at its sockets, and the simulated network never misdelivers. server/src/peers/transport.test.ts covers it.",
   },
   {
     id: "RA-15",
-    fault: "A late refusal makes a probing leader send from before what the follower has acknowledged.",
+    fault: "A delayed rejection makes a probing leader resend from before the follower's match index.",
     losesData: false,
     edits: [{ file: PROGRESS, find: "hint + 1), this.match + 1) as Index;", put: "hint + 1), 1) as Index;" }],
   },
   {
     id: "RA-17",
-    fault: "The count of bytes on their way to a follower outlives a reset, until the follower gets nothing more.",
+    fault: "A follower's count of in-flight bytes survives a reset, until nothing more is sent to the follower.",
     losesData: false,
     edits: [{ file: PROGRESS, find: "    this.#bytes = 0;\n", put: "" }],
   },
@@ -226,7 +226,7 @@ const REPLICATION: readonly KnownBug[] = [
   },
   {
     id: "no-flush-after-long-flush",
-    fault: "What was applied during a long flush is not flushed before the next entry comes.",
+    fault: "Changes applied during a long flush are not flushed until the next entry arrives.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -239,7 +239,7 @@ const REPLICATION: readonly KnownBug[] = [
   },
   {
     id: "stop-during-installation",
-    fault: "A clean stop closes the state that a snapshot is just replacing.",
+    fault: "A graceful shutdown closes the state that a snapshot is replacing.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -255,7 +255,7 @@ const REPLICATION: readonly KnownBug[] = [
 const PROPOSALS: readonly KnownBug[] = [
   {
     id: "RA-16",
-    fault: "The count of uncommitted bytes only grows, until every proposal is refused.",
+    fault: "The count of uncommitted bytes only grows, until every proposal is rejected.",
     losesData: false,
     edits: [
       {
@@ -268,32 +268,32 @@ const PROPOSALS: readonly KnownBug[] = [
   },
   {
     id: "RA-18",
-    fault: "A leader takes any amount of entries that it cannot commit.",
+    fault: "A leader accepts an unlimited amount of entries that it cannot commit.",
     losesData: false,
     edits: [{ file: CORE, find: "this.#uncommittedBytes + bytes > this.#maxUncommittedBytes", put: "false" }],
   },
   {
     id: "RA-19",
-    fault: "A proposal that is lost on its way to the leader never times out, and its client waits for ever.",
+    fault: "A proposal that is lost on its way to the leader never times out, and its client waits forever.",
     losesData: false,
     edits: [{ file: MEMBER, find: "this.proposals.expire(nowMs);", put: ";" }],
   },
   {
     id: "RA-21",
-    fault: "A forwarded proposal names no term, so a later leader takes it after it has been proposed again.",
+    fault: "A forwarded proposal carries no term, so a later leader accepts it after it has been proposed again.",
     losesData: true,
     edits: [{ file: CORE, find: "copy.term = this.term;", put: "" }],
   },
   {
     id: "MB-01",
-    fault: "A new leader takes a change of members before it has applied those of its predecessors.",
+    fault: "A new leader accepts a membership change before it has applied those of earlier leaders.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [{ file: CORE, find: "this.#pendingConfIndex = this.raftLog.lastIndex();", put: "" }],
   },
   {
     id: "MB-02",
-    fault: "A leader takes a second change of members before it has applied the first.",
+    fault: "A leader accepts a second membership change before it has applied the first.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [{ file: CORE, find: "this.#pendingConfIndex = index;", put: "" }],
@@ -303,7 +303,7 @@ const PROPOSALS: readonly KnownBug[] = [
 const READS: readonly KnownBug[] = [
   {
     id: "RA-04",
-    fault: "A new leader answers reads before it has committed an entry of its own term.",
+    fault: "A new leader serves reads before it has committed an entry of its own term.",
     losesData: false,
     edits: [
       { file: CORE, find: "if (this.raftLog.term(this.raftLog.committed) !== this.term) {", put: "if (false) {" },
@@ -311,7 +311,7 @@ const READS: readonly KnownBug[] = [
   },
   {
     id: "RA-05",
-    fault: "A late answer to an old heartbeat confirms a read that came after that heartbeat.",
+    fault: "A delayed response to an old heartbeat confirms a read that arrived after that heartbeat.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -324,7 +324,7 @@ const READS: readonly KnownBug[] = [
   },
   {
     id: "RA-05b",
-    fault: "A member asks for all its rounds of reads under one id, so a late answer to one round confirms the next.",
+    fault: "A member uses one ID for all ReadIndex rounds, so a delayed response to one round confirms the next.",
     losesData: false,
     edits: [
       {
@@ -337,7 +337,7 @@ const READS: readonly KnownBug[] = [
   },
   {
     id: "RA-06",
-    fault: "Reads survive a change of leader, and are confirmed later with the index of the earlier leadership.",
+    fault: "Reads survive a leader change, and are later confirmed with the previous leader's read index.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -347,7 +347,7 @@ const READS: readonly KnownBug[] = [
   },
   {
     id: "RA-07",
-    fault: "A round of reads that gets no answer is neither tried again nor given up, and blocks all reads behind it.",
+    fault: "A ReadIndex round without a response is neither retried nor failed, and blocks all later reads.",
     losesData: false,
     edits: [
       {
@@ -359,7 +359,7 @@ const READS: readonly KnownBug[] = [
   },
   {
     id: "RA-08",
-    fault: "A leader trusts its clock, and answers reads without asking a quorum.",
+    fault: "A leader trusts its clock, and serves reads without confirmation by a quorum.",
     losesData: false,
     edits: [{ file: OPEN_MEMBER, find: 'readOnly: "safe",', put: 'readOnly: "lease",' }],
   },
@@ -368,7 +368,7 @@ const READS: readonly KnownBug[] = [
 const EARLIER_TERMS: readonly KnownBug[] = [
   {
     id: "stranger-not-told-term",
-    fault: "A member that lags ignores a candidate whom it does not know, and whose term stays below its own for ever.",
+    fault: "A lagging member ignores an unknown candidate, whose term then stays below the member's forever.",
     losesData: false,
     found: "2733",
     edits: [
@@ -381,7 +381,7 @@ const EARLIER_TERMS: readonly KnownBug[] = [
   },
   {
     id: "snapshot-for-stale-answer",
-    fault: "A leader takes an answer to its earlier term for an empty log, and sends nothing but a snapshot.",
+    fault: "A leader mistakes a response from its earlier term for an empty log, and sends only a snapshot.",
     losesData: false,
     found: "3947",
     edits: [{ file: "raft/src/replication.ts", find: "if (index === 0) return false;", put: "" }],

@@ -14,7 +14,7 @@ export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
   {
     id: "hashicorp/raft#695",
     fault:
-      "A leader that a heartbeat deposes in the middle of a turn writes that turn's proposals under the new leader's term.",
+      "A leader that a heartbeat deposes during an event-loop turn appends that turn's proposals in the new leader's term.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -41,7 +41,7 @@ export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
   {
     id: "hashicorp/raft#696",
     fault:
-      "A leader that steps down while its successor catches up keeps the transfer, and takes no writes when it leads again.",
+      "A leader that steps down while the transferee catches up keeps the transfer pending, and accepts no writes when it is reelected.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -91,7 +91,7 @@ export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
   // Each group rejects the other's pre-votes.
   {
     id: "databendlabs/openraft#1796",
-    fault: "A member does not take the higher term from the refusal of its pre-vote, and asks in vain for ever.",
+    fault: "A member does not adopt the higher term in a pre-vote rejection, and retries forever.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [
@@ -107,7 +107,7 @@ export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
   {
     id: "databendlabs/openraft#2080",
     fault:
-      "A leader without a quorum goes on sending heartbeats, and the followers that hear them refuse to vote for another.",
+      "A leader without a quorum keeps sending heartbeats, and the followers that receive them vote for no other member.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [{ file: CORE, find: "if (this.#checkQuorum) this.#checkQuorumActive();", put: "" }],
@@ -117,7 +117,7 @@ export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
   // members, whose logs lack the removal and who need that vote.
   {
     id: "databendlabs/openraft#2091",
-    fault: "A member whose own removal is in its log, but not committed, does not stand for election.",
+    fault: "A member whose own removal is in its log, but not committed, does not campaign.",
     losesData: false,
     allowedSeconds: HARD_SECONDS,
     edits: [

@@ -13,7 +13,7 @@ const FORCES_AGAIN: Edit = { file: FORCED, find: "if (marker.exists()) {", put: 
 const RESTORES: readonly KnownBug[] = [
   {
     id: "stale-backup",
-    fault: "A client's snapshot is made of the database as it is, without the writes that are not flushed yet.",
+    fault: "A client's snapshot omits the writes that are not flushed yet.",
     losesData: true,
     edits: [
       {
@@ -33,26 +33,26 @@ const RESTORES: readonly KnownBug[] = [
   },
   {
     id: "SN-11",
-    fault: "A restore goes on at the backup's revision, although it was told to raise it.",
+    fault: "A restore continues at the backup's revision, although a revision bump was requested.",
     losesData: false,
     edits: [{ file: RESTORED, find: "if (bumpRevision > 0) await", put: "if (false) await" }],
   },
   {
     id: "SN-11b",
-    fault: "A restore raises the revision and compacts nothing, so clients read old revisions with other contents.",
+    fault: "A restore bumps the revision without compacting, so clients read old revisions with different contents.",
     losesData: false,
     edits: [{ file: RESTORED, find: 'backend.put("meta", Buffer.from("scheduledCompactRev"), revision);', put: "" }],
   },
   {
     id: "SN-12",
-    fault: "A restored database keeps the applied index of the old log, which does not fit the new one.",
+    fault: "A restored database keeps the applied index of the old Raft log, which does not match the new log.",
     losesData: true,
     edits: [{ file: RESTORED, find: '[Buffer.from("consistent_index"), bigEndian64(entries.length)],', put: "" }],
   },
   {
     id: "SN-12b",
     outside:
-      "That a restore refuses a directory with an old log is decided on the machine's own files (offline-tools/staging-directory.ts). " +
+      "The check that rejects a restore into a directory with an old WAL uses the real file system (offline-tools/staging-directory.ts). " +
       "packages/server/src/offline-tools/restore-snapshot.test.ts covers it.",
   },
 ];
@@ -72,13 +72,13 @@ const FORCED_STARTS: readonly KnownBug[] = [
   },
   {
     id: "MB-19",
-    fault: "--force-new-cluster throws the others out at every start, whether or not they run.",
+    fault: "--force-new-cluster removes the other members at every start, whether or not they are running.",
     losesData: true,
     edits: [FORCES_AGAIN, { file: FORCED, find: "if (survivors.length === 0) return;", put: "return;" }],
   },
   {
     id: "MB-19b",
-    fault: "--force-new-cluster, forgotten in a unit file, acts again at a later start.",
+    fault: "--force-new-cluster, left in a unit file, takes effect again at a later start.",
     losesData: true,
     edits: [FORCES_AGAIN],
   },
@@ -87,7 +87,7 @@ const FORCED_STARTS: readonly KnownBug[] = [
 const RESCUES: readonly KnownBug[] = [
   {
     id: "MB-20",
-    fault: "A rescued cluster does not tell the members of the old one, which elect a leader among themselves.",
+    fault: "A rescued cluster does not fence the old cluster's members, which elect a leader among themselves.",
     losesData: true,
     edits: [
       {
@@ -114,13 +114,13 @@ const RESCUES: readonly KnownBug[] = [
 const JOIN_TOKENS: readonly KnownBug[] = [
   {
     id: "invitation-twice",
-    fault: "Two machines that ask with one invitation at the same time are both given its place.",
+    fault: "Two machines that present the same join token concurrently are both given its member slot.",
     losesData: true,
     edits: [{ file: JOIN_SERVICE, find: "if (!added.peerUrls.includes(peerUrl)) return usedBy(added);", put: "" }],
   },
   {
     id: "invitation-for-ever",
-    fault: "An invitation is still good after its end.",
+    fault: "A join token is still accepted after it has expired.",
     losesData: false,
     edits: [{ file: JOIN_SERVICE, find: "known === undefined && clock.wallMs() > untilMs", put: "false" }],
   },

@@ -13,28 +13,28 @@ import { lineOf, pageWith, totalsOf } from "./results-table.ts";
 import { WorkspaceCopy } from "./workspace-copy.ts";
 
 const HELP = `usage: npm run sim:mutants -- [ID...] [--seconds N] [--from N] [--jobs N] [--write]
-       npm run sim:mutants -- ID --replay WORLD [--shrink] [-- ARGUMENTS]
+       npm run sim:mutants -- ID --replay SPEC [--shrink] [-- ARGUMENTS]
        npm run sim:mutants -- --sample SEED [PATH...] [--count N] [--write]
 
-Puts each known fault into a temporary copy of the code and lets the simulator search for a violation.
+Injects each known bug into a temporary copy of the code, and runs the simulator's search for a violation.
 
-  ID              tries only the mutants whose ids begin like this, such as RA- or LE-01
-  --seconds N     searches for at most N seconds of processor time, if a mutant is allowed more
-  --from N        is the search's seed (default 1)
-  --jobs N        tries N mutants at once, each in a copy of its own (default 1)
-  --write         writes the results of these mutants into packages/sim/mutants/RESULTS.md
-  --replay WORLD  tells the story of that world with the one mutant ID; ARGUMENTS are those of npm run sim
-  --shrink        makes that world as small as it can be first
+  ID              tests only the mutants with this ID prefix, such as RA- or LE-01
+  --seconds N     limits each search to N seconds of CPU time, if the mutant's own limit is higher
+  --from N        sets the search's seed (default 1)
+  --jobs N        tests N mutants in parallel, each in its own copy (default 1)
+  --write         writes the results of these mutants to packages/sim/mutants/RESULTS.md
+  --replay SPEC   replays that run with the mutant ID and prints its trace; ARGUMENTS are those of npm run sim
+  --shrink        shrinks the run first
 
-With --sample it tries mechanical mutations instead, against the simulator and the unit tests apart. A run that was
-interrupted resumes, as long as the code is the same.
+With --sample, tests mechanical mutations instead, separately against the simulator and the unit tests. An
+interrupted sample resumes if the code has not changed.
 
-  --sample SEED   draws the mutations by this seed
-  PATH            draws only from files whose paths below packages/ begin like this, such as auth/
-  --count N       draws N mutations (default 100)
-  --write         writes the scores into packages/sim/mutants/SAMPLES.md
+  --sample SEED   selects the mutations with this seed
+  PATH            samples only files with this path prefix below packages/, such as auth/
+  --count N       samples N mutations (default 100)
+  --write         writes the scores to packages/sim/mutants/SAMPLES.md
 
-The exit code is 1 if a known fault was not found or the unmutated code fails, and 2 if the arguments are wrong.`;
+The exit code is 1 if a known bug was not found or the unmutated code fails, and 2 if the arguments are invalid.`;
 
 const RESULTS = join(import.meta.dirname, "RESULTS.md");
 
@@ -85,18 +85,18 @@ async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
   await Promise.all(Array.from({ length: jobCount }, () => work(new WorkspaceCopy())));
 
   console.log(`\n${totalsOf(bugs, results).join("\n")}`);
-  if (values.seconds !== undefined) console.log(`No search was given more than ${secondsMax} s.`);
+  if (values.seconds !== undefined) console.log(`Each search was limited to ${secondsMax} s.`);
   for (const { verdict, detail } of results.values()) {
     if (verdict === "CONTROL FAILS") console.log(detail);
     if (verdict !== "found") process.exitCode = 1;
   }
   if (!values.write) return;
-  const machine = `${cpus()[0]?.model.trim() ?? "an unknown processor"} with Node ${process.versions.node}`;
+  const machine = `${cpus()[0]?.model.trim() ?? "an unknown CPU"} with Node ${process.versions.node}`;
   writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_BUGS, results, machine));
 }
 
 async function replay(ids: readonly string[], simulatorArgs: readonly string[]): Promise<void> {
-  if (ids.length !== 1) usage("--replay takes the id of one mutant");
+  if (ids.length !== 1) usage("--replay takes the ID of one mutant");
   const mutant = KNOWN_BUGS.filter(isMutant).find(({ id }) => id === ids[0]) ?? usage(`there is no mutant ${ids[0]}`);
   const repeat = ["--repeat-with", `npm run sim:mutants -- ${mutant.id} --replay`];
   const copy = new WorkspaceCopy();
@@ -112,7 +112,7 @@ async function replay(ids: readonly string[], simulatorArgs: readonly string[]):
 
 function chosen(prefixes: readonly string[]): readonly KnownBug[] {
   for (const prefix of prefixes) {
-    if (!KNOWN_BUGS.some(({ id }) => id.startsWith(prefix))) usage(`no id begins with ${prefix}`);
+    if (!KNOWN_BUGS.some(({ id }) => id.startsWith(prefix))) usage(`no ID starts with ${prefix}`);
   }
   return KNOWN_BUGS.filter(({ id }) => prefixes.length === 0 || prefixes.some((prefix) => id.startsWith(prefix)));
 }

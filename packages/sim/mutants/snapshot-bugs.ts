@@ -8,7 +8,7 @@ const STORAGE = "mvcc/src/storage/revision-storage.ts";
 export const SNAPSHOTS: readonly KnownBug[] = [
   {
     id: "SN-01",
-    fault: "The log's mark speaks of a received database whose directory's name is not durable.",
+    fault: "The WAL's snapshot marker refers to a received database whose directory entry is not durable.",
     losesData: true,
     edits: [
       {
@@ -20,7 +20,7 @@ export const SNAPSHOTS: readonly KnownBug[] = [
   },
   {
     id: "SN-02",
-    fault: "A second snapshot is taken while the first is still being opened, and replaces its files.",
+    fault: "A second snapshot is accepted while the first is still being opened, and replaces its files.",
     losesData: false,
     edits: [
       { file: "member/src/snapshots/snapshot-installation.ts", find: "if (this.#isInProgress || ", put: "if (" },
@@ -29,7 +29,7 @@ export const SNAPSHOTS: readonly KnownBug[] = [
   },
   {
     id: "SN-03",
-    fault: "Files are rewritten and the manifest is replaced while a snapshot is made of them.",
+    fault: "Files are rewritten and the manifest is replaced while a snapshot is being created from them.",
     losesData: false,
     edits: [
       { file: STORAGE, find: 'const mayReclaim = maintenance?.kind !== "snapshot" && ', put: "const mayReclaim = " },
@@ -43,13 +43,13 @@ export const SNAPSHOTS: readonly KnownBug[] = [
   },
   {
     id: "SN-04",
-    fault: "A start leaves the files of transfers that broke off.",
+    fault: "Startup does not delete the files of interrupted transfers.",
     losesData: false,
     edits: [{ file: DATABASE_SET, find: "if (OWN_SNAPSHOT.test(name))", put: "if (false)" }],
   },
   {
     id: "SN-05",
-    fault: "A leader gives up the entries behind a snapshot that is still on its way.",
+    fault: "A leader compacts the entries that follow a snapshot that is still in transit.",
     losesData: false,
     edits: [
       { file: "member/src/peer-manager.ts", find: "let needed = outgoing.heldIndex;", put: "let needed = Infinity;" },
@@ -62,7 +62,7 @@ export const SNAPSHOTS: readonly KnownBug[] = [
   },
   {
     id: "SN-06",
-    fault: "A leader begins one snapshot after the other for a follower that is dead.",
+    fault: "A leader starts one snapshot transfer after another for a dead follower.",
     losesData: false,
     edits: [
       { file: REPLICATION, find: "if (!to.recentActive) {", put: "if (false) {" },
@@ -72,11 +72,11 @@ export const SNAPSHOTS: readonly KnownBug[] = [
   {
     id: "SN-07",
     outside:
-      "The checksum of a transfer is added and checked on its socket, and the simulated network changes no bytes. server/src/peers/peer-handler.test.ts covers it.",
+      "A transfer's checksum is added and verified at the socket, and the simulated network corrupts no bytes. server/src/peers/peer-handler.test.ts covers it.",
   },
   {
     id: "SN-08",
-    outside: "The length precedes the file on a socket. server/src/peers/transport.test.ts covers it.",
+    outside: "The length prefix of a file exists only on real sockets. server/src/peers/transport.test.ts covers it.",
   },
   {
     id: "SN-09",

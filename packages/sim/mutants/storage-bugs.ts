@@ -10,7 +10,7 @@ const KEY_INDEX = "mvcc/src/key-index/key-index.ts";
 export const STORAGE: readonly KnownBug[] = [
   {
     id: "ST-01",
-    fault: "The compacted revision is stored only when the compaction has ended, so that a crash meanwhile lowers it.",
+    fault: "The compacted revision is stored only when compaction finishes, so a crash during compaction lowers it.",
     losesData: false,
     edits: [
       { file: COMPACTOR, find: 'state.backend.put("meta", SCHEDULED, encodeRevision(revision));', put: "" },
@@ -23,7 +23,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-02",
-    fault: "A compaction at the revision of a delete removes the delete.",
+    fault: "A compaction at the revision of a delete removes the tombstone.",
     losesData: false,
     edits: [
       {
@@ -37,7 +37,7 @@ export const STORAGE: readonly KnownBug[] = [
   {
     id: "ST-03",
     fault:
-      "A tombstone that is its key's only record is left out of a rebuilt index, and a compaction that is taken up again removes it.",
+      "A tombstone that is its key's only record is omitted from a rebuilt index, and a resumed compaction removes it.",
     losesData: false,
     edits: [
       {
@@ -50,7 +50,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-04",
-    fault: "A compaction that is taken up again after a start keeps a hash, which covers fewer records.",
+    fault: "A compaction that resumes after a restart stores a hash that covers too few records.",
     losesData: false,
     edits: [
       { file: COMPACTOR, find: "new Job(this.#scheduled, null)", put: "new Job(this.#scheduled, this.#finished)" },
@@ -58,7 +58,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-05",
-    fault: "Hashes are compared although their members have compacted up to different revisions.",
+    fault: "Hashes are compared although the members have different compacted revisions.",
     losesData: false,
     edits: [
       {
@@ -70,7 +70,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-06",
-    fault: "The check of a compaction's hash passes although a member has not answered.",
+    fault: "The compaction hash check passes although a member has not responded.",
     losesData: false,
     edits: [{ file: HASHES, find: '? "same" : "unknown"', put: '? "same" : "same"' }],
   },
@@ -84,11 +84,11 @@ export const STORAGE: readonly KnownBug[] = [
   {
     id: "ST-08",
     outside:
-      "The cluster's id is sent and checked by the HTTP code of the peer port, which simulated members do not run. server/src/peers/peer-handler.test.ts and member/src/corruption/hashes.test.ts cover it.",
+      "The cluster ID is sent and checked by the peer port's HTTP code, which simulated members do not run. server/src/peers/peer-handler.test.ts and member/src/corruption/hashes.test.ts cover it.",
   },
   {
     id: "ST-09",
-    fault: "Between two commits a scan shows the records of the last one twice: from storage and from memory.",
+    fault: "Between two commits, a scan returns the last commit's records twice: from storage and from memory.",
     losesData: false,
     edits: [
       {
@@ -106,7 +106,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-10",
-    fault: "The backend keeps the buffer of a lease's key, into which the lessor writes the next one.",
+    fault: "The backend retains the buffer of a lease's key, which the lessor reuses for the next key.",
     losesData: true,
     edits: [
       { file: BACKEND, find: "key: new Uint8Array(key),", put: "key," },
@@ -119,7 +119,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-13",
-    fault: "Each portion of a rebuilt index forgets the history of its keys from the portions before.",
+    fault: "Each batch of an index rebuild drops the key history that earlier batches restored.",
     losesData: true,
     edits: [
       {
@@ -136,7 +136,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-14",
-    fault: "A rotation in the tree of watched ranges leaves the greatest end of its new top as it was.",
+    fault: "A rotation in the interval tree of watched ranges does not update the maximum end of the new subtree root.",
     losesData: false,
     edits: [
       {
@@ -153,13 +153,13 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "ST-14b",
-    fault: "A leaf of the tree of keys that is split does not lead to its new neighbour.",
+    fault: "A split leaf of the key tree is not linked to its new sibling.",
     losesData: true,
     edits: [{ file: "mvcc/src/key-index/key-tree.ts", find: "this.#write(page, NEXT, right);", put: "" }],
   },
   {
     id: "ST-16",
-    fault: "A watcher from revision -1 is sent through the whole history.",
+    fault: "A watcher that starts at revision -1 receives the entire history.",
     losesData: false,
     edits: [
       { file: "member/src/services/watch/watch.ts", find: "if (request.startRevision < 0) {", put: "if (false) {" },
@@ -172,7 +172,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "hash-of-emptied-store",
-    fault: "A compaction that leaves only its tombstone keeps a hash that differs from HashKV just before.",
+    fault: "A compaction that leaves only its tombstone stores a hash that differs from HashKV just before it.",
     losesData: false,
     found: "384:20s",
     edits: [
@@ -187,7 +187,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "hash-during-removal",
-    fault: "The hash of a store without keys covers the records that a compaction has not removed yet.",
+    fault: "The hash of a store without keys covers records that a compaction has not removed yet.",
     losesData: false,
     edits: [
       {
@@ -199,7 +199,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "stamp-goes-early",
-    fault: "A compaction takes the stamps of all older revisions, also of keys that have not changed since.",
+    fault: "Compaction removes the metadata of all older revisions, even for keys that have not changed since.",
     losesData: false,
     edits: [
       {
@@ -211,7 +211,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "stamp-not-flushed",
-    fault: "Stamps reach the database only when their row is full, so a crash loses the newest.",
+    fault: "Revision metadata is flushed only when its row is full, so a crash loses the newest.",
     losesData: false,
     edits: [
       { file: "mvcc/src/backend/revision-metadata.ts", find: "if (this.#hasOpenChanged) {", put: "if (false) {" },
@@ -219,7 +219,7 @@ export const STORAGE: readonly KnownBug[] = [
   },
   {
     id: "uninstalled-database-used",
-    fault: "A start whose database has lost commits takes that of a snapshot which the log never took up.",
+    fault: "A member whose database has lost commits starts from a received snapshot that the WAL never recorded.",
     losesData: false,
     found: "816",
     edits: [

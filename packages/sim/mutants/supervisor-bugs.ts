@@ -15,7 +15,7 @@ export const SUPERVISOR: readonly KnownBug[] = [
   },
   {
     id: "supervisor-forgets-fencing",
-    fault: "A member that a new cluster has superseded exits without a marker, and is opened again at its next start.",
+    fault: "A member that a new cluster has superseded exits without a marker file, and runs again at its next start.",
     losesData: true,
     edits: [{ file: STATE_MACHINE, find: "take(state, mark, ...rejoin,", put: "take(state, CLOSE, ...rejoin," }],
   },

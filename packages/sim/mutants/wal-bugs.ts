@@ -12,7 +12,7 @@ const CHECKSUM_MISMATCH = 'throw this.corrupt(start, "checksum mismatch in a bat
 export const WAL_BUGS: readonly KnownBug[] = [
   {
     id: "WA-01",
-    fault: "A last save that a power failure has torn keeps the member from starting.",
+    fault: "A final WAL write that was torn by a power failure prevents the member from starting.",
     losesData: false,
     edits: [
       {
@@ -24,7 +24,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-02",
-    fault: "Damage in the middle of the last segment is taken for the end of the log, and what follows is cut off.",
+    fault: "Corruption in the middle of the last segment is treated as the end of the WAL, and the rest is truncated.",
     losesData: true,
     edits: [
       { file: READER, find: CHECKSUM_MISMATCH, put: "return null;" },
@@ -34,16 +34,16 @@ export const WAL_BUGS: readonly KnownBug[] = [
   {
     id: "WA-03",
     outside:
-      "The row is about etcd's log and bbolt files, which no simulated disk damages. etcd-wal/src/read-log.test.ts and bbolt/src/corruption.test.ts cover it.",
+      "This failure concerns etcd's WAL and bbolt files, which no simulated disk corrupts. etcd-wal/src/read-log.test.ts and bbolt/src/corruption.test.ts cover it.",
   },
   {
     id: "WA-04",
-    outside: "Only the import of etcd's data reads etcd's log. etcd-wal/src/read-log.test.ts covers it.",
+    outside: "Only the import of etcd's data reads etcd's WAL. etcd-wal/src/read-log.test.ts covers it.",
   },
   {
     id: "WA-05",
     fault:
-      "The log's reader takes no batch of more than an eighth of a segment, although one large entry makes such a batch.",
+      "The WAL reader rejects batches larger than an eighth of a segment, although one large entry produces such a batch.",
     losesData: false,
     edits: [
       {
@@ -55,7 +55,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-06",
-    fault: "The log goes on in a segment whose name is not durable.",
+    fault: "The WAL continues in a segment whose directory entry is not durable.",
     losesData: true,
     edits: [
       {
@@ -76,7 +76,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-08",
-    fault: "After a failed write the log syncs once more, and believes that.",
+    fault: "After a failed write, the WAL retries the fsync and trusts the result.",
     losesData: true,
     edits: [
       {
@@ -88,7 +88,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-08b",
-    fault: "After a failed sync of the manifest a commit syncs once more, and believes that.",
+    fault: "After a failed fsync of the manifest, a commit retries the fsync and trusts the result.",
     losesData: true,
     edits: [
       {
@@ -100,14 +100,14 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-09",
-    fault: "A start does not write the log's last save again, which after a failed write only the system's memory has.",
+    fault: "Startup does not rewrite the last WAL batch, which after a failed write exists only in the page cache.",
     losesData: true,
     edits: [{ file: OPEN, find: "reader.file.write(bytes, 0, bytes.length, at);", put: "" }],
   },
   {
     id: "WA-10",
     fault:
-      "A start leaves the half-written file of a commit that a full disk or a crash broke off, and the next commit fails on it.",
+      "Startup keeps the partial file of a commit that a full disk or a crash interrupted, and the next commit fails on that file.",
     losesData: false,
     edits: [
       {
@@ -119,7 +119,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-11",
-    fault: "A leader whose disk hangs goes on ticking and sending heartbeats.",
+    fault: "A leader with a stalled disk keeps ticking and sending heartbeats.",
     losesData: false,
     edits: [
       { file: CONSENSUS, find: "if (!this.#appends.isStalled() && ", put: "if (" },
@@ -128,7 +128,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-13",
-    fault: "The log writes without a sync, which outlives a killed process and no power failure.",
+    fault: "The WAL writes without fsync, so its data survives a killed process but not a power failure.",
     losesData: true,
     edits: [
       {
@@ -140,7 +140,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-14",
-    fault: "The log's reader believes a batch whose checksum is wrong.",
+    fault: "The WAL reader accepts a batch with a wrong checksum.",
     losesData: true,
     edits: [
       { file: READER, find: CHECKSUM_MISMATCH, put: ";" },
@@ -149,7 +149,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-14b",
-    fault: "The database believes a block whose checksum is wrong, and serves its rotten records.",
+    fault: "The database accepts a block with a wrong checksum, and serves its corrupt records.",
     losesData: true,
     edits: [
       {
@@ -161,11 +161,11 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-15",
-    outside: "The flag changes only the real disk, server/src/system/disk.ts. tests/kill.test.ts covers it.",
+    outside: "The flag affects only the real disk, server/src/system/disk.ts. tests/kill.test.ts covers it.",
   },
   {
     id: "WA-17",
-    fault: "A file in the log's directory that is not the log's keeps the member from starting.",
+    fault: "An unrelated file in the WAL directory prevents the member from starting.",
     losesData: false,
     edits: [
       {
@@ -184,7 +184,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "log-never-released",
-    fault: "The log keeps its segments although the database has their entries.",
+    fault: "The WAL keeps its segments although their entries are in the database.",
     losesData: false,
     edits: [
       {
@@ -196,7 +196,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "X-01",
-    fault: "A member with a damaged database is emptied, log and all, and begins again as the same member.",
+    fault: "A member with a corrupt database is wiped, WAL included, and restarts with the same member ID.",
     losesData: true,
     edits: [
       {
@@ -208,7 +208,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "X-01b",
-    fault: "A log that takes up another member's database drops the entries behind it, which it has confirmed.",
+    fault: "A member that adopts another member's database drops the later log entries, which it has acknowledged.",
     losesData: true,
     edits: [
       {
@@ -220,13 +220,13 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "X-08",
-    fault: "A new manifest gets its name before its contents are synced, as if a disk wrote in the order asked.",
+    fault: "A new manifest is renamed into place before its contents are fsynced, as if disks never reordered writes.",
     losesData: true,
     edits: [{ file: MANIFEST, find: "confirm(file, end);\n    file.sync();", put: "confirm(file, end);" }],
   },
   {
     id: "X-10",
-    fault: "A commit of the database is not synced.",
+    fault: "A database commit is not fsynced.",
     losesData: true,
     edits: [
       {

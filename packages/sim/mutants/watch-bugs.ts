@@ -23,7 +23,7 @@ const MAY_COME_EARLY: Edit = {
 export const WATCHES: readonly KnownBug[] = [
   {
     id: "WT-01",
-    fault: "A watcher that a compaction has overtaken goes on from now, without a word.",
+    fault: "A watcher whose next revision was compacted silently continues from the current revision.",
     losesData: false,
     edits: [
       {
@@ -35,7 +35,7 @@ export const WATCHES: readonly KnownBug[] = [
   },
   {
     id: "WT-02",
-    fault: "After a snapshot a watcher begins again at its start revision.",
+    fault: "After a snapshot, a watcher restarts from its start revision.",
     losesData: false,
     edits: [
       { file: HUB, find: "Math.max(watcher.next, next)", put: "watcher.startRevision || next" },
@@ -45,19 +45,19 @@ export const WATCHES: readonly KnownBug[] = [
   },
   {
     id: "WT-03",
-    fault: "A snapshot takes a watcher of a future revision back to the member's old one.",
+    fault: "A snapshot moves a watcher of a future revision back to the member's old revision.",
     losesData: false,
     edits: [{ file: HUB, find: "Math.max(watcher.next, next)", put: "next" }, MAY_MOVE_BACK, MAY_COME_EARLY],
   },
   {
     id: "WT-05",
-    fault: "Progress is told although a watcher of the stream is still behind.",
+    fault: "A progress notification is sent although a watcher on the stream is still unsynced.",
     losesData: false,
     edits: [{ file: HUB, find: " || unsynced.length > 0", put: "" }],
   },
   {
     id: "WT-07",
-    fault: "A watcher whose stream is full goes on with the last revision that it has got, not behind it.",
+    fault: "A watcher whose stream is full resumes at the last delivered revision instead of the next one.",
     losesData: false,
     edits: [
       {
@@ -72,13 +72,13 @@ export const WATCHES: readonly KnownBug[] = [
   },
   {
     id: "WT-08",
-    fault: "The fragments of a revision are not marked as such.",
+    fault: "The fragments of a revision are not marked as fragments.",
     losesData: false,
     edits: [{ file: "member/src/services/watch/watch.ts", find: "i < ends.length - 1", put: "false" }],
   },
   {
     id: "WT-09",
-    fault: "After a snapshot the watchers that were up to date are on no list.",
+    fault: "After a snapshot, the synced watchers are neither in the synced nor in the unsynced set.",
     losesData: false,
     edits: [
       {

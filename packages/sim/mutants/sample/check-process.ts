@@ -40,7 +40,7 @@ async function runTests(file: string): Promise<void> {
     const { user, system } = process.cpuUsage(before);
     before = process.cpuUsage();
     if (user + system >= IDLE_MICROSECONDS) return;
-    failure = "a test never ends";
+    failure = "a test is deadlocked";
     process.exit(1);
   }, 60_000).unref();
   await import(resolve(file));

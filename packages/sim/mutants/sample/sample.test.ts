@@ -76,7 +76,7 @@ test("a mutation is tested only with checks that pass and reach it, the most pro
     checked("2:8s", 1, { 0: 9 }),
     checked("3:8s", 1, { 1: 9 }),
     checked("4:8s", 1, { 0: 9 }, "liveness"),
-    checked("packages/dear.test.ts", TEST_SECONDS + 1, { 0: 1 }),
+    checked("packages/slower.test.ts", TEST_SECONDS + 1, { 0: 1 }),
     checked("packages/slow.test.ts", TEST_SECONDS, { 0: 1 }),
     checked("packages/a.test.ts", 2, { 0: 1 }),
   ];

@@ -58,10 +58,10 @@ export async function runSample(draw: SampleOptions, writesPage: boolean): Promi
 
   const checks = [...RUN_SPECS, ...sources.filter(isTest).map((file) => `packages/${file}`)];
   const probes = rewriting(files, (code, file) => probed(code, file, sites));
-  const baseline = await copy.patched(probes, () => runBaseline(copy, checks, join(directory, "survey.jsonl")));
+  const baseline = await copy.patched(probes, () => runBaseline(copy, checks, join(directory, "baseline.jsonl")));
   const failing = baseline.filter(({ failure }) => failure !== null);
   for (const { name, failure } of failing)
-    console.log(`THE UNMUTATED CODE FAILS ${name}, which is left out: ${failure}`);
+    console.log(`THE UNMUTATED CODE FAILS ${name}, which is excluded: ${failure}`);
 
   const journal = join(directory, "results.jsonl");
   const known = new Map(readJournal<Result>(journal).map((result) => [result.index, result]));

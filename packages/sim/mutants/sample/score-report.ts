@@ -33,7 +33,7 @@ export function scoresOf(results: readonly Result[], siteCount: number, baseline
     return (
       `- ${checks.length} ${name} reach ${reached} of all ${siteCount} sites, and ${failing} fail without a mutation. ` +
       `Missed: ${count("not reached")} not reached, ${count("survives")} reached, ${count("hangs")} hanging. ` +
-      `Processor time: ${secondsOf(checks).toFixed(0)} s for the survey, ${secondsOf(outcomes).toFixed(0)} s for the mutations.`
+      `CPU time: ${secondsOf(checks).toFixed(0)} s for the baseline, ${secondsOf(outcomes).toFixed(0)} s for the mutations.`
     );
   };
   const byPackage = [...Map.groupBy(results, ({ site }) => site.file.split("/")[0]!)].sort(([a], [b]) =>
@@ -47,7 +47,7 @@ export function scoresOf(results: readonly Result[], siteCount: number, baseline
     row("**all**", results),
     "",
     summary(
-      "worlds",
+      "simulation runs",
       baseline.filter(({ name }) => !isTest(name)),
       results.map(({ simulator }) => simulator),
     ),
