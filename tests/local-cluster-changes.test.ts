@@ -1,6 +1,6 @@
 /** The cluster of `quorate cluster up` gains and loses members, is rescued and restored: real processes, as a user runs them. */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
@@ -198,4 +198,14 @@ test("remove does not fall back to another cluster if the local one is stopped o
   writeClusterConfig(join(cwd, "quorate-cluster.etcd"), newClusterConfigOnPorts([await freePort(), await freePort()]));
   assert.match(await failure("remove", "m1"), /is not running; start it with/);
   assert.match(await failure("remove", "10.0.0.4"), /ECONNREFUSED/);
+});
+
+test("remove rejects a --data-dir whose member belongs to another cluster than the one that responds", async (t) => {
+  const { cwd, up, does, refuses } = place(t);
+  await up("--members=2");
+  mkdirSync(join(cwd, "other/member"), { recursive: true });
+  const cached = { clusterId: "abc", memberId: "1", members: [], replaces: [] };
+  writeFileSync(join(cwd, "other/member/roster.json"), JSON.stringify(cached));
+  assert.match(await refuses(1, "remove", "m2", "--data-dir=other", "--yes"), /belongs to cluster abc, but /);
+  assert.match(await does("remove", "m2", "--data-dir=quorate-cluster.etcd/m1", "--dry-run"), /remove m2: after/);
 });

@@ -15,7 +15,7 @@ import {
   planOf,
   sentencesOf,
 } from "@quorate/health";
-import { parseUrl } from "@quorate/membership";
+import { idText, parseUrl } from "@quorate/membership";
 import { invite, isBuiltInCaFile } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, resolveConnection, trustedCaOf } from "../connection/connection-options.ts";
@@ -152,10 +152,23 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member");
   const locally = (view: LocalView): LocalChange => localRemoveChange(view, name);
-  if (!(await isLocalRemoval(values, name)))
-    return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
-  await changeLocalMembership(values, locally);
-  return 0;
+  if (await isLocalRemoval(values, name)) {
+    await changeLocalMembership(values, locally);
+    return 0;
+  }
+  const directory = textOf(values, "data-dir");
+  const cached =
+    directory === undefined ? null : (await import("@quorate/server/recovery")).readCachedMemberList(directory);
+  return run(values, locally, (report) => {
+    // --data-dir does not select the endpoints, so another cluster may respond, and have a member of the same name.
+    if (cached !== null && idText(cached.clusterId) !== report.clusterId) {
+      throw new CommandFailure(
+        `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${report.clusterId} responded; ` +
+          "nothing was removed. Name the endpoints of that member's cluster with --endpoints",
+      );
+    }
+    return removeChange(memberStatesIn(report), name);
+  });
 }
 
 function help(text: string): number {
