@@ -273,7 +273,7 @@ test("a timeout or a rejected certificate is named, and is no reason to replace 
     "https://m2:2380/members/report: x509: certificate signed by unknown authority",
     "tls: tlsv1 alert unknown ca",
     "connection closed",
-    "it is running, but the login timed out",
+    "it is running, but the login did not complete",
     "connect ECONNREFUSED 10.0.0.2:2379; no answer within 2 s",
   ];
   for (const problem of problems) {

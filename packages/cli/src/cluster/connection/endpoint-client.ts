@@ -29,7 +29,7 @@ export class BadAddress extends Error {
 const DEFAULT_PORT = 2379;
 
 /** The error message for a running member whose login times out. A login is a Raft log entry, so it needs a quorum. */
-export const LOGIN_TIMED_OUT = "it is running, but the login timed out";
+export const LOGIN_TIMED_OUT = "it is running, but the login did not complete";
 
 /** Maps connection errors of running members (firewall, TLS, authentication) to advice for the user. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
