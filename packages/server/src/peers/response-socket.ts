@@ -2,7 +2,7 @@
  * A socket for one HTTP request that lets the caller read the response body directly, bypassing node:http. node:http
  * still writes the request and parses the response head. A stream between members is an endless body, and node:http
  * would pass each small chunk through a parser and a queue. Bypassing both makes a put to three members a few percent
- * faster (docs/internals/decisions/0007-stream-bodies-past-http.md).
+ * faster (docs/internals/decisions/0007-peer-streams-bypass-node-http.md).
  *
  *   head ── CRLF CRLF ──▶ undecided ──┬─ takeBody ──▶ taken: all further bytes go to the consumer
  *   (bytes go to http)                ├─ leaveBody ─▶ leaving ── next tick ──▶ left: all further bytes go to http
