@@ -45,7 +45,7 @@ function sourceOf(keys: readonly Change[], batches: readonly object[]): Store {
 class Destination {
   readonly lines: string[] = [];
   readonly #failures: Error[];
-  readonly world: object = { timers: { after: (_delayMs: number, fire: () => void) => setImmediate(fire) } };
+  readonly platform: object = { timers: { after: (_delayMs: number, fire: () => void) => setImmediate(fire) } };
 
   constructor(...failures: Error[]) {
     this.#failures = failures;
