@@ -1,0 +1,28 @@
+/** The manual has the pages that messages point to, and its metrics reference is complete. */
+import assert from "node:assert/strict";
+import { existsSync, globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+const ROOT = join(import.meta.dirname, "..");
+/** Printed by `quorate --help` and `quorate cluster roll` of earlier releases. */
+const PRINTED_EARLIER = ["docs/compatibility.md", "docs/many-readers.md"];
+
+function textOf(path: string): string {
+  return readFileSync(join(ROOT, path), "utf8");
+}
+
+test("every page that the commands or the server name exists, and so do those that earlier releases print", () => {
+  const sources = globSync("packages/{cli,server,health,lifecycle}/src/**/*.ts", { cwd: ROOT });
+  const named = sources.flatMap((path) => textOf(path).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
+  assert.ok(named.length > 0);
+  const missing = [...named, ...PRINTED_EARLIER].filter((page) => !existsSync(join(ROOT, page)));
+  assert.deepEqual(missing, []);
+});
+
+test("the metrics reference lists every recorded metric of Quorate's own", () => {
+  const reference = textOf("docs/reference/metrics.md");
+  const recorded = textOf("tests/promises/metrics.txt").match(/^quorate_\w+$/gm)!;
+  const missing = recorded.filter((name) => !reference.includes(`\`${name}\``));
+  assert.deepEqual(missing, []);
+});
