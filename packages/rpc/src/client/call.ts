@@ -27,7 +27,7 @@ export interface ClientStreamHandler {
    * Receives the response headers by lower-case name, one character per byte. Not called for a trailers-only response.
    */
   headers?(call: ClientCall, metadata: ReadonlyMap<string, string>): void;
-  /** Receives one message from the server. The buffer is valid only during the call. */
+  /** Receives one message from the server. The buffer is valid only until this callback returns. */
   message(call: ClientCall, buffer: Uint8Array, start: number, end: number): void;
   /** Called last, when the call completes. `error` is null for status OK. */
   ended(call: ClientCall, error: RpcError | null): void;
@@ -35,7 +35,7 @@ export interface ClientStreamHandler {
   drained?(call: ClientCall): void;
 }
 
-/** The callbacks from a call to its client. */
+/** The callbacks through which a call reports to the RpcClient that created it. */
 interface CallCallbacks {
   /** Called when the call completes. */
   callEnded(call: ClientCall): void;
@@ -55,7 +55,7 @@ export class ClientCall implements Timed {
   readonly #handler: ClientStreamHandler | null;
   readonly #done: UnaryDone | null;
   readonly #message: Uint8Array | null;
-  /** Messages buffered until the call has a stream. */
+  /** Outgoing messages that are buffered until the call has an HTTP/2 stream. */
   #early: Buffer[] | null = null;
   #stream: ClientStream | null = null;
   #isEnded = false;
@@ -199,11 +199,11 @@ export class ClientCall implements Timed {
   }
 }
 
-/** The connection as seen by a call's stream. */
+/** The parts of a client connection that a call's stream uses. */
 interface CallConnection extends Connection {
   /** Why the connection is closing. Used as the error message of its calls. */
   readonly closeMessage: string;
-  /** True if the socket was already destroyed when the connection was created. */
+  /** True if the socket was already destroyed when this connection object was created, so it never connected. */
   readonly neverConnected: boolean;
 }
 
@@ -264,7 +264,7 @@ export class ClientStream extends GrpcStream {
       return;
     }
     if (this.#hasHead) {
-      // Trailers.
+      // // placeholder
       if (!endsStream) this.#fail(StatusCode.Internal, "a header block between messages", ErrorCode.ProtocolError);
       else this.#ended(head);
       return;
