@@ -5,7 +5,10 @@ import type { AuthTokenConfig } from "../config/auth-token.ts";
 
 export interface TokensDeps {
   readonly clock: Clock;
-  /** The source of simple tokens. It must be unpredictable: the system's cryptographic generator, except in tests. */
+  /**
+   * The random source for generating simple auth tokens. It must be unpredictable: the system's cryptographic
+   * generator, except in tests.
+   */
   readonly random: Random;
   readonly log: Log;
 }

@@ -35,7 +35,9 @@ interface JwtTokensDeps {
 
 /** The maximum number of cached verified tokens, at about 1 KiB each. */
 const CACHE_SIZE_MAX = 4096;
-/** The limits on tokens queued for verification, and on calls that wait for them. */
+/**
+ * The limits on the number of tokens queued for verification, and on the number of calls that wait for those tokens.
+ */
 const WAITING_TOKENS_MAX = 1024;
 const WAITING_CALLS_MAX = 16_384;
 const VERIFYING_MAX = 2;
@@ -138,7 +140,7 @@ export class JwtTokens implements Tokens {
     const same = this.#waiting.get(token);
     if (same !== undefined) {
       const isFull = this.#waitingCalls >= WAITING_CALLS_MAX;
-      // At the overall limit of waiting calls, each token is still allowed its fair share.
+      // Even when the overall limit of waiting calls is reached, a token may still have its equal share of that limit.
       if (isFull && same.length >= WAITING_CALLS_MAX / this.#waiting.size) return done("busy");
       this.#waitingCalls++;
       same.push(done);
@@ -154,8 +156,8 @@ export class JwtTokens implements Tokens {
   applied(): void {}
 
   /**
-   * Does nothing, because a JWT cannot be revoked. Its auth revision is now older than the store's, so it no longer
-   * grants access to keys.
+   * Does nothing when a user is dropped, because a JWT cannot be revoked. The auth revision in the user's tokens is now
+   * older than the auth store's revision, so the tokens no longer grant access to keys.
    */
   dropUser(): void {}
 
@@ -213,8 +215,8 @@ export class JwtTokens implements Tokens {
 }
 
 /**
- * Returns the identity in the claims, or null if the user or revision is missing or malformed, which must not crash the
- * member.
+ * Returns the identity in a token's claims. Returns null if the user or revision is missing or malformed, because a bad
+ * token must not crash the member.
  */
 function verifiedOf(claims: { readonly [name: string]: unknown }): Verified | null {
   const { username, revision, exp } = claims;
@@ -325,7 +327,7 @@ function privateKeyOf(pem: string, type: KeyType): KeyObject {
   );
 }
 
-/** Reads a public key, or the one in a certificate. */
+/** Parses a PEM public key, or extracts the public key from a PEM certificate. */
 function publicKeyOf(pem: string, type: KeyType): KeyObject {
   const problem = `key is not a valid ${type.name} public key`;
   // Node would derive the public key from a private one, but a private key in the public key file is a mistake.

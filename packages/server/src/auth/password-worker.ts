@@ -12,7 +12,8 @@ import { genSaltSync, hashSync } from "bcryptjs";
 import type { BcryptHash, PasswordRequest, PasswordResponse } from "./passwords.ts";
 
 /**
- * The increase of this thread's nice value. With all cores busy it still gets a tenth of one, so logins make progress.
+ * The amount by which this thread's nice value is raised. With all cores busy the thread still gets a tenth of a core,
+ * so logins make progress.
  */
 const NICENESS_INCREMENT = 10;
 const NICENESS_MAX = 19;
@@ -26,14 +27,14 @@ function lowerPriority(): void {
   try {
     setPriority(0, Math.min(NICENESS_MAX, getPriority(0) + NICENESS_INCREMENT));
   } catch {
-    // A sandbox may forbid this. Passwords are then checked at normal priority.
+    // A sandbox may forbid changing the thread's priority. Passwords are then checked at normal priority.
   }
 }
 
 function responseTo(request: PasswordRequest): PasswordResponse {
   switch (request.kind) {
     case "hash":
-      // Go's library uses the prefix $2a$ for the same algorithm.
+      // Replace the hash prefix $2b$ with $2a$, which Go's bcrypt library uses for the same algorithm.
       return { kind: "hashed", hash: hashSync(request.password, genSaltSync(request.cost).replace("$2b$", "$2a$")) };
     case "verify":
       return { kind: "verified", isRight: isRight(request.password, request.hash) };

@@ -43,19 +43,25 @@ interface PasswordsOptions {
   /** Chooses the request to evict when a queue is full. */
   readonly random: Random;
   readonly log: Log;
-  /** Replaces the thread in tests and the simulator. */
+  /** Starts the bcrypt worker thread. Tests and the simulator pass a substitute. */
   readonly startThread?: StartPasswordThread;
 }
 
-/** The limit on queued jobs of all users. At bcrypt's default cost, a full queue takes four minutes. */
+/**
+ * The limit on queued bcrypt jobs of all users together. At bcrypt's default cost, a full queue takes four minutes to
+ * process.
+ */
 const WAITING_MAX = 4096;
-/** The limit on queued jobs per user. They take four seconds if no other user has jobs. */
+/** The limit on queued bcrypt jobs per user. That many jobs take four seconds if no other user has jobs. */
 const WAITING_PER_USER_MAX = 64;
-/** The limit on calls that share the result of one job. */
+/** The limit on client calls that share the result of one bcrypt job. */
 const CALLS_PER_JOB_MAX = 16_384;
 const CACHE_SIZE_MAX = 1024;
 const IDLE_MS = 30_000;
-/** The timeout for one hash. Cost 20 takes one minute, and higher costs would block all other logins for hours. */
+/**
+ * The timeout for computing one bcrypt hash. At bcrypt cost 20 a hash takes one minute, and higher costs would block
+ * all other logins for hours.
+ */
 const RUN_MS_MAX = 120_000;
 
 /** The salt and digest of a hash that matches no password. */
@@ -74,7 +80,10 @@ interface Job {
   readonly request: PasswordRequest;
   /** The user whose password is verified, or null when hashing a new password. */
   readonly user: string | null;
-  /** Identifies a verification, so that its result can be shared and cached. "" when hashing a new password. */
+  /**
+   * The HMAC of the user, stored hash and password, under which a verification's result is shared and cached. "" when
+   * hashing a new password.
+   */
   readonly digest: string;
   readonly waiting: Waiting[];
 }
@@ -200,7 +209,7 @@ export class Passwords implements PasswordHasher {
     this.#runNext();
   }
 
-  /** Frees queue space by dropping the jobs whose calls have all been closed. */
+  /** Frees queue space by dropping the bcrypt jobs whose client calls have all been closed. */
   #dropUnwanted(): void {
     for (const job of this.#queue.removeIf((each) => !isWanted(each))) this.#finish(job, "Timeout");
   }

@@ -27,7 +27,10 @@ export interface AttemptDeps {
   position(): ClusterPosition;
   /** Returns the listed backups that should be deleted. */
   expired(listed: readonly Backup[]): readonly Backup[];
-  /** Assigns a name to a snapshot that is about to be stored, and records it in the ledger as this cluster's. */
+  /**
+   * Assigns a backup name to a snapshot that is about to be stored, and records in the ledger that this cluster wrote
+   * the backup.
+   */
   record(snapshot: Omit<Backup, "name" | "series">, listed: readonly Backup[]): Promise<Backup>;
   capture(path: string): Promise<Capture>;
 }
@@ -71,7 +74,8 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
   } finally {
-    // Leftovers are removed with the scratch directory when the member stops or starts.
+    // A failure to remove the directory is ignored, because the whole scratch directory is removed when the member
+    // stops or starts.
     await rm(directory, { recursive: true, force: true }).catch(() => {});
   }
 }

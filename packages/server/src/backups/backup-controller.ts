@@ -82,23 +82,26 @@ export class BackupController {
   #failureCount = 0;
   #backoffUntilMs = 0;
   /**
-   * The number of consecutive times that this member was killed during a backup while memory was low, and the end of
-   * the resulting pause.
+   * The number of consecutive times that this member was killed during a backup while memory was low, and the time
+   * until which backups are paused as a result.
    */
   #kills = { count: 0, pauseUntilMs: 0 };
   /**
-   * Until this time, this member skips backups if its memory is low, because a peer may have been OOM-killed during
-   * one.
+   * Until this time, this member skips backups if its own memory is low, because another member may have been
+   * OOM-killed during a backup.
    */
   #cautiousUntilMs = 0;
   /** The IDs of the members with --backup-to that responded to the latest poll. */
   #respondingIds: readonly string[] = [];
   /**
-   * When the current backup work started, or null if idle. The initial listing counts as work, because the other
-   * members must wait for its result.
+   * When the current backup or initial listing of the destination started, or null if idle. The initial listing counts
+   * because the other members must wait for its result.
    */
   #workingSinceMs: number | null = null;
-  /** True if a linearizable read has succeeded since the current work started. */
+  /**
+   * True if a linearizable read has confirmed that this member is up to date since the current backup or listing
+   * started.
+   */
   #isConfirmed = false;
   #isStarted = false;
   #isFetchingReports = false;
@@ -122,7 +125,7 @@ export class BackupController {
     return this.#failureCount;
   }
 
-  /** Call when the member has caught up with its cluster. */
+  /** Starts scheduling backups. Call it when the member has caught up with its cluster. */
   start(): void {
     const { config, dataDirectory } = this.#options;
     this.#isStarted = true;
@@ -217,8 +220,8 @@ export class BackupController {
   }
 
   /**
-   * Records a listing. The peers are polled after the listing, so that their ledger records cover every listed backup
-   * that they made.
+   * Records a listing of the backup destination. The other members are polled after the listing, so that their ledger
+   * records cover every listed backup that they made.
    */
   async #noteListing(listed: readonly Backup[]): Promise<void> {
     const atMs = this.#nowMs();
@@ -257,7 +260,8 @@ export class BackupController {
     if (news.length > 0 && !this.#stopping.signal.aborted) {
       if (this.#lastListing !== null)
         this.#lastListing = { ...this.#lastListing, kept: this.#review(this.#lastListing.listed).kept };
-      // An error is ignored here: the next backup saves the ledger again and reports it.
+      // A failure to save the ledger is ignored here, because the next backup saves the ledger again and reports the
+      // error.
       await this.#ledger.save().catch(() => {});
     }
     return candidates;
@@ -271,7 +275,8 @@ export class BackupController {
     const isCautious = isTight && this.#nowMs() < this.#cautiousUntilMs;
     this.#isConfirmed = !isCautious && (await isUpToDate(member));
     if (!this.#isConfirmed) {
-      // This does not count as a failed backup. The backoff lets another member make the backup.
+      // The backup is skipped because memory is low or no quorum confirmed the read. That does not count as a failure,
+      // and the backoff lets another member make the backup.
       this.#backoffUntilMs = this.#nowMs() + backoffMsAfter(1, config.everyMs);
       return;
     }
@@ -358,8 +363,8 @@ export class BackupController {
   }
 
   /**
-   * Records the latest backup. An already known backup keeps its timestamp; otherwise members that report it back and
-   * forth would keep it from aging.
+   * Records the cluster's latest backup. An already known backup keeps its timestamp. Otherwise members that report the
+   * backup to each other would keep resetting its age.
    */
   #learn({ ageMs, ...backup }: LastBackup): void {
     const atMs = this.#nowMs() - ageMs;
@@ -401,8 +406,8 @@ function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"
 }
 
 /**
- * Validates a report, which may come from another release. A malformed report must neither crash this member nor stop
- * it from making backups.
+ * Validates another member's backup status report, which may come from another release. A malformed report must neither
+ * crash this member nor stop it from making backups.
  */
 function isValidReport(backups: BackupsReport | undefined): backups is BackupsReport {
   if (typeof backups?.everyMs !== "number") return false;

@@ -29,12 +29,15 @@ export interface Policy {
 }
 
 /**
- * The maximum number of series records, which are included in every status report. Backups of older series are kept,
- * and reported as kept.
+ * The maximum number of backup series that the ledger records; the records are included in every status report. Backups
+ * of older series are never deleted, and are reported as kept.
  */
 const SERIES_MAX = 64;
 const THINNED_MAX = 16;
-/** Extra time, on top of two intervals, that the original cluster gets to write its next backup. */
+/**
+ * This cluster may be a clone. Before it deletes an inherited backup, it waits two backup intervals plus this time to
+ * see whether the original cluster writes another backup.
+ */
 const GRACE_MS = 60_000;
 
 /** True if a ledger record covers the backup. The caller must compare the cluster ID. */
@@ -79,7 +82,8 @@ export function review(
   const summary = {
     count: kept.length,
     sizeBytes: kept.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-    // A backup without a series may be from a member of this cluster that runs an earlier release.
+    // A backup without a series ID does not prove that another cluster shares the destination: a member of this cluster
+    // that runs an earlier release may have written it.
     isShared: foreign.some(({ series, timeMs }) => series !== "" && timeMs >= startedMs),
   };
   const expired = due.filter((backup) => deletable.has(backup));
@@ -93,8 +97,8 @@ export function review(
 }
 
 /**
- * True if another cluster seems to have this record too: it has continued the series, or has written a backup after an
- * inherited series.
+ * True if another cluster, such as a clone, seems to hold the same ledger record: that cluster has continued the
+ * record's backup series, or has written a backup after an inherited series.
  */
 function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean {
   return foreign.some(
@@ -103,11 +107,11 @@ function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean 
 }
 
 /**
- * Returns the series for the next backup, or null if a new series must be started.
+ * Returns the series ID for the next backup, or null if a new series must be started.
  *
- * `hasAllReports` is true if every other member has just reported its records. An unrecorded backup in our series must
- * then come from a clone of the running machine, including its memory. Otherwise it is assumed to be the last backup of
- * a member that has since gone down.
+ * `hasAllReports` is true if every other member has just reported its ledger records. In that case, an unrecorded
+ * backup in our series must come from a clone of the running machine, including its memory. Otherwise such a backup is
+ * assumed to be the last one made by a member that has since gone down.
  */
 export function seriesToContinue(
   records: readonly BackupSeries[],
@@ -120,7 +124,7 @@ export function seriesToContinue(
   return latest === undefined || (hasAllReports && isForked(latest)) ? null : latest.id;
 }
 
-/** Merges two lists of records. The most recently written series comes last. */
+/** Merges two lists of backup ledger records. The most recently written backup series comes last. */
 export function merged(a: readonly BackupSeries[], b: readonly BackupSeries[]): BackupSeries[] {
   const byId = new Map<string, BackupSeries>();
   for (const record of [...a, ...b]) {

@@ -26,7 +26,8 @@ const COMMANDS: WorkerCommands = {
   },
   claim: async (destination, path, backup) => {
     if (await claim(await openDestination(destination), backup, await tailOf(path, DIGEST_BYTES))) return true;
-    // Wait for the next second, which gives the next name. The jitter separates two writers that both backed off.
+    // The backup name is taken. Names contain a timestamp in seconds, so wait for the next second. The jitter separates
+    // two writers that both backed off.
     await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
     return false;
   },
@@ -64,7 +65,7 @@ try {
   // Makes the Linux OOM killer choose this process instead of the member.
   writeFileSync("/proc/self/oom_score_adj", "1000");
 } catch {
-  // The file exists only on Linux.
+  // Ignore the error: /proc/self/oom_score_adj exists only on Linux.
 }
 disableV8HelperThreads();
 // SIGKILL, because a normal exit would wait for a thread that is blocked on a network file system.

@@ -11,8 +11,8 @@ export interface BackupDestination {
   /** An absolute path, or s3://BUCKET/PREFIX. A backup's address is this text, a slash and the backup's name. */
   readonly text: string;
   /**
-   * Lists the backups of all clusters, oldest first, and ignores files with other names. owner-markers.ts adds the
-   * series.
+   * Lists the backups of all clusters, oldest first, and ignores files that are not named like backups. The results
+   * have no series ID; owner-markers.ts adds it.
    */
   list(): Promise<Backup[]>;
   /** The names of all files that begin with `prefix`, in any order. */
@@ -27,8 +27,9 @@ export interface BackupDestination {
   /** Copies a backup to the new file `path`, which only its owner may read. */
   fetch(name: string, path: string): Promise<void>;
   /**
-   * Prepares the destination for a cluster's backups, and removes what its crashed attempts have left behind. `isOwn`
-   * returns whether an attempt with that cluster ID belongs to this cluster; default: always true.
+   * Prepares the destination for a cluster's backups, and removes the leftovers of that cluster's crashed backup
+   * attempts. Clones share a cluster ID, so `isOwn` decides whether a leftover belongs to this cluster. Default: always
+   * true.
    */
   prepare(clusterId: string, nowMs: number, isOwn?: (backup: Backup) => boolean): Promise<void>;
   /**

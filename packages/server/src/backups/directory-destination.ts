@@ -91,7 +91,7 @@ export class DirectoryDestination implements BackupDestination {
   }
 
   /**
-   * Checks the free space if the destination is on the member's own disk, like the file at `path`. Backups must not use
+   * Checks the free space if the destination is on the same disk as the member's file at `path`. Backups must not use
    * up the space that the WAL needs.
    */
   async #checkFreeSpace(path: string): Promise<void> {
@@ -121,8 +121,8 @@ export async function tailOf(path: string, lengthBytes: number): Promise<Buffer>
 }
 
 /**
- * Renames a file, but rejects if `to` exists. This can happen because earlier releases use a name without claiming it
- * (owner-markers.ts).
+ * Renames a file, but rejects if `to` exists. `to` can exist because earlier releases write a backup without first
+ * claiming its name (owner-markers.ts).
  */
 async function renameExclusively(from: string, to: string): Promise<void> {
   try {

@@ -54,7 +54,10 @@ export class Ledger {
   #savedText = "";
   #saving: Promise<void> = Promise.resolve();
 
-  /** Reads the ledger file. A missing or corrupt file gives an empty ledger, so no existing backup is deleted. */
+  /**
+   * Reads the ledger file. A missing or corrupt file gives an empty ledger, and with an empty ledger no existing backup
+   * is deleted.
+   */
   constructor(options: LedgerOptions) {
     this.#options = options;
     this.#records = recordsAtStart(readLedger(options.dataDirectory), options);
@@ -132,7 +135,10 @@ export function readLedger(dataDirectory: string): StoredLedger | null {
   }
 }
 
-/** Returns the location of a data directory. Throws a file system error if it has no `member/`. */
+/**
+ * Returns the properties that identify where a data directory is stored, such as its inode, boot ID and host name.
+ * Throws a file system error if the directory has no `member/`.
+ */
 export function locationOf(dataDirectory: string): Location {
   const path = realpathSync(join(dataDirectory, "member"));
   const { dev, ino, birthtimeNs, ctimeNs } = statSync(path, { bigint: true });

@@ -14,18 +14,24 @@ import type { FreeMemory } from "../system/free-memory.ts";
 const MIB = 1024 * 1024;
 /** The estimated memory of a worker that only lists or deletes backups. */
 export const WORKER_BYTES: number = 24 * MIB;
-/** The base memory of an attempt: the worker with its threads, and the member's thread that writes the snapshot. */
+/**
+ * The base memory that one backup attempt needs: the worker process with its threads, and the member's thread that
+ * writes the snapshot.
+ */
 const ATTEMPT_BYTES = 56 * MIB;
 /** The upper bound for buffers that await garbage collection, which grow with the database size. */
 const BUFFERS_BYTES_MAX = 64 * MIB;
-/** The reserve is 5% of the memory limit, clamped to these bounds. */
+/** The memory that a backup must leave free is 5% of the memory limit, clamped to these bounds. */
 const RESERVE_BYTES_MIN = 24 * MIB;
 const RESERVE_BYTES_MAX = 128 * MIB;
 /** The assumed worst-case allocation rate. Free memory is rechecked before it could run out at this rate. */
 const GROWTH_BYTES_PER_MS = 2 * MIB;
 const CHECK_MS_MIN = 10;
 const CHECK_MS_MAX = 1000;
-/** If at least this multiple of the estimated need is free, a member's death is not attributed to its backup. */
+/**
+ * If free memory is at least this multiple of a backup's estimated need, a kill of the member is not attributed to the
+ * backup.
+ */
 const AMPLE_FACTOR = 4;
 const KILL_BACKOFF = new Backoff({ minMs: 5 * 60_000, maxMs: 6 * 3_600_000, factor: 4 });
 
@@ -48,7 +54,7 @@ export class MemoryGuard {
     this.#freeMemory = freeMemory;
   }
 
-  /** True if work that needs `neededBytes` could exhaust the memory should the estimate be too low. */
+  /** True if free memory is so low that work estimated at `neededBytes` could exhaust it if the estimate is too low. */
   async isTight(neededBytes: number): Promise<boolean> {
     const free = await this.#freeMemory();
     return free !== null && free.freeBytes < AMPLE_FACTOR * neededBytes;
@@ -101,8 +107,8 @@ export class MemoryGuard {
 }
 
 /**
- * Runs `work` while a marker file exists at `path`, so that the file remains only if the process is killed. It is not
- * fsynced, because the page cache survives a kill.
+ * Runs `work` while a marker file exists at `path`, so that the marker remains only if the process is killed meanwhile.
+ * The marker is not fsynced, because the page cache survives a kill.
  */
 export async function withKillMarker<Result>(
   path: string,

@@ -24,7 +24,10 @@ export const DIGEST_BYTES = 32;
 
 const PREFIX = ".owner-";
 const MARKER = /^\.owner-(.+)-([0-9a-f]{8})-([0-9a-f]{16})$/;
-/** A marker without a backup counts as orphaned after this time. Until then its upload may still be in progress. */
+/**
+ * An owner marker file without its backup counts as orphaned after this time. Until then, the backup's upload may still
+ * be in progress.
+ */
 const ORPHANED_MS = 24 * 3_600_000;
 /**
  * The maximum number of orphaned markers that one call of {@link prepareAndList} deletes, because the call has a
@@ -34,7 +37,7 @@ const ORPHANS_MAX = 50;
 
 interface Marker {
   readonly name: string;
-  /** The backup that the marker refers to, with the marker's series and without a size. */
+  /** The backup that the marker file refers to. Its series ID comes from the marker, and its size is unknown. */
   readonly backup: Backup;
   readonly digest: string;
 }
@@ -71,9 +74,9 @@ export async function prepareAndList(
 }
 
 /**
- * Reserves the name of `backup` for its series. `digest` is the last {@link DIGEST_BYTES} of the file to be stored.
- * Resolves with false if another writer holds the name or is claiming it concurrently, in which case both may get
- * false. Rejects with the destination's error.
+ * Reserves the name of `backup` by writing an owner marker file. `digest` is the last {@link DIGEST_BYTES} of the file
+ * to be stored. Resolves with false if another writer holds the name or is claiming it concurrently; two concurrent
+ * writers may both get false. Rejects with the destination's error.
  */
 export async function claim(destination: BackupDestination, backup: Backup, digest: Buffer): Promise<boolean> {
   const prefix = prefixOf(backup);
@@ -125,7 +128,7 @@ async function removeMarkers(destination: BackupDestination, markers: readonly P
   try {
     for (const { name } of markers) await destination.remove(name);
   } catch {
-    // A later attempt deletes the orphaned markers.
+    // Ignore the error: a later backup attempt deletes the remaining marker files as orphans.
   }
 }
 

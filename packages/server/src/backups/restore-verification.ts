@@ -20,11 +20,12 @@ export interface ExpectedHash {
 }
 
 /**
- * "overtaken" means that a compaction ran between the member's hash and its snapshot, so the two cannot be compared.
+ * The result of comparing the restored snapshot's hash with the member's. "overtaken" means that a compaction ran
+ * between computing the member's hash and taking the snapshot, so the hashes cannot be compared.
  */
 export type Verdict = "same" | "overtaken";
 
-/** A placeholder. The restored member never runs, so nothing listens at this URL. */
+/** A placeholder peer URL for the test restore. The restored member never runs, so nothing listens at this URL. */
 const PEER_URL = "http://127.0.0.1:2380";
 const SEGMENT_BYTES = 1024 * 1024;
 
@@ -56,7 +57,7 @@ export async function verifyByRestore(snapshotPath: string, expected: ExpectedHa
         bumpRevision: 0,
         segmentBytes: SEGMENT_BYTES,
         isSynced: false,
-        // Skip locking: on Node 20 a lock needs the koffi package, which an upgrade may have removed.
+        // Skip the directory lock: on Node 20, locking needs the koffi package, which an upgrade may have removed.
         isPrivate: true,
       },
       silentLog,

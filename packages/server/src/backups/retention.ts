@@ -52,8 +52,9 @@ export function expiredOf(
 }
 
 /**
- * Returns the backups that retention applies to. It excludes those with a revision that the cluster has not reached,
- * which hold writes that the cluster has lost, and those dated in the future, whose age is unreliable.
+ * Returns the backups that the retention policy applies to. Two kinds are excluded: backups with a revision that the
+ * cluster has not reached, because they hold writes that the cluster has lost, and backups dated in the future, because
+ * their age is unreliable.
  */
 function ownOf(backups: readonly Backup[], { clusterId, revision, nowMs }: ClusterPosition): Backup[] {
   return backups.filter(

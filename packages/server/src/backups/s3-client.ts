@@ -15,8 +15,8 @@ export interface Timing extends Timeouts {
 }
 
 /**
- * Chosen so that two stall timeouts, plus a third of one for aborting abandoned uploads, fit into the one-minute
- * timeout of a listing.
+ * The timeouts of S3 requests. Listing the backups must finish within one minute, which has to fit two stall timeouts
+ * plus a third of a stall timeout for aborting abandoned uploads.
  */
 export const TIMING: Timing = {
   stallMs: 25_000,
@@ -85,13 +85,13 @@ function prepareProcessVariables(): void {
   for (const [name, value = ""] of Object.entries(process.env)) {
     if (name.startsWith("AWS_")) process.env[name] = cleanValue(value);
   }
-  // This warning concerns later SDK versions than the bundled one.
+  // Silence the SDK's warning about the Node version, which concerns only later SDK versions than the bundled one.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = "true";
 }
 
 /**
- * Adds Content-MD5 to uploads. A bucket with Object Lock rejects uploads without a checksum, and this is the only one
- * that all servers support.
+ * Adds Content-MD5 to uploads. A bucket with Object Lock rejects uploads without a checksum, and MD5 is the only
+ * checksum that all servers support.
  */
 function addContentMd5(s3: S3Client): void {
   s3.middlewareStack.add(
@@ -107,8 +107,8 @@ function addContentMd5(s3: S3Client): void {
 }
 
 /**
- * Signs requests with the original region name. Ceph and MinIO allow any region name, and compare it with the one in
- * the signature.
+ * Signs requests with the region name exactly as configured. Ceph and MinIO allow any region name, and compare their
+ * own name with the region in the signature.
  */
 function signFor(s3: S3Client, signingRegion: string): void {
   const { endpointProvider } = s3.config;

@@ -22,8 +22,8 @@ const RENEWAL_LEAD_MS = 5 * 60_000;
 /** Credentials from a file have no expiry time, so the file is reread after this interval. */
 const UNDATED_MS = 60_000;
 /**
- * The timeout for the entire credential chain, in which a credential_process has none of its own. A listing must finish
- * within a minute.
+ * The timeout for the SDK's entire credential provider chain, because a credential_process has no timeout of its own.
+ * It is below the one-minute timeout for listing backups.
  */
 const SEARCH_MS = 55_000;
 
@@ -107,7 +107,8 @@ async function fromChain(variables: Variables, profile: Profile, caller: Caller)
     awsContainerAuthorizationToken: tokenIn(containerFile, "the container's authorization token"),
   };
   const source = sourceOf(variables, profile);
-  // The chain's error only says that no provider has credentials. The reasons appear only in its log.
+  // The credential chain's error only says that no provider has credentials. Each provider's reason appears only in the
+  // chain's log, so collect the log lines.
   const reasons: string[] = [];
   const ignore = (): void => {};
   const logger = { debug: (line: unknown) => reasons.push(String(line)), info: ignore, warn: ignore, error: ignore };

@@ -112,7 +112,8 @@ class S3Destination implements BackupDestination {
 
   async prepare(clusterId: string, nowMs: number, isOwn: (backup: Backup) => boolean = () => true): Promise<void> {
     const isOfCluster = (backup: Backup): boolean => backup.clusterId === clusterId && isOwn(backup);
-    // Errors are ignored: many policies do not permit listing or aborting uploads, and backups work without that.
+    // Errors while cleaning up abandoned multipart uploads are ignored: many IAM policies do not permit listing or
+    // aborting uploads, and backups work without those permissions.
     const abortSignal = AbortSignal.timeout(Math.ceil(this.#timing.stallMs / 3));
     await this.#abortAbandoned(isOfCluster, nowMs, { abortSignal }).catch(() => {});
   }
@@ -141,7 +142,8 @@ class S3Destination implements BackupDestination {
     for (let count = 0; count < PAGES_MAX && objects.length <= LISTED_MAX; count++) {
       const listing = new ListObjectsV2Command({ ...wanted, ContinuationToken });
       const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
-      // The SDK parses any web page as an empty listing.
+      // The SDK parses any non-S3 web page as an empty listing, so check that the response has the fields of a real
+      // listing.
       if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
         throw new BucketError("the server's response is not a bucket listing; check AWS_ENDPOINT_URL");
       }
@@ -252,7 +254,7 @@ class S3Destination implements BackupDestination {
       const backup = this.#backupOf(Key);
       if (backup === null || !isOwn(backup) || nowMs - backup.timeMs < ABANDONED_MS) continue;
       const upload = { Bucket: this.#bucket, Key, UploadId };
-      // Without permission to list the parts, the upload's own age decides.
+      // If listing the upload's parts is not permitted, the upload counts as abandoned based on its start time alone.
       if (nowMs - (await this.#lastPartMs(upload, limit).catch(() => 0)) < ABANDONED_MS) continue;
       await s3.send(new AbortMultipartUploadCommand(upload), limit);
     }

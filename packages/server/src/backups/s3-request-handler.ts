@@ -17,8 +17,8 @@ export interface Timeouts {
   /** A request has stalled if the server neither accepts nor sends a byte for this long. */
   readonly stallMs: number;
   /**
-   * Written bytes may sit in kernel and proxy buffers, which hold megabytes and show no progress. The time to drain
-   * them at this rate is added to `stallMs`.
+   * The slowest expected upload rate. Written bytes may sit in kernel and proxy buffers, which hold megabytes and show
+   * no progress. The time to drain those buffers at this rate is added to `stallMs`.
    */
   readonly slowestBytesPerSecond: number;
   /**
@@ -137,7 +137,7 @@ class StallWatch {
     return this.#abort.signal;
   }
 
-  /** Aborts the request unless this or {@link pause} is called again within `ms`. */
+  /** Restarts the stall timer: the request is aborted unless this method or {@link pause} is called within `ms`. */
   allow(ms: number): void {
     this.pause();
     if (this.signal.aborted) return;

@@ -104,8 +104,8 @@ function homeOf(variables: Variables): string {
  * setting but not its value.
  */
 export async function settingsOf(bucket: string, variables: Variables): Promise<BucketSettings> {
-  // Ignore the default profile if the keys come from environment variables, because they may be for another account and
-  // server.
+  // If the keys come from environment variables, ignore the default profile, because the profile may be for another
+  // account and server.
   const hasProfile = !variables.AWS_ACCESS_KEY_ID || variables.AWS_PROFILE || variables.AWS_CONFIG_FILE;
   const profile = hasProfile ? await readProfile(variables) : null;
   const values = profile?.values ?? {};
@@ -145,7 +145,8 @@ function isPathStyle(style: string, bucket: string, endpoint: URL | undefined): 
   if (style === "path") return true;
   if (style === "auto") return endpoint !== undefined || exceedsCertificate;
   if (style !== "virtual") throw new Error("AWS_S3_ADDRESSING_STYLE has to be virtual, path or auto");
-  // In these two cases the SDK would silently fall back to path-style addressing.
+  // Reject virtual-hosted addressing with an IP address endpoint, or with a dotted bucket name over HTTPS. In both
+  // cases the SDK would silently fall back to path-style addressing.
   if (endpoint !== undefined && isIP(endpoint.hostname.replace(/^\[|\]$/g, "")) !== 0) {
     throw new Error("the addressing style virtual needs a host name in AWS_ENDPOINT_URL, and not an IP address");
   }

@@ -41,9 +41,9 @@ export function nextBackupMember(candidates: readonly Candidate[]): string | nul
 }
 
 /**
- * Returns a member's priority; lower goes first. A member that failed before the last successful backup goes first, to
- * test whether it has recovered. Members that have failed since then go last, with the most recent failure at the very
- * end.
+ * Returns a member's priority for making the next backup; lower goes first. A member whose attempt failed before the
+ * last successful backup goes first, to test whether it has recovered. Members that have failed since that backup go
+ * last, with the most recent failure at the very end.
  */
 function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
   if (failure === undefined) return 1;
@@ -51,10 +51,10 @@ function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
 }
 
 /**
- * Returns how long a member that is low on memory should skip backups, because a peer may have been OOM-killed during
- * one. `earlierIds` are the members that responded to the previous poll. A peer that has stopped responding gets time
- * to restart and report a pause, even if it was never seen making a backup: it may have started and died between two
- * polls.
+ * Returns how long a member that is low on memory should skip backups, because a peer may have been OOM-killed during a
+ * backup. `earlierIds` are the members that responded to the previous poll. A peer that has stopped responding gets
+ * time to restart and report that it has paused its backups. That holds even if the peer was never seen making a
+ * backup, because it may have started one and died between two polls.
  */
 export function cautionMs(earlierIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
   const hasVanished = earlierIds.some((earlierId) => others.every(({ id }) => id !== earlierId));

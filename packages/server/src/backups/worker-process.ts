@@ -19,8 +19,8 @@ import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 export interface WorkerCommands {
   list(destination: string): Promise<Backup[]>;
   /**
-   * Prepares the destination and then lists it. `records` is missing if the caller is an earlier release whose
-   * installation was upgraded while it ran.
+   * Prepares the destination and then lists its backups. `records` is missing if the calling member still runs an
+   * earlier release, and started this worker from an upgraded installation.
    */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
@@ -31,12 +31,12 @@ export interface WorkerCommands {
    */
   claim(destination: string, path: string, backup: Backup): Promise<boolean>;
   /**
-   * Stores the file. A caller of an earlier release omits `wantsProgress`, because it would mistake a progress message
-   * for the response.
+   * Stores the backup file in the destination. A member of an earlier release omits `wantsProgress`, because that
+   * member would mistake a progress message for the response.
    */
   put(destination: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
-  /** Used only by members of an earlier release. */
+  /** Deletes a file from the destination. Only members of an earlier release send this command. */
   remove(destination: string, name: string): Promise<void>;
 }
 
@@ -63,8 +63,8 @@ export type CallWorker = <Kind extends keyof WorkerCommands>(
 ) => ReturnType<WorkerCommands[Kind]>;
 
 /**
- * The maximum number of live workers. A process that is blocked in the kernel survives even SIGKILL, so they could pile
- * up.
+ * The maximum number of live worker processes. A process that is blocked in the kernel survives even SIGKILL, so hung
+ * workers could pile up.
  */
 const PROCESSES_MAX = 4;
 
@@ -148,7 +148,8 @@ function startWorker(): ChildProcess {
     throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart the member`);
   }
   return spawn(program, [fileURLToPath(workerScript("backup-worker", import.meta.url))], {
-    // The worker does not inherit stdout or stderr, because their readers would wait for a hung worker.
+    // The worker does not inherit the member's stdout or stderr, because a program that reads those pipes would wait
+    // for a hung worker to close them.
     stdio: ["ignore", "ignore", "ignore", "ipc"],
     // If the member is embedded in Electron, the executable would otherwise launch a second instance of the
     // application.

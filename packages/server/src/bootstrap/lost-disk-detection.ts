@@ -8,7 +8,9 @@ import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/platform";
 
-/** Peers retry a connection to a powered-off machine within this time. */
+/**
+ * How long to listen for connections from former peers. Members redial a peer that was powered off within this time.
+ */
 const LISTEN_MS = 2000;
 /** The first byte of a TLS handshake, which load balancer probes and port scanners usually do not send. */
 const HANDSHAKE = 0x16;

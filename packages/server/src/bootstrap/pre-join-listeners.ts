@@ -23,8 +23,9 @@ const CONNECTIONS_MAX = 256;
 
 export class PreJoinListeners {
   /**
-   * The last caller that aborted the TLS handshake on seeing our certificate, as members do, and the monotonic time. It
-   * shows that a cluster considers this machine one of its members.
+   * The last caller that aborted the TLS handshake on seeing our temporary certificate, and the monotonic time of the
+   * call. Cluster members behave that way, so such a call shows that a cluster considers this machine one of its
+   * members.
    */
   lastCall: { readonly from: string; readonly atMs: number } | null = null;
   readonly #servers: Server[] = [];
@@ -45,8 +46,8 @@ export class PreJoinListeners {
         return protocols.find((each) => each === "http/1.1");
       }
       const server = https.createServer({ ...tls, ALPNCallback }, handshakeListener);
-      // "keylog" is the only event with which Node reports a started handshake. Probes that only connect do not trigger
-      // it.
+      // "keylog" is the only event with which Node reports that a TLS handshake has started. Probes that only open a
+      // TCP connection do not trigger the event.
       const callers = new WeakMap<TLSSocket, string>();
       server.on("keylog", (_line, secure) => callers.set(secure, plainAddress(secure.remoteAddress ?? "")));
       server.on("tlsClientError", (_error, secure) => {

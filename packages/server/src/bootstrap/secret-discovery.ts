@@ -19,7 +19,10 @@ type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedT
   readonly autoBootstrap: AutoBootstrapConfig;
 };
 
-/** Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. Rejects with a ListenError. */
+/**
+ * Discovers the cluster by the join secret. Resolves with the join token that `redeem` has accepted, or with null if
+ * this machine must bootstrap the cluster. Rejects with a ListenError.
+ */
 export async function findCluster(
   config: Config,
   { autoBootstrap, ...options }: Options,

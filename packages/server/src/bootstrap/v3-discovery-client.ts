@@ -134,7 +134,7 @@ class EtcdRegistry implements Registry {
   }
 }
 
-/** Buffers the rows that a watch reports until {@link next} returns them. */
+/** Buffers the key-value pairs that a watch reports until {@link next} returns them. */
 class EtcdWatch implements RegistryWatch {
   readonly #call: ClientCall;
   #rows: RegistryRow[] = [];

@@ -32,15 +32,15 @@ export interface BuiltInCaConfig {
   /** Additional names for which the certificate is valid. */
   readonly names: readonly string[];
   /**
-   * The subset of `names` from --certificate-names. The other names resolve to members, so they do not apply to an
-   * observer.
+   * The subset of `names` that comes from --certificate-names. An observer's certificate gets only this subset, because
+   * the other names resolve to members.
    */
   readonly givenNames: readonly string[];
   /** The join token from --join, or null if there is none. */
   readonly joinToken: string | null;
   /**
-   * The flags that were derived from the address, plus "address" if that was detected. Error messages do not blame
-   * these flags.
+   * The flags that were derived from --address instead of being set by the user, plus "address" itself if the address
+   * was auto-detected. Error messages do not blame these flags.
    */
   readonly impliedFlags: readonly string[];
   /** The peer URLs from --new-addresses, at which members may be found after they have moved. */
@@ -72,14 +72,14 @@ export function withAddress(
   const given = values.text("address");
   const more = certificateNamesOf(values);
   const newPeerUrls = newPeerUrlsOf(values);
-  // An empty value probably comes from an unset shell variable. Without this check the member would bootstrap its own
-  // cluster.
+  // An empty --address or --join probably comes from an unset shell variable. Without this check the member would
+  // bootstrap its own cluster.
   const empty = ["address", "join"].find((each) => settings.get(each) === "");
   if (empty !== undefined) throw new ConfigError(`--${empty} has no value`);
   if (given === "" && !values.isSet("join")) {
     if (more.length > 0) throw new ConfigError("--certificate-names is for the certificates that --address makes");
     if (newPeerUrls.length > 0) throw new ConfigError("--new-addresses is for members with --address or --join");
-    // Called only to reject the flags that require --join.
+    // The result is unused. The call only throws if a flag that requires --join is set.
     autoBootstrapOf(values, { name: "", host: "" });
     return { settings, builtInCa: null };
   }
@@ -132,7 +132,8 @@ export function withAddress(
     ...(isLocal || settings.has("cert-file") || settings.has("auto-tls") ? [] : tls("")),
     ...tls("peer-"),
     ["peer-cert-allowed-cn", MEMBER_NAME],
-    // The CA issues this common name only to members, and NAT may change their source addresses.
+    // Do not check a peer's source address against its certificate: NAT may change the address, and the CA issues the
+    // required common name only to members.
     ["peer-skip-client-san-verification", "true"],
     ...settings,
   ] as [string, string][]);

@@ -69,7 +69,7 @@ export function readSource(typed: string, environment: NodeJS.ProcessEnv): strin
     const expanded = readDestination(typed, environment);
     if (existsSync(expanded)) return expanded;
   } catch {
-    // The literal path exists, so use it.
+    // The unexpanded path exists, so use it literally.
   }
   return resolve(typed);
 }
@@ -88,7 +88,7 @@ function pathOfUrl(text: string): string {
     // The URL parser would drop everything after "?" or "#", and would read "file:backups" as "/backups".
     if (/^file:\/[^?#\0]*$/i.test(text) && !text.includes("%00")) return resolve(fileURLToPath(text));
   } catch {
-    // The URL has a host or an invalid percent escape.
+    // The file: URL cannot be converted to a path, because it has a host or an invalid percent escape.
   }
   throw new Error("a file URL is file:///PATH, with three slashes, and with %25, %23 and %3F for %, # and ?");
 }

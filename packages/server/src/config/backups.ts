@@ -13,8 +13,8 @@ import { ConfigError, type SettingValues } from "./settings.ts";
 export interface RetentionPolicy {
   readonly allMs: number;
   /**
-   * Each tier keeps the last backup of each of the latest `count` periods that have a backup. Periods are aligned to
-   * the Unix epoch, in UTC.
+   * The retention tiers. Each tier keeps one backup per period, the last one, for the latest `count` periods that have
+   * a backup. Periods are aligned to the Unix epoch, in UTC.
    */
   readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
 }

@@ -68,14 +68,14 @@ class SettingsReader {
   readonly settings: Settings = new Map();
   readonly warnings: FileWarning[] = [];
   /**
-   * The obsolete keys found, which etcd also ignores, with their line numbers. A single warning lists them, because
-   * etcd's sample file has a dozen.
+   * The obsolete keys in the file, with their line numbers. etcd also ignores these keys. A single warning lists them
+   * all, because etcd's sample file has a dozen.
    */
   readonly obsoleteKeys = new Map<string, number>();
 
   /** Reads the keys of one section. `prefix` is the section's dotted path, including the trailing dot. */
   read(section: FileMap, prefix: string): void {
-    // Go reads keys in sorted order: if a file has both `Name` and `name`, `name` wins.
+    // Read the keys in sorted order, as Go does: if a file has both `Name` and `name`, `name` wins.
     for (const key of [...section.entries.keys()].sort()) {
       const { value, line } = section.entries.get(key)!;
       const given = prefix + key;
@@ -149,8 +149,8 @@ function textOfValue(flag: Flag, value: FileValue): string {
 }
 
 /**
- * Returns a scalar as a string. etcd rejects any unquoted string that looks like a number or a boolean. Quorate rejects
- * it only if the intended string is ambiguous (0123, 1.10).
+ * Returns a YAML scalar as a string. etcd rejects any unquoted string that looks like a number or a boolean. Quorate
+ * rejects such a value only if the intended string is ambiguous (0123, 1.10).
  */
 function wordOf(key: string, { text, isPlain, line }: FileScalar): string {
   if (isPlain && isNull(text)) return "";

@@ -53,7 +53,7 @@ export interface Config extends MemberSettings, StartupSettings, Addresses, Boot
   readonly cors: readonly string[];
   /** The CORS origins that may read and write keys. */
   readonly keyOrigins: readonly string[];
-  /** The user as whom unauthenticated requests read under /kv/. Undefined if there is none. */
+  /** The user whose permissions apply to unauthenticated reads under /kv/. Undefined if there is no such user. */
   readonly anonymousReader?: string | undefined;
   readonly hostWhitelist: readonly string[];
   /** The host names that browsers may use (protection against DNS rebinding). Null allows all. */
@@ -246,7 +246,7 @@ function transportSecurityOf(values: SettingValues, fromFile: boolean, addresses
   const { listenPeerUrls, listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = addresses;
   const text = (name: string): string => {
     if (name !== "self-signed-cert-validity") return values.text(name);
-    // 0 selects the default only in a configuration file.
+    // A --self-signed-cert-validity of 0 selects the default of one year, but only in a configuration file.
     return String(values.number(name) || (fromFile ? 1 : 0));
   };
   const tls = asConfigError(() => tlsOf("client", text, [...listenClientUrls, ...listenClientHttpUrls]));

@@ -1,6 +1,7 @@
 /** Parses --feature-gates, "A=true,B=false", with etcd's names, defaults and error messages. */
 const GATES = {
-  // `isFixed` marks a gate that has no effect in Quorate. This one concerns a detail of etcd's storage.
+  // `isFixed` marks a feature gate that has no effect in Quorate. The following gate controls a detail of etcd's
+  // storage.
   TxnModeWriteWithSharedBuffer: { stage: "beta", isOnByDefault: true, isFixed: true },
   FastLeaseKeepAlive: { stage: "beta", isOnByDefault: true, isFixed: false },
   StopGRPCServiceOnDefrag: { stage: "alpha", isOnByDefault: false, isFixed: false },
@@ -67,8 +68,8 @@ export function gatesWithoutEffect(gates: FeatureGates): GateName[] {
 }
 
 /**
- * Returns all gates, including AllAlpha and AllBeta. Each of those two is enabled if every gate of its stage is enabled
- * and at least one of them is disabled by default.
+ * Returns all feature gates, including AllAlpha and AllBeta. AllAlpha or AllBeta counts as enabled if every gate of
+ * that stage is enabled, and at least one of those gates is disabled by default.
  */
 export function featuresOf(gates: FeatureGates): Feature[] {
   const features = NAMES.map((name) => ({ name, stage: GATES[name].stage, isOn: gates[name] }));

@@ -55,7 +55,7 @@ const discovery = (key: string): string => `discovery-config.${key}`;
 const NEVER_DIALS_ITSELF = "the server never dials its own port";
 
 export const FLAGS: readonly Flag[] = [
-  // Member
+  // General member flags.
   own(
     "address",
     "string",
@@ -221,7 +221,7 @@ export const FLAGS: readonly Flag[] = [
   flag("raft-read-timeout", "duration", "5s", "Read timeout of peer connections, 5s at least.", null),
   flag("raft-write-timeout", "duration", "5s", "Write timeout of peer connections, 5s at least.", null),
   flag("feature-gates", "string", "", "Features to turn on or off, as in A=true,B=false."),
-  // Clustering
+  // Clustering flags.
   flag("initial-advertise-peer-urls", "urls", "http://localhost:2380", "URLs that other members use."),
   flag("initial-cluster", "string", "", "Members of a new cluster: name=url,name2=url2."),
   flag("initial-cluster-state", "string", "new", "new, or existing to join a running cluster."),
@@ -300,7 +300,7 @@ export const FLAGS: readonly Flag[] = [
     "periodic (retention is a duration) or revision (retention is a number of revisions).",
   ),
   inert("v2-deprecation", "string", "", "Deprecation stage of the v2 store.", "there is no v2 store"),
-  // Security
+  // Security flags.
   flag("cert-file", "string", "", "TLS certificate of the client port.", clientTls("cert-file")),
   flag("key-file", "string", "", "TLS key of the client port.", clientTls("key-file")),
   inert(
@@ -370,7 +370,7 @@ export const FLAGS: readonly Flag[] = [
     "*",
     "Allowed Host headers on plaintext HTTP; *: all. Unless it is set, a member on loopback rejects browsers that use unknown names.",
   ),
-  // Auth
+  // Authentication flags.
   own(
     "recheck-watch-permissions",
     "boolean",
@@ -386,7 +386,7 @@ export const FLAGS: readonly Flag[] = [
   flag("auth-token", "string", "simple", "Auth token type: simple, jwt,OPTION=VALUE,..., or empty for none."),
   flag("bcrypt-cost", "unsigned", "10", "Cost of password hashes, 4 to 31."),
   flag("auth-token-ttl", "unsigned", "300", "Seconds after which an unused simple token expires."),
-  // Profiling, metrics
+  // Profiling and metrics flags.
   flag("enable-pprof", "boolean", "false", "Serve profiles to clients under /debug/pprof/."),
   flag("metrics", "string", "basic", "basic or extensive."),
   flag("enable-distributed-tracing", "boolean", "false", "Send traces of requests to an OpenTelemetry collector."),
@@ -404,7 +404,7 @@ export const FLAGS: readonly Flag[] = [
     "0",
     "Requests sampled per million, among those that are not already part of a trace.",
   ),
-  // Logging
+  // Logging flags.
   flag("logger", "string", "zap", "Only zap's line format."),
   flag("log-outputs", "list", "default", "default, stderr, stdout, systemd/journal or file paths."),
   flag("log-level", "string", "info", "debug, info, warn, error, panic or fatal."),
@@ -417,7 +417,7 @@ export const FLAGS: readonly Flag[] = [
     "Size (megabytes) at which logs rotate, and how many days and files to keep (0: all).",
   ),
   flag("warning-unary-request-duration", "duration", "300ms", "Slower calls are logged."),
-  // Backups
+  // Backup flags.
   own(
     "backup-to",
     "string",
@@ -431,7 +431,7 @@ export const FLAGS: readonly Flag[] = [
     "24h,30d",
     "Backup retention: keep all backups of the first span, then one per unit; 30d is one a day.",
   ),
-  // Features
+  // Flags for optional features.
   flag("corrupt-check-time", "duration", "0s", "Time between corruption checks; 0: off."),
   flag("compact-hash-check-time", "duration", "1m0s", "Time between checks, with the gate CompactHashCheck."),
   flag(
@@ -456,10 +456,10 @@ export const FLAGS: readonly Flag[] = [
   ),
   flag("max-learners", "integer", "1", "Maximum number of learners in the cluster; must be the same on all members."),
   flag("downgrade-check-time", "duration", "5s", "Time between checks whether a downgrade is done; 0: never."),
-  // Unsafe
+  // Unsafe flags.
   flag("force-new-cluster", "boolean", "false", "Keep the data, and create a new single-member cluster."),
   flag("unsafe-no-fsync", "boolean", "false", "Disable fsync: a host crash loses data."),
-  // Meta
+  // Flags that name a configuration file or only print information.
   flag("config-file", "string", "", "Read the configuration from this file instead.", null),
   flag("version", "boolean", "false", "Print the version and exit.", null),
   own("print-config", "boolean", "false", "Print the effective configuration and exit.", null),

@@ -14,9 +14,9 @@ export interface AutoBootstrapConfig {
   readonly secret: string;
   /** The number of hosts without data that must discover each other before they bootstrap a cluster. */
   readonly count: number;
-  /** Null unless the name or the flags show that this member is a pod of a StatefulSet. */
+  /** This member's Kubernetes pod, or null unless the member's name or flags show that it is a pod of a StatefulSet. */
   readonly pod: Pod | null;
-  /** If true, the cluster's size follows the replica count of that StatefulSet. */
+  /** If true, the cluster's size follows the replica count of the pod's StatefulSet. */
   readonly followsStatefulSet: boolean;
 }
 
@@ -38,7 +38,8 @@ export function joinTokenOf(values: SettingValues): string | null {
   const text = values.text("join");
   if (text === "") return null;
   if (values.isSet("join-secret")) {
-    // A service name may start with "q1-", like a join token.
+    // A Kubernetes service name may start with "q1-" like a join token, so a valid list of hosts is never treated as a
+    // token.
     return text.includes("q1-") && !listOf(text).every((each) => parseHostPort(each) !== null) ? text : null;
   }
   if (text.includes("q1-")) return text;
@@ -59,7 +60,7 @@ export function autoBootstrapOf(
   const count = values.number("join-count");
   const followsStatefulSet = values.boolean("follow-stateful-set");
   if (!values.isSet("join") || !values.isSet("join-secret")) {
-    // If --join was forgotten, each replica would bootstrap its own cluster.
+    // Reject the flags that require --join: if --join was forgotten, each replica would bootstrap its own cluster.
     const stray = WITH_SECRET.find((name) =>
       name === "follow-stateful-set" ? followsStatefulSet : values.isSet(name),
     );
@@ -146,7 +147,8 @@ export function hostIn(text: string): string | null {
   const address = text.replace(/^\[(.*)\]$/, "$1");
   if (isIP(address) !== 0) return address;
   const name = text.toLowerCase().replace(/\.$/, "");
-  // A numeric last label indicates a mistyped IP address. A join token can hold 255 characters, including the port.
+  // A numeric last label indicates a mistyped IP address. The length is limited because an address in a join token has
+  // at most 255 characters, including the port.
   return /^([\w-]{1,63}\.)*(?!\d+$)[\w-]{1,63}$/.test(name) && name.length < 250 ? name : null;
 }
 

@@ -98,8 +98,8 @@ LOOPBACK.addAddress("::1", "ipv6");
 
 /**
  * Returns the host names that browsers may use for a member that listens only on loopback addresses. Without this
- * check, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding) and count as same-origin. The names of
- * a member that listens on other addresses are unknown, so only --host-whitelist restricts them.
+ * check, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding) and count as same-origin. If a member
+ * listens on other addresses, its host names are unknown, so only --host-whitelist restricts them.
  *
  * The names are lowercase and exclude those that always mean this host. Null allows every name.
  */

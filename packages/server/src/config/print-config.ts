@@ -46,8 +46,8 @@ const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
 const TEXT_IN_FILES: ReadonlySet<string> = new Set(["cors", "host-whitelist"]);
 
 /**
- * Printed for the default retention of --address, which no flag value expresses. The flag's own default would be
- * misleading.
+ * The text that --print-config shows for the one-day auto-compaction retention that --address implies. No flag value
+ * expresses that retention, and the flag's own default would be misleading.
  */
 const KEEPS_A_DAY =
   "# Note: a day of history is kept, less if space is short, unless auto-compaction-retention is set.";

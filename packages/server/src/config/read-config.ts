@@ -15,7 +15,9 @@ import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.
 /** The explicit settings and their sources. All other settings have their defaults. */
 export interface FoundSettings {
   readonly settings: Settings;
-  /** The path of the configuration file, or null if there is none. A file is the only source of settings. */
+  /**
+   * The path of the configuration file, or null if there is none. If a file is given, all settings come from the file.
+   */
   readonly file: string | null;
   /** The names of the flags that were set by ETCD_* variables. The others were set on the command line. */
   readonly fromVariables: ReadonlySet<string>;
@@ -148,7 +150,7 @@ interface EnvironmentSettings {
 
 interface SuspiciousVariable {
   readonly name: string;
-  /** The end of the warning's sentence, such as "with the quotes around it". */
+  /** Why the value looks unintended, worded as the end of the warning message, such as "with the quotes around it". */
   readonly why: string;
 }
 
@@ -207,8 +209,8 @@ export function parseEnvironment(
 }
 
 /**
- * String flags whose value never includes quotes: config.ts accepts only certain words, numbers, durations or URLs for
- * them, or strips the quotes itself.
+ * String flags whose valid values never include quotes. For these flags, config.ts accepts only certain words, numbers,
+ * durations or URLs, or strips the quotes itself.
  */
 const NEVER_QUOTED: ReadonlySet<string> = new Set([
   "auto-compaction-mode",
@@ -256,7 +258,7 @@ const OWN_ADDRESSES =
 
 /**
  * True if ETCD_ADDRESS should be ignored. Many scripts and applications around etcd define that variable for their own
- * use, and it must not reconfigure their members.
+ * use, and the variable must not reconfigure the members that they start.
  */
 function isUnrelatedAddressVariable(
   environment: Readonly<Record<string, string | undefined>>,

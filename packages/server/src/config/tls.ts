@@ -12,8 +12,8 @@ export interface TlsConfig {
   /** The client certificate and key for outbound connections, or null if there is none. */
   readonly dialKeyPair: KeyPairFiles | null;
   /**
-   * Set if the member generates a self-signed key pair (--auto-tls) when its files are missing. Outbound connections
-   * then do not verify the peer.
+   * The settings for generating a self-signed key pair (--auto-tls) if the key pair's files are missing, or null
+   * without auto-TLS. With auto-TLS, outbound connections do not verify the peer.
    */
   readonly selfSigned: SelfSigned | null;
   /** True if both --auto-tls and a certificate were given. The certificate is used. */
@@ -215,7 +215,7 @@ const PERMITTED: ReadonlyMap<string, string> = new Map([
   ["TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "ECDHE-RSA-AES256-GCM-SHA384"],
   ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-ECDSA-CHACHA20-POLY1305"],
   ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-RSA-CHACHA20-POLY1305"],
-  // Pre-standard names of the same two suites.
+  // Older, pre-standard names of the two ChaCha20 cipher suites.
   ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "ECDHE-ECDSA-CHACHA20-POLY1305"],
   ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "ECDHE-RSA-CHACHA20-POLY1305"],
 ]);

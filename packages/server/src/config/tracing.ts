@@ -46,7 +46,7 @@ function collectorOf(text: string): TracingConfig["collector"] {
   return { host: (parts[1] ?? parts[2])!, port };
 }
 
-/** The message is etcd's, including its typo. */
+/** Creates the error for an invalid tracing flag. The message is etcd's, including its typo. */
 function invalid(problem: string): ConfigError {
   return new ConfigError(`distributed tracing configurition is not valid: (${problem})`);
 }

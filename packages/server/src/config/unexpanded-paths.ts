@@ -18,9 +18,9 @@ export function unexpandedIn(path: string): string | null {
 }
 
 /**
- * Returns the reason why a new data or WAL directory must not be created at this path, or null if it may be. These
- * paths are never expanded, and an existing directory is always accepted, also as a parent: a member may have its data
- * under the literal name, and must not start empty at the expanded one.
+ * Returns why a new data or WAL directory must not be created at a path with an unexpanded placeholder, or null if the
+ * path is acceptable. Quorate never expands these paths. An existing directory is always accepted, also as a parent: a
+ * member may have its data under the literal name, and must not start empty at the expanded path.
  */
 export function newDirectoryProblem(flag: string, path: string): string | null {
   if (unexpandedIn(path) === null) return null;

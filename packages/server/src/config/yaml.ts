@@ -165,7 +165,10 @@ interface ParsedText {
   lineAt(offset: number): number;
 }
 
-/** The maximum number of under-indented lines inside brackets. A file with more is rejected. */
+/**
+ * The maximum number of under-indented lines inside YAML brackets that the parser re-indents. A file with more such
+ * lines is rejected.
+ */
 const MOVED_LINES_MAX = 200;
 const FAR_ENOUGH = " ".repeat(40);
 
@@ -177,7 +180,8 @@ const FAR_ENOUGH = " ".repeat(40);
 function parseText(text: string): ParsedText {
   const given = parseOnce(text);
   let parsed = given;
-  // Go accepts any indentation inside brackets. This library does not, so indent such lines further and retry.
+  // Go's YAML library accepts any indentation inside brackets. Our library does not, so indent such lines further and
+  // retry.
   for (let i = 0; i < MOVED_LINES_MAX; i++) {
     const error = parsed.documents[0]?.errors[0];
     if (error?.code !== "BAD_INDENT" || !error.message.startsWith("Flow ")) break;

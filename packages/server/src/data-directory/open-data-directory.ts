@@ -127,8 +127,8 @@ export async function openDataDirectory(
 }
 
 /**
- * Returns the member directory that contains the WAL directory, if any. Earlier releases lock only that directory, and
- * not the WAL's own.
+ * Returns the `member` directory that contains the WAL directory, if any. Earlier releases lock only the `member`
+ * directory, and not the WAL directory itself.
  */
 function ownerOf(walDirectory: string): string | null {
   const above = dirname(realpathSync(walDirectory));
@@ -159,7 +159,7 @@ export function makePrivate(directory: string, { disk, log }: { disk: Disk; log:
 export function makeDurably(directory: string, { disk, log }: { disk: Disk; log: Log }): void {
   const parent = dirname(directory);
   if (!existsSync(parent)) makeDurably(parent, { disk, log });
-  // Not `recursive`, which never returns on a file system that does not support mkdir (/proc).
+  // Do not use mkdir's `recursive` option, which never returns on a file system that does not support mkdir (/proc).
   if (!existsSync(directory)) mkdirSync(directory, { mode: 0o700 });
   else if (!statSync(directory).isDirectory()) throw new DataDirectoryError(`${directory} is not a directory`);
   try {
@@ -226,8 +226,8 @@ export function etcdLeftover({ memberDirectory, disk }: MemberLocation): string 
 }
 
 /**
- * Returns why a Quorate member must not be opened or created here: etcd has data in the directory, or used it first.
- * Returns null if there is no obstacle.
+ * Returns why a Quorate member must not be opened or created in this directory: etcd has data in the directory, or used
+ * the directory first. Returns null if there is no such reason.
  */
 export function etcdObstacle(paths: MemberLocation): string | null {
   const { memberDirectory, walDirectory, disk } = paths;
@@ -244,7 +244,8 @@ export function etcdObstacle(paths: MemberLocation): string | null {
     return `${memberDirectory} is the data directory of an etcd member: it was not touched; ${IMPORT_ADVICE}`;
   }
   if (walDirectory !== null && hasEtcdWal(disk, walDirectory)) {
-    // --import-etcd has no effect on such a directory, because either etcd's or Quorate's data may be the current one.
+    // The directory holds both etcd's and Quorate's data. --import-etcd has no effect here, because either may be the
+    // current data.
     if (isOurs) {
       const wal = Wal.exists({ disk, directory: walDirectory })
         ? [`the WAL segments with short names in ${walDirectory}`]
@@ -257,7 +258,8 @@ export function etcdObstacle(paths: MemberLocation): string | null {
   if (!wasHere) return null;
   switch (hasSnapshot ? "data" : contentsOf(path, disk)) {
     case "nothing":
-      // A running etcd may write at any time, and an operator who followed our warning would delete its database.
+      // etcd's database is empty, but refuse to start while etcd has it locked. A running etcd may write at any time,
+      // and an operator who followed our warning about a leftover file would delete a live database.
       return (lockedFiles([path]) ?? []).length > 0
         ? `${path} is locked: an etcd is running on it, stop it first`
         : null;
@@ -268,7 +270,10 @@ export function etcdObstacle(paths: MemberLocation): string | null {
   }
 }
 
-/** Classifies etcd's database. "nothing" means that no entry was ever applied, and that it has only metadata rows. */
+/**
+ * Classifies the contents of etcd's database file. "nothing" means that no Raft entry was ever applied, and that the
+ * file has only metadata rows.
+ */
 function contentsOf(path: string, disk: Disk): "nothing" | "data" | "unreadable" {
   let file: DiskFile;
   try {

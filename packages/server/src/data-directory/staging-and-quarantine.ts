@@ -30,22 +30,24 @@ export function removeMarker(dataDirectory: string, marker: Marker, log: Log): v
   lifecycle.removeMarker(dataDirectory, marker, { disk: new NodeDisk(), log });
 }
 
-/** Returns the kind of staged member directory that awaits adoption in the data directory, or null if there is none. */
+/**
+ * Returns the kind of staged member directory that is waiting to replace the member's files, or null if there is none.
+ */
 export function stagedIn(dataDirectory: string): StagedKind | null {
   return lifecycle.stagedIn(dataDirectory, new NodeDisk());
 }
 
 /**
- * Atomically removes a staged directory. Returns false if it does not exist, for example because the member has already
- * adopted it.
+ * Atomically removes a staged member directory. Returns false if it does not exist, for example because it has already
+ * replaced the member's files.
  */
 export function withdraw(dataDirectory: string, kind: StagedKind): boolean {
   return lifecycle.withdraw(dataDirectory, kind, { disk: new NodeDisk(), removeAll });
 }
 
 /**
- * Stages `directory`, replacing any other staged directory. It must be durable and on the same file system. Throws file
- * system errors.
+ * Stages `directory` to replace the member's files, superseding any other staged directory. `directory` must be durable
+ * and on the same file system as the data directory. Throws file system errors.
  */
 export function stage(directory: string, dataDirectory: string, kind: StagedKind, platform: FileDeps): void {
   lifecycle.stage(directory, dataDirectory, kind, filesOf(platform));
@@ -89,9 +91,9 @@ export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | 
 }
 
 /**
- * Throws ENOSPC unless the volume of member/ has space for what adopting `directory` copies there: the directory
- * itself, and a separately located WAL. If this were detected only at startup, the member could not start until space
- * is freed.
+ * Throws ENOSPC unless the volume of member/ has space for the files that are copied there when the staged `directory`
+ * replaces the member's files: the directory itself, and a separately located WAL. If the lack of space were detected
+ * only at startup, the member could not start until space is freed.
  */
 export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void {
   if (!lifecycle.needsSwap(paths, { mounts: MOUNTS })) return;
@@ -108,7 +110,7 @@ const SPARE_BYTES = 1024 * 1024;
 
 function bytesIn(directory: string): number {
   const entries = existsSync(directory) ? readdirSync(directory, { withFileTypes: true }) : [];
-  // Only root can read lost+found.
+  // Skip lost+found, because only root can read it.
   return entries
     .filter(({ name }) => name !== "lost+found")
     .reduce((sum, entry) => {

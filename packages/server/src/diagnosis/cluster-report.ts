@@ -19,8 +19,8 @@ export interface ClusterReportSources {
 /** A cached report is reused for this long. */
 const FRESH_MS = 500;
 /**
- * A member that takes longer to respond is reported as unreachable. Together with the cache time, a failure shows
- * within two seconds.
+ * A member that takes longer than this to respond is reported as unreachable. This timeout plus the report's cache time
+ * lets a failure show within two seconds.
  */
 const RESPONSE_TIMEOUT_MS = 900;
 
@@ -40,8 +40,8 @@ export function sharedReports(sources: ClusterReportSources, clock: Clock): () =
 }
 
 /**
- * Collects a report from every member. One that takes longer than `limitMs` is reported as unreachable ("silent"). The
- * result includes the details that only root may see.
+ * Collects a report from every member. A member that takes longer than `limitMs` is reported as unreachable ("silent").
+ * The result includes the details that only the root user may see.
  */
 export async function collectClusterReport(
   sources: ClusterReportSources,

@@ -26,9 +26,12 @@ interface FindingLogDeps {
 export class FindingLog {
   readonly #collect: () => Promise<ClusterReport | SelfReport>;
   readonly #deps: FindingLogDeps;
-  /** The findings that were logged and are still active, as of the last check. */
+  /** The findings (diagnosed problems) that were logged and were still present at the last check. */
   readonly #active = new Map<string, { finding: Finding; loggedMs: number }>();
-  /** The keys of the findings in which the last check differed from {@link #active}, pending confirmation. */
+  /**
+   * The keys of the findings (diagnosed problems) that appeared or disappeared in the last check, compared with
+   * {@link #active}. A second check must confirm them before they are logged.
+   */
   #unconfirmed: ReadonlySet<string> = new Set();
   #earlier: ClusterReport | null = null;
   /** The timer of the next check. Null before {@link start} and after {@link stop}. */
@@ -39,14 +42,14 @@ export class FindingLog {
     this.#deps = deps;
   }
 
-  /** The findings that were logged and are still active. */
+  /** The findings (diagnosed problems) that were logged and are still present. */
   get findings(): readonly Finding[] {
     return [...this.#active.values()].map(({ finding }) => finding);
   }
 
   /**
-   * Starts the periodic checks. A new member (`isNewMember`) also collects one report immediately, without logging,
-   * because the member that it replaces may be removed before the first check.
+   * Starts the periodic cluster diagnosis. A new member (`isNewMember`) also collects one cluster report immediately,
+   * without logging, because the member that it replaces may be removed before the first periodic check.
    */
   start(isNewMember = false): void {
     if (isNewMember) void this.#collect().catch(throwIfBroken);
@@ -111,7 +114,10 @@ export class FindingLog {
   }
 }
 
-/** Keys findings by kind, severity and member. The title is unsuitable, because its numbers change between checks. */
+/**
+ * Indexes findings (diagnosed problems) by kind, severity and member. A finding's title is unsuitable as a key, because
+ * the numbers in a title change between checks.
+ */
 function byKey(findings: readonly Finding[]): ReadonlyMap<string, Finding> {
   const found = new Map<string, Finding>();
   for (const finding of findings) {

@@ -24,15 +24,15 @@ export type ConnectionLimiters = Readonly<Record<Endpoint, ConnectionLimiter>>;
 
 /**
  * The file descriptors reserved for files, threads and outbound connections. An idle member has 40 open. Snapshots,
- * database reads and password checks add about ten each while they run.
+ * database reads and password checks each add about ten descriptors while they run.
  */
 const INTERNAL = 82;
 /** The minimum number of slots for inbound peer connections. An etcd member opens up to eight to each peer. */
 const PEER_SLOTS_MIN = 48;
 /**
- * The grace period on the peer port. It is short because members are close to each other, send their requests
- * immediately and then hold their slots. The sooner other connections can be evicted, the sooner a starting member gets
- * through a flood of them.
+ * How long a connection to the peer port is protected from eviction. The time is short because members are close to
+ * each other, send their requests immediately and then hold their connection slots. The sooner other connections can be
+ * evicted, the sooner a starting member gets through a connection flood.
  */
 const PEER_GRACE_MS = 500;
 /** The maximum number of slots for inbound peer connections, more than any cluster needs. */
@@ -43,7 +43,10 @@ const METRICS = 12;
  * only HTTP/1.1.
  */
 const OVERFLOW_SLOTS = 8;
-/** The file descriptors that clients cannot use. etcd does not start with a limit of this or less. */
+/**
+ * The number of file descriptors that client connections cannot use. etcd does not start if the open file limit is this
+ * number or less.
+ */
 const RESERVED = INTERNAL + PEER_SLOTS_MIN + METRICS + OVERFLOW_SLOTS;
 /** At or above this open file limit, peers, metrics and health checks have their full number of slots. */
 const LIMIT_FOR_ALL_SLOTS = 200;
@@ -132,11 +135,17 @@ export interface Connection {
   destroy(): unknown;
 }
 
-/** The default grace period: enough for a handshake and a request from another continent, or from a busy client. */
+/**
+ * How long a new connection is protected from eviction by default: enough for a handshake and a request from another
+ * continent, or from a busy client.
+ */
 const GRACE_MS = 2000;
 /** An HTTP/2 connection that has made calls can be evicted after being idle for this long. */
 const IDLE_GRACE_MS = 60_000;
-/** The number of slots that one search for an unused connection scans. The next search continues from there. */
+/**
+ * The number of connections that one search for an unused connection examines. The next search continues where the
+ * previous one stopped.
+ */
 const SCAN_LIMIT = 100;
 /** The minimum interval between two warnings of the same kind. Rejected clients retry every second. */
 const LOG_INTERVAL_MS = 10_000;
@@ -227,23 +236,26 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Marks a connection as waiting for the server. It is not evicted for a new one until {@link waitingForClient} is
-   * called.
+   * Marks a connection as waiting for the server. The connection is not evicted for a new connection until
+   * {@link waitingForClient} is called.
    */
   waitingForServer(connection: Connection): void {
     if (this.#connecting.delete(connection)) this.#waiting.add(connection);
   }
 
-  /** Marks a connection as waiting for its client, and restarts its grace period. */
+  /**
+   * Marks a connection as waiting for its client, and restarts the grace period during which the connection cannot be
+   * evicted.
+   */
   waitingForClient(connection: Connection): void {
     if (!this.#waiting.delete(connection) && !this.#connecting.delete(connection)) return;
     this.#connecting.set(connection, this.#options.clock.monotonicMs());
   }
 
   /**
-   * Gives a long-lived slot to a connection that uses HTTP/2, or will after its TLS handshake. Returns false if all
-   * slots are taken, and the caller must reject the connection. With `mayOverflow` it is served without a slot instead,
-   * until a new connection evicts it.
+   * Gives a long-lived connection slot to a connection that uses HTTP/2, or will after its TLS handshake. Returns false
+   * if all slots are taken, and the caller must then reject the connection. With `mayOverflow`, the connection is
+   * instead served without a slot, until a new connection evicts it.
    */
   takeSlot(connection: Connection, mayOverflow = false): boolean {
     if (this.#slotHolders.has(connection)) return true;
@@ -261,7 +273,10 @@ export class ConnectionLimiter {
     if (this.#slotHolders.has(connection)) this.#uses.set(connection, use);
   }
 
-  /** Records the start of an HTTP/1.1 request. A peer's request (`isMember`) takes a slot, so it has no time limit. */
+  /**
+   * Records the start of an HTTP/1.1 request. Another member's request (`isMember`) takes a long-lived connection slot,
+   * so that the request has no time limit.
+   */
   requestStarted(connection: Connection, isMember = false): void {
     const requests = this.#requests.get(connection) ?? 0;
     if (requests === 0) {
@@ -322,8 +337,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Returns the connection whose loss hurts clients least. Among slot holders that is the newest, because ongoing work
-   * depends on the oldest.
+   * Returns the connection whose loss hurts clients least. Among the long-lived connections that is the newest, because
+   * ongoing work depends on the oldest connections.
    */
   #leastImportant(): Connection | undefined {
     for (const group of [this.#idle, this.#connecting.keys(), this.#waiting, this.#requesting.keys()]) {
@@ -335,7 +350,7 @@ export class ConnectionLimiter {
     return newest;
   }
 
-  /** True if a slot is free, or can be freed by evicting an unused connection, which this method then does. */
+  /** True if a connection slot is free. If none is, it tries to free one by evicting an unused connection. */
   #hasSlot(): boolean {
     if (this.#slotHolders.size < this.slots) return true;
     const unused = this.#unused();
@@ -358,7 +373,7 @@ export class ConnectionLimiter {
     return undefined;
   }
 
-  /** Returns the connection that a new one may evict, if there is any. */
+  /** Returns the connection to evict in favor of a new connection, if there is any. */
   #evictionCandidate(): Connection | undefined {
     const [longestIdle] = this.#idle;
     if (longestIdle !== undefined) return longestIdle;
@@ -379,9 +394,9 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Writes an empty line before closing a silent connection on the peer port. Otherwise a peer probe would take the
-   * port for a proxy whose member is down (bootstrap/peer-probes.ts). An empty line is neither an HTTP response nor a
-   * TLS record, so other callers only see the connection close.
+   * Writes an empty line before closing a silent connection on the peer port. Otherwise a peer probe would mistake this
+   * port for a proxy in front of a member that is down (bootstrap/peer-probes.ts). An empty line is neither an HTTP
+   * response nor a TLS record, so other callers only see the connection close.
    */
   #signalAlive(connection: Connection): void {
     if (this.endpoint === "peer" && connection.bytesRead === 0) connection.write?.("\r\n");

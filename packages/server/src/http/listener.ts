@@ -49,7 +49,10 @@ interface ListenerOptions {
    * Default: false.
    */
   readonly reusePort?: boolean;
-  /** The process's other listen URLs. If one is an IPv6 address with the same port, 0.0.0.0 binds IPv4 only. */
+  /**
+   * The process's other listen URLs. If one of them is an IPv6 address with the same port, a listener on 0.0.0.0 binds
+   * IPv4 only.
+   */
   readonly otherUrls?: readonly ServiceUrl[];
 }
 
@@ -218,7 +221,8 @@ export class Listener {
       socket.off("data", onData);
       socket.setTimeout(0, onSilence);
       if (protocol === "tls") {
-        // Reject before the handshake, which would cost a signature and delay the client's next attempt.
+        // Reject the connection before the TLS handshake, which would cost a signature and delay the client's next
+        // attempt.
         if (tls === null || (wantsSlot && this.#limiter?.takeSlot(connection) === false)) {
           socket.destroy();
           return;
@@ -235,8 +239,8 @@ export class Listener {
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {
-        // gRPC clients took their slots before the TLS handshake. Any other HTTP/2 client over TLS is a browser or
-        // curl.
+        // gRPC clients took their connection slots before the TLS handshake. Any other HTTP/2 client over TLS is a
+        // browser or curl, and may be served without a slot.
         const mayOverflow = socket !== connection;
         if (this.#limiter?.takeSlot(connection, mayOverflow) !== false) {
           const use = grpc(socket, received);

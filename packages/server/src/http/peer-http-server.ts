@@ -12,18 +12,25 @@ export interface PeerHandlers {
    * headers, and must respond to unknown paths.
    */
   raw(request: IncomingMessage, response: ServerResponse): void;
-  /** True if the request headers identify another member. Its connection is then never evicted for a new one. */
+  /**
+   * True if the request headers identify another member. The request's connection is then never evicted for a new
+   * connection.
+   */
   isMember?(request: IncomingMessage): boolean;
   /**
-   * Returns the limiter that a long-lived request counts against instead of the port's own, or null. Observers'
-   * replication streams count as clients, so that they can never use up the members' slots.
+   * Returns the connection limiter that a long-lived request counts against instead of the peer port's limiter, or
+   * null. Observers' replication streams count as client connections, so that they can never use up the members'
+   * connection slots.
    */
   otherLimiter?(request: IncomingMessage): ConnectionLimiter | null;
 }
 
 export class PeerHttpServer {
   handlers: PeerHandlers;
-  /** Created at the first connection, because a single-member cluster never has one. */
+  /**
+   * The HTTP server. It is created at the first connection, because a single-member cluster never gets peer
+   * connections.
+   */
   #http: Server | null = null;
   readonly #limiter: ConnectionLimiter | null;
   readonly #headMs: number;
@@ -61,8 +68,8 @@ export class PeerHttpServer {
     const server = createServer(
       {
         headersTimeout: this.#headMs,
-        // No request timeout, because a snapshot can take arbitrarily long. Its receiver closes the connection if it
-        // stalls.
+        // No request timeout, because a snapshot transfer can take arbitrarily long. The snapshot receiver closes the
+        // connection if the transfer stalls.
         requestTimeout: 0,
         connectionsCheckingInterval: this.#headMs / 2,
         // No idle timeout, because closing could race with a new message. The limiter evicts idle connections when
@@ -72,7 +79,8 @@ export class PeerHttpServer {
       },
       (request, response) => this.#serve(request, response),
     );
-    // This server never listens; connections are handed to it. Without this event it would not check its timeouts.
+    // This server never listens on a port; connections are handed to it. Node starts checking a server's timeouts only
+    // after the "listening" event, so emit that event.
     server.emit("listening");
     return server;
   }
@@ -87,7 +95,7 @@ export class PeerHttpServer {
   }
 
   #serveAt(limiter: ConnectionLimiter, connection: Socket, request: IncomingMessage, response: ServerResponse): void {
-    // The slot is for this request only, so do not reuse the connection.
+    // The slot in the other connection limiter is held for this request only, so the connection must not be reused.
     response.setHeader("connection", "close");
     if (connection.destroyed) return;
     if (!limiter.admit(connection) || !limiter.takeSlot(connection)) {
