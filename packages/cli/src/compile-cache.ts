@@ -11,8 +11,8 @@
 import { basename, join } from "node:path";
 import type { Script as VmScript } from "node:vm";
 
-// Not imported, because an ES import loads all of a module's lazy exports: for node:fs that includes promises, streams
-// and node:readline.
+// Built-in modules are not loaded with `import`, because an ES import loads all of a module's lazy exports: for node:fs
+// that includes promises, streams and node:readline.
 const { accessSync, constants, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } =
   process.getBuiltinModule("node:fs");
 const { createRequire } = process.getBuiltinModule("node:module");
@@ -29,8 +29,8 @@ const CACHE_FILES_MAX = 8;
 export interface CompiledFile<Exports> {
   readonly exports: Exports;
   /**
-   * Saves the compile cache, unless a valid one was loaded. It includes all functions called so far. Does nothing if
-   * the cache directory is not writable.
+   * Saves the compile cache, with all functions called so far, unless a valid cache was loaded. Does nothing if the
+   * cache directory is not writable.
    */
   saveCache(): void;
 }
@@ -70,8 +70,8 @@ export function runCompiled<Exports>(path: string, installation: string, variant
 }
 
 /**
- * A separate function, because the caller's closures would otherwise retain the source and cache buffers: 4 MB for a
- * member.
+ * Compiles the bundle. This is a separate function, because the caller's closures would otherwise retain the source and
+ * cache buffers: 4 MB in a member process.
  */
 function compile(
   path: string,
@@ -80,7 +80,8 @@ function compile(
   const text = readFileSync(path);
   const textChecksum = cachePath === null ? 0 : process.getBuiltinModule("node:zlib").crc32(text);
   const code = cachePath === null ? null : readIfIntact(cachePath, textChecksum);
-  // ASCII is the same in both encodings, and Node decodes Latin-1 with a plain copy.
+  // Decode pure ASCII source as Latin-1: the result is the same as with UTF-8, and Node decodes Latin-1 with a plain
+  // copy.
   const encoding = process.getBuiltinModule("node:buffer").isAscii(text) ? "latin1" : "utf8";
   const script = new Script(text.toString(encoding), {
     filename: path,
@@ -136,7 +137,8 @@ function writeCache(path: string, textChecksum: number, codeOf: () => Buffer): v
     mkdirSync(directory, { recursive: true });
     accessSync(directory, constants.W_OK);
   } catch {
-    // The installation belongs to another user. The program works without the cache.
+    // The cache directory is not writable, because the installation belongs to another user. The program works without
+    // the cache.
     return;
   }
   // The temporary name includes the thread ID, because several threads of one process may write concurrently.
@@ -147,7 +149,7 @@ function writeCache(path: string, textChecksum: number, codeOf: () => Buffer): v
     renameSync(unfinished, path);
     removeOldest(directory, basename(path).replace(/-[^-]*\..*/, "-"));
   } catch {
-    // Most likely the disk is full.
+    // The cache file could not be written, most likely because the disk is full.
     rmSync(unfinished, { force: true });
   }
 }

@@ -18,8 +18,8 @@ export async function startCtl(...typed: Parameters<typeof start.startCtl>): Pro
     hasConnected = true;
   });
   const exitCode = await ctl.exports.startCtl(...typed);
-  // Save the cache only after a successful request, which compiles nearly all the code that other commands need.
-  // Printing help does not.
+  // Save the compile cache only after a successful request, which compiles nearly all the code that other commands
+  // need. Printing help would compile too little of that code.
   if (hasConnected && exitCode === 0) ctl.saveCache();
   return exitCode;
 }

@@ -31,9 +31,9 @@ export function seriesWarnings(backups: readonly Backup[]): string[] {
 }
 
 /**
- * Returns the backups that a command may assume to belong to this cluster, without the user naming them. `backups` all
- * have the cluster's ID and are sorted oldest first. `listed` are the backups that the members list, possibly in a
- * different destination.
+ * Returns the backups that a command may assume to belong to this cluster when the user has not named a backup.
+ * `backups` all have the cluster's ID and are sorted oldest first. `listed` are the backups that the members report,
+ * possibly from a different backup destination.
  */
 export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: readonly ListedBackup[]): Each[] {
   const ownSeries = new Set(listed.filter(({ isOwn }) => isOwn).map(({ series }) => series));

@@ -10,7 +10,7 @@ import type { ClusterCommand } from "./shell-completion.ts";
 interface Command {
   readonly operands: string;
   readonly does: string;
-  /** Loads the function that takes the arguments and resolves with the exit code. */
+  /** Imports the subcommand's main function, which takes the arguments and resolves with the exit code. */
   load(): Promise<(args: readonly string[]) => Promise<number>>;
 }
 
@@ -142,7 +142,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   } finally {
-    // Once its cluster has stopped, `cluster up` must exit even if nothing reads its output.
+    // Skip the flush for `cluster up`: once its cluster has stopped, it must exit even if nothing reads its output.
     if (isKnown && command !== "up") await flushOutput();
   }
 }

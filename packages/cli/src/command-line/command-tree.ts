@@ -53,8 +53,8 @@ export interface Command {
    */
   readonly operandCount?: number;
   /**
-   * Runs the command. It fails by throwing CommandError, or another error with a `kind`, whose message is printed and
-   * whose exit code is 1. `dashAt` is the number of operands before `--`, or null if there is no `--`.
+   * Runs the command. To fail, it throws CommandError, or another error with a `kind` property; such an error's message
+   * is printed, and the exit code is 1. `dashAt` is the number of operands before `--`, or null if there is no `--`.
    */
   run(values: FlagValues, operands: readonly string[], dashAt: number | null): Promise<void> | void;
 }
@@ -115,7 +115,7 @@ export async function runCommand(program: Program, args: readonly string[], outp
     if (word === undefined) break;
     const found = findCommand(group, word);
     if (found === null) {
-      // For an unknown subcommand, a group below the root prints its help instead of an error.
+      // For an unknown subcommand, a nested command group prints its help page. Only the root group reports an error.
       if (group !== root) break;
       if (wantsHelp) return unknownTopic(program, rest.slice(at), output);
       output.stderr(formatter.unknownCommand(word, root, path));

@@ -5,7 +5,7 @@
 export interface Flag {
   readonly name: string;
   readonly short?: string;
-  /** "strings" is a comma-separated list. */
+  /** The type of the flag's value. "strings" is a comma-separated list. */
   readonly type: "bool" | "string" | "strings" | "int" | "uint" | "duration";
   /** The default value, as the help page shows it. An empty default is not shown. */
   readonly default: string;
@@ -43,7 +43,10 @@ export class FlagValues {
     this.#given = given;
   }
 
-  /** Returns a copy in which flags that were not given take their values from `others`, if they were given there. */
+  /**
+   * Returns a copy of these values, in which each flag that was not given takes its value from `others`, if `others`
+   * has it set.
+   */
   withDefaults(others: FlagValues): FlagValues {
     return new FlagValues(this.#flags, new Map([...others.#given, ...this.#given]));
   }
@@ -108,7 +111,8 @@ function mergedValue(before: string | undefined, { type }: Flag, value: string):
 /** Parses one flag argument into the flag, its name for error messages, and its inline value, if any. */
 function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; written: string; value: string | null } {
   if (arg.startsWith("--")) {
-    // For example "-----BEGIN CERTIFICATE-----", a value that must be preceded by `--`.
+    // Reject an argument such as "-----BEGIN CERTIFICATE-----", which looks like a malformed flag. Such a value must be
+    // preceded by `--`.
     if (/^--[-=]/.test(arg)) throw new FlagError(`bad flag syntax: ${arg}`);
     const equals = arg.indexOf("=");
     const name = arg.slice(2, equals < 0 ? undefined : equals);
@@ -191,8 +195,8 @@ function defaultText({ type, default: value }: Flag): string {
 }
 
 /**
- * Names that are also npm settings. They may come from npm's configuration, so their presence does not mean that the
- * user typed them.
+ * Flag names that are also npm settings. npm's own configuration may set them, so their presence in the environment
+ * does not mean that the user typed these flags.
  */
 const NPM_SETTINGS: readonly string[] = ["cert", "force", "key", "help", "prefix", "version"];
 

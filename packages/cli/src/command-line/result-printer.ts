@@ -9,7 +9,10 @@ export type OutputChunks = readonly (string | Uint8Array)[];
 /** A command's result, with one method per supported output format. `simple` and `fields` return complete lines. */
 export interface Result {
   simple(printer: Printer): OutputChunks;
-  /** If one of these optional methods is undefined, its format is rejected as unsupported. */
+  /**
+   * Formats the result for the "fields" format. If this or another optional method is undefined, that method's output
+   * format is rejected as unsupported.
+   */
   fields?(printer: Printer): string;
   json?(printer: Printer): string;
   protobuf?(): Uint8Array;
@@ -27,7 +30,7 @@ export class Printer {
   isValueOnly = false;
   readonly #write: (bytes: Uint8Array) => void;
 
-  /** Throws CommandError for an unknown format. */
+  /** Creates a printer for the output format `format`. Throws CommandError for an unknown format. */
   constructor(format: string, isHex: boolean, write: (bytes: Uint8Array) => void) {
     if (!(FORMATS as readonly string[]).includes(format)) {
       throw formatError("unsupported output format", FORMATS);

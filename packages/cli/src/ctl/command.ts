@@ -11,7 +11,8 @@ export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
   /** ETCDCTL_ environment variables that the command reads itself, and that must not be reported as unrecognized. */
   readonly variables?: readonly string[];
   /**
-   * `dashAt` is the number of operands before `--`, or null if there is no `--`. May throw CommandError or StoreError.
+   * Runs the command. `dashAt` is the number of operands before `--`, or null if there is no `--`. May throw
+   * CommandError or StoreError.
    */
   run(session: Session, operands: readonly string[], dashAt: number | null): Promise<void>;
 }
@@ -67,7 +68,8 @@ export function textOf(error: StoreError, needsLeader = false): string {
   const { cause } = error;
   const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
   if (kind !== undefined && (needsLeader || kind !== "NoLeader")) return (cause as RpcError).message;
-  // etcdctl has no staleness bounds, so there is no etcdctl text for a member that lags beyond one.
+  // Keep Quorate's message for a member that lags beyond the staleness bound. etcdctl has no staleness bounds, and so
+  // no text for that error.
   if (isBehind(cause)) return (cause as RpcError).message;
   if (error instanceof TimeoutError || error instanceof UnavailableError || error.code === "DEADLINE_EXCEEDED") {
     return DEADLINE_EXCEEDED;

@@ -124,7 +124,7 @@ const HINTS: Partial<Record<ErrorKind, string>> = {
 /** Returns one line for each cause that the error message hides, or "" if it hides none. */
 function causeOf({ message, cause }: Error): string {
   if (cause instanceof AggregateError) return [...new Set(cause.errors.map(causeOf))].join("");
-  // Some messages end with the timeout text in parentheses.
+  // Ignore a closing parenthesis, because some error messages end with "(context deadline exceeded)".
   const isHidden =
     message.replace(/\)$/, "").endsWith(DEADLINE_EXCEEDED) &&
     cause instanceof Error &&
@@ -157,7 +157,7 @@ export function hintFor(error: unknown, path: string, flags: readonly Flag[]): s
   if (reason === undefined) {
     return USAGE_EXIT_CODES.includes((error as CommandError).code) ? `\`${path} --help\` shows the usage\n` : "";
   }
-  // The error message already describes a system call error.
+  // A system call error needs no hint, because the error message already describes it.
   if (!(reason instanceof Error) || "syscall" in reason) return "";
   const kind = reason instanceof StoreError && reason.cause instanceof RpcError ? kindOf(reason.cause) : undefined;
   const hints = flags.some(({ name }) => name === "rev") ? { ...HINTS, ...REVISION_HINTS } : HINTS;
@@ -187,7 +187,7 @@ function hintForFlag(message: string, flags: readonly Flag[]): string {
   if (typed === undefined) return "";
   const names = flags.map(({ name }) => name);
   const other = FLAG_SYNONYMS[typed];
-  // A single letter is a prefix of too many flags to suggest one.
+  // Suggest no flags for a single letter, because too many flag names start with it.
   const near = typed.length === 1 ? [] : names.filter((name) => isSimilar(typed, name));
   const meant = other !== undefined && names.includes(other) ? [other] : near;
   if (meant.length > 0) return `did you mean ${meant.map((name) => `--${name}`).join(" or ")}?\n`;

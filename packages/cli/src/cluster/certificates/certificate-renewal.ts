@@ -26,8 +26,8 @@ import {
 } from "./expiry-report.ts";
 
 /**
- * A member with an expired certificate cannot send or receive peer requests until it has renewed it automatically,
- * which takes 5 seconds.
+ * The timeout for a member's certificate renewal. A member with an expired certificate cannot send or receive peer
+ * requests until it has renewed the certificate automatically, which takes 5 seconds.
  */
 const RENEWAL_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 250;
@@ -94,8 +94,9 @@ export async function renewMembers(
 }
 
 /**
- * Makes one member renew its certificate. `before` is what the member presented at each URL. Resolves with null once it
- * presents a new certificate at all of them, or with the reason why it does not.
+ * Makes one member renew its certificate. `before` holds the certificates that the member presented at each of its
+ * URLs. Resolves with null once the member presents a new certificate at every URL, or else with the reason why it does
+ * not.
  */
 async function renew(before: readonly PresentedCertificates[], directory: string): Promise<string | null> {
   const peerUrls = before.filter(({ presentedTo }) => presentedTo === "members").map(({ url }) => url);

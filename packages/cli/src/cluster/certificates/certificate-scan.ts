@@ -23,7 +23,7 @@ import type { OptionValues } from "../option-parser.ts";
 import { type CertificateScan, fromMsOf, type PresentedCertificates, untilMsOf } from "./expiry-report.ts";
 
 interface Listed {
-  /** Empty if the member has never started. */
+  /** The member's name; empty if the member has never started. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly clientUrls: readonly string[];
@@ -81,7 +81,8 @@ function cachedMembersFor({ addresses, areGiven }: ConnectionOptions, values: Op
   try {
     directory = named ?? directoryWithData(process.cwd());
   } catch {
-    // There are several data directories, or the directory belongs to another user.
+    // The local member cannot be determined: there are several data directories, or the directory belongs to another
+    // user.
     return null;
   }
   const members = directory === undefined ? undefined : readCachedMemberList(directory)?.members;

@@ -32,7 +32,10 @@ export const CLIENT_OPTIONS: OptionTable = {
   help: { type: "boolean", short: "h" },
 };
 
-/** A clock that is earlier than this release is wrong, as on a machine without a clock battery that boots in 1970. */
+/**
+ * The earliest plausible system time. A clock that shows a date before this release is wrong, as on a machine without a
+ * clock battery that boots in 1970.
+ */
 const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
 
 const HELP = `Usage:
@@ -96,7 +99,8 @@ async function write(name: string, values: OptionValues): Promise<void> {
     );
   }
   if (path === "-") {
-    // A file created by shell redirection is usually world-readable, and this one contains a private key.
+    // Check where stdout goes: a file created by shell redirection is usually world-readable, and a client file
+    // contains a private key.
     const output = fstatSync(1);
     if (output.isFile() && output.uid === process.getuid?.()) fchmodSync(1, 0o600);
     process.stdout.write(text);

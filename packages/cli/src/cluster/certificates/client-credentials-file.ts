@@ -38,8 +38,8 @@ export function newClientFile(dataDirectory: string, { name, days, endpoints }: 
 }
 
 /**
- * Returns the user name and validity period with which a client file was issued. Earlier releases backdated a
- * certificate by one day.
+ * Returns the user name and validity period with which a client file was issued. It allows for earlier releases, which
+ * backdated the start of a certificate's validity by one day.
  */
 export function clientFileRequestOf({ certificate }: ClientFile): Pick<ClientFileRequest, "name" | "days"> {
   const issuedAtMs = issuedAtMsOf(certificate) ?? Date.parse(certificate.validFrom) + DAY_MS;

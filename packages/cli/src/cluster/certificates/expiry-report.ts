@@ -23,7 +23,7 @@ export interface PresentedCertificates {
 
 export interface CertificateScan {
   readonly presentations: readonly PresentedCertificates[];
-  /** Why the member list could not be obtained; null if it was. */
+  /** Why the member list could not be obtained; null if the list was obtained. */
   readonly memberListError: string | null;
 }
 
@@ -43,7 +43,8 @@ export interface CertificateFile {
 export interface CertificateInventory extends CertificateScan {
   readonly files: readonly CertificateFile[];
   /**
-   * The CA certificates that the user trusts. Only those that have issued a listed certificate appear in the report.
+   * The CA certificates that the user trusts. The report shows only the CAs that have issued one of the report's
+   * certificates.
    */
   readonly trusted: readonly X509Certificate[];
   readonly trust: Trust;
@@ -199,8 +200,8 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
   };
-  // Members and client files are renewed together with their copy of the built-in CA's certificate, so its start date
-  // counts for them too.
+  // Member certificates and client files are renewed together with their copy of the built-in CA's certificate. So they
+  // count as not yet valid while that CA certificate is not yet valid.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
     datesOf(own!, ...others.filter((each) => isBuiltInCa(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {

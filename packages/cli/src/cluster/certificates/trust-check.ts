@@ -31,8 +31,9 @@ export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: Loc
 }
 
 /**
- * Runs the checks. Files given as arguments must belong to the CA `local`, whatever the members present. `program` is
- * what the user types to run `quorate`.
+ * Checks that the user's certificate files and the members share a CA. Files given as arguments must belong to `local`,
+ * the built-in CA of this machine's member, whatever the members present. `program` is what the user types to run
+ * `quorate`.
  */
 export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalCa | null, program: string): Trust {
   const cas = seen.presentations.flatMap(({ chain }) => builtInCaOf(chain) ?? []);

@@ -62,7 +62,10 @@ export interface ConnectionOptions {
 /** The RPC timeout for collecting status, and the delay before a lagging member is checked again. */
 export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as const;
 
-/** Rejects with {@link UsageError} for invalid options, and for an expired client file unless `allowExpired` is set. */
+/**
+ * Resolves the endpoints and credentials with which a command connects. Rejects with {@link UsageError} for invalid
+ * options, and for an expired client file unless `allowExpired` is set.
+ */
 export async function resolveConnection(
   values: OptionValues,
   { allowExpired = false }: { readonly allowExpired?: boolean } = {},
@@ -149,7 +152,10 @@ function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allow
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
-/** Caches the parsed client file. The cache belongs to the process, because the path may be a pipe, which can be read only once. */
+/**
+ * Caches the parsed client file for the lifetime of the process, because the file's path may be a pipe, which can be
+ * read only once.
+ */
 const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
 /** Returns the client file that a flag or environment variable names, or null. Throws {@link UsageError}. */

@@ -21,7 +21,7 @@ export interface Credentials {
   readonly user: { readonly name: string; readonly password: string } | undefined;
 }
 
-/** The text is not a valid client endpoint. */
+/** Thrown for text that is not a valid client endpoint. */
 export class BadAddress extends Error {
   readonly kind = "BadAddress";
 }
@@ -62,7 +62,8 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Returns the advice for a connection error. Undefined means that the member is unreachable, whatever the credentials.
+ * Returns the advice for a connection error, or undefined if the member is simply unreachable and other credentials
+ * would not help.
  */
 export function adviceFor(problem: string): string | undefined {
   return ADVICE.find(([of]) => of.test(problem))?.[1];
@@ -159,8 +160,8 @@ export class Endpoint {
       return null;
     });
     if (session !== null) return this.#call(path, requestType, responseType, request, session);
-    // A login is impossible without a quorum, but a client certificate still authenticates the call. Without one, the
-    // member responds "user name is empty".
+    // A login is impossible without a quorum, so try the call without an auth token: a client certificate still
+    // authenticates it. Without a client certificate, the member responds "user name is empty".
     return this.#call(path, requestType, responseType, request, []).catch((error: Error) => {
       throw error.message.includes("user name is empty") ? new Error(LOGIN_TIMED_OUT, { cause: error }) : error;
     });

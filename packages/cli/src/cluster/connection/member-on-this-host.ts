@@ -40,7 +40,7 @@ export function signingDirectory(values: OptionValues): string {
 /** Returns a client for the member on this machine, which the caller must close. Throws {@link UsageError}. */
 export function hostMemberEndpoint(values: OptionValues): Endpoint {
   const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
-  // A member accepts plaintext connections from its own machine.
+  // Default to localhost without TLS, because a member accepts plaintext connections from its own machine.
   const address = given ? addressOf(given, values) : parseAddress("127.0.0.1", false);
   return new Endpoint(address, credentialsOf(values), RPC_TIMEOUT_MS);
 }

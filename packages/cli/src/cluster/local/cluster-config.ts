@@ -37,7 +37,7 @@ export interface ClusterConfig {
   readonly hasFormed: boolean;
   /** The reserved names and ports of members that were removed or are about to be added. Default: none. */
   readonly vacancies?: readonly MemberConfig[];
-  /** Default: none. */
+  /** The cluster's observers. Default: none. */
   readonly observers?: readonly MemberConfig[];
 }
 
@@ -47,7 +47,7 @@ export class ClusterConfigError extends Error {
 }
 
 export const MEMBERS_MAX = 7;
-/** Limited because each observer is a process with a full copy of the data. */
+/** The maximum number of observers in a local cluster. Each observer is a process with a full copy of the data. */
 export const OBSERVERS_MAX = 16;
 export const MEMBERS_DEFAULT = 3;
 const HOST = "127.0.0.1";
@@ -119,7 +119,10 @@ export function writeClusterConfig(directory: string, config: ClusterConfig): vo
   }
 }
 
-/** Avoids the `recursive` option, which never returns on a file system that does not allow new directories (/proc). */
+/**
+ * Creates a directory. Avoids the `recursive` option of mkdir, which never returns on a file system that does not allow
+ * new directories (/proc).
+ */
 function makeDirectory(directory: string): void {
   if (existsSync(directory)) return;
   makeDirectory(dirname(directory));
@@ -169,8 +172,8 @@ export function checkAgainst(
 }
 
 /**
- * True if the member's data directory has data. That includes a staged directory from a rescue or restore, which
- * replaces `member/` at the next start.
+ * True if the member's data directory has data. Data that a rescue or restore has staged counts too: it replaces
+ * `member/` at the member's next start.
  */
 export function hasData(directory: string, { name }: MemberConfig): boolean {
   try {

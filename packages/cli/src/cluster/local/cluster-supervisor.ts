@@ -48,7 +48,7 @@ export interface ClusterSupervisorOptions {
   /** Returns the full command line that the user must type for this cluster, such as `quorate cluster start m2`. */
   commandFor(words: string): string;
   readonly program: string;
-  /** The arguments that precede the member's flags. */
+  /** The command-line arguments of a member process that precede the member's flags. */
   readonly programArgs: readonly string[];
   /** The user's extra flags, appended to every member's own flags. */
   readonly serveFlags: readonly string[];
@@ -57,12 +57,15 @@ export interface ClusterSupervisorOptions {
 }
 
 /**
- * A second signal within this time counts as a duplicate: npm forwards the Ctrl-C that the terminal has already sent to
- * the whole process group.
+ * A second stop signal within this time is treated as a duplicate of the first, because npm forwards the Ctrl-C that
+ * the terminal has already sent to the whole process group.
  */
 const SAME_SIGNAL_MS = 1000;
 const HEALTH_EVERY_MS = 100;
-/** Health checks ignore alarms, because clearing an alarm may need commands that depend on a running supervisor. */
+/**
+ * The query string that makes a member's health check ignore alarms. Clearing an alarm may need commands that depend on
+ * a running supervisor.
+ */
 const DESPITE_ALARMS = "?exclude=NOSPACE&exclude=CORRUPT";
 const STILL_WAITING_EVERY_MS = 10_000;
 const RESTART_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
@@ -150,7 +153,7 @@ export class ClusterSupervisor implements ControlHandler {
     return Promise.all(asked.map((member, i) => this.#outcomeOf(member, starts[i]!)));
   }
 
-  /** A member that was stopped by name stays down until `cluster start` restarts it, even with --restart. */
+  /** Stops the named members. They stay down until `cluster start` restarts them, even with --restart. */
   async stopMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const isAll = names.length === 0;
     const asked = this.#all.filter(({ config }) => isAll || names.includes(config.name));
@@ -174,7 +177,7 @@ export class ClusterSupervisor implements ControlHandler {
     return this.#serialize(async () => {
       const member = this.#config.members.find((each) => each.name === name);
       if (member === undefined) {
-        // Quarantine any existing directory with this name: it cannot be the new member's data.
+        // Quarantine any existing data directory with the new member's name, because a new member cannot have data yet.
         quarantine(this.#options.directory, name);
         this.#saveConfig(withVacancy(this.#config, slot));
       }
@@ -224,7 +227,10 @@ export class ClusterSupervisor implements ControlHandler {
     return result;
   }
 
-  /** Runs {@link settle} on the supervisor's own initiative, and prints errors instead of throwing them. */
+  /**
+   * Reconciles the member processes with the cluster's member list ({@link settle}) when no command has requested that.
+   * Prints errors instead of throwing them.
+   */
   async #reconcileInBackground(): Promise<void> {
     await this.settle().catch((error: Error) => {
       throwIfBroken(error);
@@ -240,7 +246,8 @@ export class ClusterSupervisor implements ControlHandler {
     const listed = await this.#list();
     if (listed === null || this.#state === "stopping") return null;
     for (const member of this.#members) {
-      // Also match by name: a member whose peer URL was updated has not been removed.
+      // Match the member by peer URL, or else by name, so that a member whose peer URL was updated is not mistaken for
+      // a removed member.
       const memberState = listedAt(listed, member.config) ?? listed.find(({ name }) => name === member.config.name);
       if (memberState === undefined) await this.#dropMember(member);
       else if (memberState.isLearner !== this.#isLearner(member)) {
@@ -358,7 +365,8 @@ export class ClusterSupervisor implements ControlHandler {
   }
 
   async #formIfReady(): Promise<void> {
-    // A membership change may have been interrupted when the cluster last ran.
+    // Reconcile with the member list at startup, because a membership change may have been interrupted when the cluster
+    // last ran.
     if (this.#state === "starting" && this.#config.hasFormed) await this.#reconcileInBackground();
     const running = this.#members.filter((each) => !each.process.hasExited);
     if (this.#state !== "starting" || running.length === 0 || !running.every(({ isReady }) => isReady)) return;
@@ -462,7 +470,8 @@ export class ClusterSupervisor implements ControlHandler {
     const { commandFor } = this.#options;
     this.#printFor(member, `EXITED before the cluster was ready: ${reason}`);
     const { running, needed } = this.#counts();
-    // Exit code 0 means that the member was removed, so the real quorum may be smaller than `cluster.json` implies.
+    // Stop the cluster if too few members are left. Exit code 0 means that this member was removed from the cluster, so
+    // the real quorum may be smaller than `cluster.json` implies.
     if (!this.#config.hasFormed || running < (code === 0 ? 1 : needed)) {
       if (this.#config.hasFormed)
         this.#print(`too few members are left; if their data is corrupt: ${commandFor("cluster rescue")}`);

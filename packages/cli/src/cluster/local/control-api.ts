@@ -39,7 +39,10 @@ export interface ControlHandler {
    * up` exits.
    */
   stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
-  /** `reserve`, `admit` and `settle` reject with a user-facing Error if the cluster's directory cannot be written. */
+  /**
+   * Reserves a name and ports for a member that is about to be added. Like `admit` and `settle`, rejects with a
+   * user-facing Error if the cluster's directory cannot be written.
+   */
   reserve(slot: MemberConfig): Promise<Outcome>;
   admit(name: string): Promise<Outcome>;
   /**
@@ -50,7 +53,7 @@ export interface ControlHandler {
 }
 
 const HOST = "127.0.0.1";
-/** Longer than a member needs to replay a large WAL. */
+/** The timeout of a control API request. It is longer than a starting member needs to replay a large WAL. */
 const RESPONSE_TIMEOUT_MS = 120_000;
 
 /** The server side of the control API, which runs in `quorate cluster up`. */
@@ -147,7 +150,7 @@ export class ControlClient {
 
   async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const outcomes = await this.#request<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
-    // A `cluster up` of an earlier release may still be running, and names this field `isReady`.
+    // A `cluster up` of an earlier release may still be running, and sends the field `isDone` under the name `isReady`.
     return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
   }
 

@@ -9,7 +9,10 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { nextName, slotsOf } from "./member-slots.ts";
 import type { LocalChange, LocalView } from "./membership-change.ts";
 
-/** Without a name, promotes a learner that an interrupted `cluster add` has left behind, or else adds a new member. */
+/**
+ * Returns the membership change for `cluster add`. If no name is given, the change promotes a learner that an
+ * interrupted `cluster add` has left behind, or else adds a new member.
+ */
 export function localAddChange(view: LocalView, word: string | undefined): LocalChange {
   const unfinished = slotsOf(view.config).find(({ name }) => view.memberStateOf(name)?.isLearner === true);
   const name = word === undefined ? (unfinished?.name ?? nextName(view.config)) : view.nameFor(word);
@@ -25,7 +28,10 @@ export function localRemoveChange(view: LocalView, word: string): LocalChange {
   return { comes: [], goes: membersNamed(view, requireKnownName(view, word)) };
 }
 
-/** `replacement` is the new member's name. By default the new member keeps the old name and ports. */
+/**
+ * Returns the membership change that replaces the member named by `word`. `replacement` is the new member's name. By
+ * default the new member keeps the old name and ports.
+ */
 export function localReplaceChange(view: LocalView, word: string, replacement: string | undefined): LocalChange {
   const name = requireKnownName(view, word);
   const next = replacement === undefined ? name : view.nameFor(replacement);
@@ -36,7 +42,10 @@ export function localReplaceChange(view: LocalView, word: string, replacement: s
   return { comes: [next], goes: membersNamed(view, name) };
 }
 
-/** `words` name all desired members, as separate arguments or separated by commas. */
+/**
+ * Returns the membership change for `cluster resize`. `words` name all desired members, as separate arguments or
+ * separated by commas.
+ */
 export function localResizeChange(view: LocalView, words: readonly string[]): LocalChange {
   const named = words.flatMap((word) => word.split(",")).map((word) => word.trim());
   const comes = named.filter((word) => word !== "").map(view.nameFor);
@@ -57,16 +66,16 @@ export function noMember(word: string, { members }: ClusterConfig): UsageError {
 }
 
 /**
- * Makes `name` a voter, and replaces the existing member only if it is lost: a healthy one may be the replacement from
- * an earlier run.
+ * Returns the membership change that makes `name` a voter. An existing member of that name is replaced only if it is
+ * lost, because a healthy member may be the replacement from an earlier run of the command.
  */
 function ensureMember(view: LocalView, name: string): LocalChange {
   return { comes: [name], goes: view.isLost(name) ? membersNamed(view, name) : [] };
 }
 
 /**
- * Returns the member name for `word`, or throws. A vacant slot counts as known, because an earlier run may have removed
- * its member.
+ * Returns the member name for the argument `word`, or throws if the name is unknown. The reserved name of a removed
+ * member counts as known, because an earlier run of the command may have removed that member.
  */
 function requireKnownName(view: LocalView, word: string): string {
   const name = view.nameFor(word);

@@ -35,8 +35,8 @@ export const ADD_OPTIONS: OptionTable = {
 };
 
 /**
- * Like the other commands in this file, resolves with the exit code, and rejects with {@link UsageError} or
- * {@link CommandFailure}.
+ * Runs `quorate cluster start`. Like the other commands in this file, resolves with the exit code, and rejects with
+ * {@link UsageError} or {@link CommandFailure}.
  */
 export async function startCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, START_OPTIONS);
@@ -94,7 +94,10 @@ export async function addCommand(args: readonly string[]): Promise<number> {
   return 0;
 }
 
-/** Rejects with {@link CommandFailure}, which names the commands for other clusters, unless `cluster up` is running in `directory`. */
+/**
+ * Rejects with {@link CommandFailure} unless `cluster up` is running in `directory`. The error message names the
+ * commands to use for clusters that `cluster up` does not run.
+ */
 async function requireLocalCluster(directory: string): Promise<void> {
   try {
     requireClusterConfig(directory);

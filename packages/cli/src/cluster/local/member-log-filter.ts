@@ -6,7 +6,7 @@
  * shown.
  */
 
-/** A message that is repeated within this time is shown once, and counted. */
+/** A log message that is repeated within this time is shown only once, and its repeats are counted. */
 const REPEAT_MS = 10_000;
 const FIELDS_LENGTH_MAX = 300;
 
@@ -17,10 +17,13 @@ const EXPECTED: ReadonlySet<string> = new Set([
   "serving client traffic insecurely; this is strongly discouraged!",
   "Failed to detect schema version",
   "failed to update storage version",
-  // `cluster up` quarantines the data of a removed member, and prints its own message.
+  // Hidden because `cluster up` itself quarantines the data of a removed member, and prints its own message.
   "data-dir used by this member must be removed",
 ]);
-/** This message continues with advice that applies only to members run by hand. */
+/**
+ * The start of a removed member's log message. The rest of that message is advice that applies only to members run by
+ * hand.
+ */
 const REMOVED = "this member was removed from its cluster";
 const LEADER_CHANGE =
   /^raft\.node: ([0-9a-f]+) (?:elected leader|changed leader from [0-9a-f]+ to) ([0-9a-f]+)(?: at term (\d+))?/;
@@ -32,7 +35,7 @@ const FRAME_FIELDS: ReadonlySet<string> = new Set([
   "caller",
   "msg",
   "stacktrace",
-  // The output prefix already names the member.
+  // This log field is hidden, because the prefix of each output line already names the member.
   "local-member-id",
 ]);
 
@@ -42,8 +45,8 @@ export class MemberLogFilter {
   #memberId: string | null = null;
 
   /**
-   * The member's ID in hexadecimal, used to replace it with the name in other members' output. Null until a log line
-   * contains it.
+   * The member's ID in hexadecimal, so that the member's name can replace the ID in other members' log output. Null
+   * until a log line has contained the ID.
    */
   get memberId(): string | null {
     return this.#memberId;

@@ -19,7 +19,7 @@ import { type ClusterConfig, DEFAULT_CLIENT_PORTS, type MemberConfig, peerUrl } 
 export const QUARANTINE_DIRECTORY = "aside";
 const FIRST_OBSERVER_PORT = 2479;
 
-/** Returns all slots: those of members, and vacancies. */
+/** Returns all member slots (name and ports): those of current members, and the vacant slots. */
 export function slotsOf({ members, vacancies = [] }: ClusterConfig): MemberConfig[] {
   return [...members, ...vacancies];
 }
@@ -32,7 +32,10 @@ export function listedAt<Member extends Pick<ListedMember, "peerUrls">>(
   return members.find(({ peerUrls }) => peerUrls.includes(peerUrl(slot)));
 }
 
-/** Returns the configuration with this vacancy, which replaces any slot of the same name. */
+/**
+ * Returns the configuration with this name and these ports reserved as a vacant slot, which replaces any slot of the
+ * same name.
+ */
 export function withVacancy(config: ClusterConfig, { name, clientPort, peerPort }: MemberConfig): ClusterConfig {
   const rest = without(config, name);
   return { ...rest, vacancies: [...rest.vacancies, { name, clientPort, peerPort }] };

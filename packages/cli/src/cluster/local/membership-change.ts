@@ -46,7 +46,10 @@ export interface LocalView {
   isLost(name: string): boolean;
 }
 
-/** Long enough to wait for a leader election. */
+/**
+ * The timeout for the supervisor to reconcile with the cluster's member list. Long enough to wait for a leader
+ * election.
+ */
 const SETTLED_WITHIN_MS = 20_000;
 const POLL_INTERVAL_MS = 200;
 
@@ -95,9 +98,10 @@ export function localDirectoryOf(values: OptionValues): string | null {
 }
 
 /**
- * Resolves with true if `cluster remove` means the local cluster, whatever environment variables name: no flag names another cluster,
- * and the local one is running, is named by --data-dir, or has a member called `word`. Member names such as m1 are common, so a stopped
- * local cluster or a mistyped --data-dir must not redirect the removal to another cluster.
+ * Resolves with true if `cluster remove` refers to the local cluster of `cluster up`, whatever the environment
+ * variables name. That requires that no flag names another cluster, and that the local cluster is running, is named by
+ * --data-dir, or has a member called `word`. Member names such as m1 are common, so a stopped local cluster or a
+ * mistyped --data-dir must not redirect the removal to another cluster.
  *
  * Rejects with {@link CommandFailure} if --data-dir names neither a local cluster nor a member's data directory.
  */
@@ -149,8 +153,8 @@ export async function changeLocalMembership(
   try {
     if (!(await executor.execute(change, report, joinStrategy, values, waitMs))) return;
   } catch (error) {
-    // A learner may have been rolled back, so reconcile the supervisor. If that fails, the next start of the cluster
-    // reconciles.
+    // The membership change may have removed a new learner again, so make the supervisor reconcile its processes with
+    // the member list. If that fails, the supervisor reconciles at the next start of the cluster.
     if (values["dry-run"] !== true) await control.settle().catch(() => null);
     throw error;
   }
@@ -219,7 +223,7 @@ async function slotsFor(
           "the cluster on this machine, a letter and up to 31 letters, digits, - and _",
       );
     }
-    // The name is also a directory name, and some file systems are case-insensitive.
+    // A member's name is also the name of its data directory, and some file systems are case-insensitive.
     const taken = [
       QUARANTINE_DIRECTORY,
       ...planned.members.map((each) => each.name),

@@ -163,7 +163,7 @@ async function loadOrCreateConfig(
     basePort === 0 ? newClusterConfigOnPorts(await freePorts(2 * count)) : newClusterConfig(count, basePort),
   );
   await rejectPortsInUse(config, "");
-  // Written last, so that a failed start leaves no files behind.
+  // `cluster.json` is written last, so that a failed start leaves no files behind.
   writeClusterConfig(directory, config);
   return config;
 }

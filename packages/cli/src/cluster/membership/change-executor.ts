@@ -55,9 +55,12 @@ export interface JoinStrategy {
   readonly usesJoinTokens: boolean;
   /** Lines to print below the plan. */
   readonly remarks?: readonly string[];
-  /** Called once, before the first step. */
+  /** Called once, before the first step of the membership change. */
   expect?(change: Change, report: StatusReport): void | Promise<void>;
-  /** Called after each status poll, before the next step. Rejects with {@link CommandFailure}. */
+  /**
+   * Called after each poll of the cluster's status, before the next step of the membership change. Rejects with
+   * {@link CommandFailure}.
+   */
   follow?(): Promise<void>;
   /**
    * Called once for each new learner that has never started, as soon as it appears in `report`. Rejects with
@@ -68,15 +71,21 @@ export interface JoinStrategy {
 
 const POLL_INTERVAL_MS = 500;
 const RPC_TIMEOUT_MS = 10_000;
-/** The timeout of a step that waits for neither the operator nor a data transfer, but may wait for an election. */
+/**
+ * The timeout of a membership-change step that waits for neither the operator nor a data transfer, but may wait for a
+ * leader election.
+ */
 const STEP_TIMEOUT_MS = 60_000;
 /**
- * Members reject membership changes until they have been connected for 5 seconds. A rejection that lasts longer than
- * this will not go away.
+ * How long a rejected membership change is retried. Members reject such changes until they have been connected to their
+ * peers for 5 seconds, so a rejection that lasts longer is permanent.
  */
 const RECONFIG_CHECK_DELAY_MS = 7_000;
 
-/** Running clients refresh the member list every 5 seconds, and then need a moment to grant a lease. */
+/**
+ * The time that running clients need to learn of new members: they refresh the member list every 5 seconds, and then
+ * need a moment to grant a lease.
+ */
 const CLIENT_DISCOVERY_MS = 7_000;
 
 const ALL_NEW_WARNING =
@@ -86,8 +95,8 @@ const ALL_NEW_WARNING =
 export class ChangeExecutor {
   readonly #connection: ConnectionOptions;
   /**
-   * The endpoints to query: at first the given ones, later those that the voters advertise, because the change may
-   * remove the given ones.
+   * The endpoints to query. They start as the user's endpoints and later become the voters' advertised endpoints,
+   * because the membership change may remove the members at the user's endpoints.
    */
   readonly #addresses = new Map<string, Address>();
 
@@ -156,7 +165,7 @@ export class ChangeExecutor {
     return true;
   }
 
-  /** Runs steps until the change is complete. `before` is the membership at the start. */
+  /** Runs the steps of the membership change until the change is complete. `before` is the membership at the start. */
   async #runSteps(
     wanted: Change,
     before: readonly MemberState[],
@@ -195,7 +204,8 @@ export class ChangeExecutor {
         }
         problem = isAwaited ? "it has not happened" : await this.#runStep(step, report as StatusReport);
         if (problem === "") {
-          // The member that is queried next may apply the change slightly later.
+          // Pause briefly, because the member that is polled next may apply this membership change slightly later than
+          // the leader.
           await sleep(POLL_INTERVAL_MS / 5);
           continue;
         }
@@ -235,8 +245,8 @@ export class ChangeExecutor {
   }
 
   /**
-   * Runs one step, and resolves with an error message, or "" on success. All requests go to the leader, because only it
-   * can transfer leadership.
+   * Runs one step of the membership change, and resolves with an error message, or "" on success. All requests go to
+   * the leader, because only the leader can transfer leadership.
    */
   async #runStep(step: Step, report: StatusReport): Promise<string> {
     const leader = report.members.find(({ id }) => id === leaderOf(report)?.id);
@@ -333,8 +343,8 @@ export function corruptIdsIn(report: StatusReport): string[] {
 }
 
 /**
- * True if a member that joins with a token performs this step itself. Until it does, the command can be rerun with the
- * same member names.
+ * True if a new member that joins with a join token performs this step of the membership change itself. Until the new
+ * member has done so, the command can be rerun with the same member names.
  */
 function isDoneByJoiningMember(step: Step, { toAdd: comes }: Change): boolean {
   if (step.kind === "add") return true;

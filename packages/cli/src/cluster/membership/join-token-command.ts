@@ -40,7 +40,10 @@ Exit codes: 0 the command was printed; 1 this machine cannot create join tokens;
 const MINUTE_MS = 60_000;
 const HOUR_MS: number = 60 * MINUTE_MS;
 const LONGEST_HOURS: number = 7 * 24;
-/** An autoscaled fleet of observers keeps the join token in its machine template, so the token may be long-lived. */
+/**
+ * The maximum lifetime of a join token for observers. It is long because an autoscaled fleet of observers keeps the
+ * token in its machine template.
+ */
 const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
 
 /** Resolves with the exit code. Throws {@link UsageError}. */

@@ -26,8 +26,8 @@ export function replaceChange(
       : (findMember(memberStates, replacement)?.peerUrls[0] ?? peerUrlOf(replacement, memberStates));
   const there = memberStates.find(({ peerUrls }) => peerUrl !== undefined && peerUrls.includes(peerUrl));
   if (memberState === undefined) {
-    // An earlier run may have removed the member, so continue with its replacement, which has no name until it has
-    // started.
+    // An earlier run of this command may already have removed the member. Then continue with the replacement learner,
+    // which has no name until it has started.
     const learners = memberStates.filter(({ isLearner, isObserver }) => isLearner && !isObserver);
     const coming = peerUrl === undefined && learners.length === 1 ? learners[0] : there;
     if (coming !== undefined) return { toAdd: [coming.peerUrls[0]!], toRemove: [] };
@@ -42,7 +42,7 @@ export function replaceChange(
     );
   }
   if (peerUrl !== undefined && there !== memberState) return { toAdd: [peerUrl], toRemove: [memberState.id] };
-  // The member with this name and address may already be the replacement from an earlier run.
+  // The member with this name and address may already be the replacement that an earlier run of this command added.
   const isReplacement =
     (memberState.isReachable && !corruptIds.includes(memberState.id)) ||
     (memberState.isLearner && memberState.name === "");
@@ -50,8 +50,8 @@ export function replaceChange(
 }
 
 /**
- * `words` name all desired members, as separate arguments or separated by commas. Observers are never removed. Throws
- * {@link UsageError}.
+ * Returns the membership change for `cluster resize`. `words` name all desired members, as separate arguments or
+ * separated by commas. Observers are never removed. Throws {@link UsageError}.
  */
 export function resizeChange(memberStates: readonly MemberState[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");

@@ -109,8 +109,8 @@ ${optionsText(RESIZE_OPTIONS)}
 ${EXIT_CODES}`;
 
 /**
- * Like the other commands in this file, resolves with the exit code, and rejects with {@link UsageError} or
- * {@link CommandFailure}.
+ * Runs `quorate cluster replace`. Like the other commands in this file, resolves with the exit code, and rejects with
+ * {@link UsageError} or {@link CommandFailure}.
  */
 export async function replaceCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
@@ -160,7 +160,8 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
   const cached =
     directory === undefined ? null : (await import("@quorate/server/recovery")).readCachedMemberList(directory);
   return run(values, locally, (report) => {
-    // --data-dir does not select the endpoints, so another cluster may respond, and have a member of the same name.
+    // Check that the responding cluster owns the data directory. --data-dir does not select the endpoints, so another
+    // cluster with a member of the same name may have responded.
     if (cached !== null && idText(cached.clusterId) !== report.clusterId) {
       throw new CommandFailure(
         `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${report.clusterId} responded; ` +
@@ -182,8 +183,8 @@ async function run(
   changeOf: (report: StatusReport) => Change,
 ): Promise<number> {
   const local = localDirectoryOf(values);
-  // Use the local cluster only if it is running or named by --data-dir. Its directory may be left from an experiment,
-  // next to a real member.
+  // Use the local cluster of `cluster up` only if it is running or named by --data-dir. Its directory may be left over
+  // from an experiment, next to the data directory of a production member.
   if (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null)) {
     await changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
     return 0;
@@ -197,8 +198,8 @@ async function run(
   });
   requireMajority(report);
   const change = changeOf(report);
-  // A member whose listed peer URL differs from the one it advertises would make the change appear complete, or would
-  // be added a second time.
+  // Look for a member that advertises a different peer URL than the member list has. Such a member would make the
+  // membership change appear complete, or would be added a second time.
   const [moved] = peerUrlFindings(report.members).filter(({ memberId }) => {
     const { peerUrls, report: own } = report.members.find(({ id }) => id === memberId)!;
     const urls = change.toRemove.includes(memberId!) ? own!.peerUrls! : [...peerUrls, ...own!.peerUrls!];

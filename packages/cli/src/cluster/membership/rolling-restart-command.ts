@@ -63,11 +63,14 @@ Exit codes: 0 all members were restarted and are healthy; 1 the cluster is not h
 `;
 
 const POLL_INTERVAL_MS = 1_000;
-/** The number of consecutive healthy polls after a restart, because a member may crash shortly after it starts. */
+/**
+ * The number of consecutive healthy status polls required after a restart, because a member may crash shortly after it
+ * starts.
+ */
 const HEALTHY_POLLS_REQUIRED = 3;
 /**
- * The findings that make a restart unsafe. Other findings, such as those about certificates, memory or backups, do not,
- * and a restart may even fix them.
+ * The health findings that make a restart unsafe. Other findings, such as those about certificates, memory or backups,
+ * do not block a restart, which may even fix them.
  */
 const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "alarm",
@@ -112,8 +115,8 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
     throw new CommandFailure("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
   }
 
-  // Add the advertised endpoints, because the member at the given endpoint is down during its own restart, and perhaps
-  // for longer.
+  // Also use the members' advertised endpoints, because the member at the user's endpoint is down during its own
+  // restart, and perhaps for longer.
   const advertised = report.members
     .flatMap(({ clientUrls }) => clientUrls.slice(0, 1))
     .map((url) => parseAddress(url, false));
@@ -137,7 +140,9 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
 interface Rolling {
   readonly connection: ConnectionOptions;
   readonly waitMs: number;
-  /** The learners that reported being observers when the roll began. They may be down at any time. */
+  /**
+   * The learners that reported being observers when the rolling restart began. They are allowed to be down at any time.
+   */
   readonly observers: readonly MemberStatus[];
 }
 
@@ -147,8 +152,8 @@ function rolledIn({ members }: StatusReport): MemberStatus[] {
 }
 
 /**
- * Restarts the members in turn. Resolves with the failure that stopped the roll, or with null. Each member is added to
- * `touched` before its command runs; `touched` is null during a rollback.
+ * Restarts the members one at a time. Resolves with the failure that stopped the rolling restart, or with null. Each
+ * member is added to `touched` before its restart command runs; `touched` is null during a rollback.
  */
 async function roll(
   members: readonly MemberStatus[],
@@ -196,8 +201,8 @@ async function roll(
 }
 
 /**
- * Runs the command, and resolves with null once the member has gone down, which shows as a broken connection of
- * `probe`. This check is needed because a command may be wrong, or may exit long before it takes effect. On failure,
+ * Runs a member's restart command, and resolves with null once the member has gone down, which breaks the connection of
+ * `probe`. This check is needed because the command may be wrong, or may exit long before it takes effect. On failure,
  * resolves with the start of an error message.
  */
 async function restart(command: string, probe: Endpoint | null, waitMs: number): Promise<string | null> {
@@ -291,7 +296,8 @@ function planText(report: StatusReport, template: string, snapshot: string | nul
   const memberStates = memberStatesIn(report);
   const order = rollOrder(rolledIn(report), report);
   const steps = order.map((member, i) => {
-    // The members that come earlier in the order are up again when this one restarts.
+    // Predict which members are up while this member restarts: the members earlier in the restart order are up again by
+    // then.
     const during = memberStates.map((memberState) => {
       const at = order.findIndex(({ id }) => id === memberState.id);
       return { ...memberState, isReachable: at < i || (at > i && memberState.isReachable) };

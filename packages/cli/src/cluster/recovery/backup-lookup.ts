@@ -19,7 +19,9 @@ import { shellQuote } from "../suggested-commands.ts";
 export interface BackupSearch {
   /** The value of --from, if given. */
   readonly from: string | undefined;
-  /** The data directories of the members on this machine. Each records its member's backup destination. */
+  /**
+   * The data directories of the members on this machine. Each directory records the backup destination of its member.
+   */
   readonly dataDirectories: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
   /** Returns an unused path for a download, on a volume with free space. */
@@ -36,8 +38,8 @@ export interface FoundBackup {
 }
 
 /**
- * Rejects with a user-facing Error. A path that does not exist is returned unchanged, so that the code that opens it
- * reports the error.
+ * Locates the backup that the user has named. Rejects with a user-facing Error. A path that does not exist is returned
+ * unchanged, so that the code that opens the path reports the error.
  */
 export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
   const { from, dataDirectories, environment } = search;
@@ -110,8 +112,8 @@ async function fetched(text: string, name: string, search: BackupSearch): Promis
 }
 
 /**
- * Rejects a directory of backups with a specific message. It would otherwise be reported as a data directory without
- * `member/`.
+ * Rejects with a specific message if `path` is a directory of backups. Such a directory would otherwise be reported as
+ * a data directory without `member/`.
  */
 async function rejectBackupDirectory(path: string): Promise<void> {
   if (path === "" || existsSync(join(path, "member"))) return;

@@ -11,7 +11,7 @@ import { planRecreation, recreateCluster, rejectSecondRecovery } from "./cluster
 import { type RecoveryContext, readCopyOrWarn } from "./recovery-context.ts";
 import { copyText } from "./source-selection.ts";
 
-/** Rejects with {@link CommandFailure}. */
+/** Runs `quorate cluster restore`. Rejects with {@link CommandFailure}. */
 export async function restore(context: RecoveryContext, [given]: readonly string[]): Promise<void> {
   const { recoveryTarget } = context;
   const copy = await readBackup(context, given!);
@@ -21,8 +21,8 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   await rejectSecondRecovery(recoveryTarget, old);
   const running = old === null ? [] : await recoveryTarget.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
-  // Without a cached member list this machine cannot fence the old members, so check whether any of them still connects
-  // to it.
+  // Without a cached member list, this machine cannot fence the old cluster's members. So check whether an old member
+  // still connects to this machine, which would mean a split brain.
   const caller =
     old === null && context.local === null ? await recoveryTarget.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
@@ -35,7 +35,8 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
   if (latest > copy.revision)
     printLine(`The cluster has reached revision ${latest}. All writes after the backup are discarded.`);
-  // Another restore may have finished while the operator was reading the plan.
+  // Check again after the confirmation, because another restore may have finished while the operator was reading the
+  // plan.
   await recreateCluster(context, recreation, () => rejectSecondRecovery(recoveryTarget, old));
 }
 
@@ -55,8 +56,8 @@ async function readBackup({ recoveryTarget, values, local }: RecoveryContext, gi
     throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
-  // A backup from an earlier release contains no backup settings. Its name shows that it was a scheduled backup, so its
-  // current location is most likely the destination.
+  // A backup from an earlier release contains no backup settings. Its name shows that it was a scheduled backup, so the
+  // directory that contains it is most likely the cluster's backup destination.
   const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
   const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };

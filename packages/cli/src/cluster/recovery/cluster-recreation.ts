@@ -36,8 +36,8 @@ export async function rejectSecondRecovery(
 }
 
 /**
- * Plans the new cluster. `read` are the other copies of the old cluster, whose revisions clients may have seen. Throws
- * {@link CommandFailure}.
+ * Plans the new cluster. `read` are the other copies of the old cluster's data, whose revisions clients may have seen.
+ * Throws {@link CommandFailure}.
  */
 export function planRecreation(
   { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
@@ -46,19 +46,21 @@ export function planRecreation(
   read: readonly Copy[],
 ): NewClusterPlan {
   const { copy } = given;
-  // A learner with --observer rejects promotion, so the new cluster would wait for it forever. Leave it out: it follows
-  // the new cluster automatically.
+  // A learner with --observer rejects promotion, so the new cluster would wait for that learner forever. Leave it out
+  // of the new member list: an observer follows the new cluster automatically.
   const isObserver = ({ id }: Member): boolean =>
     running.some(({ member, report }) => member.id === id && report?.isObserver === true);
   const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = recoveryTarget.config;
-  // The member list of a newer copy may lack this machine's member, if that member was removed.
+  // Also search the cached member list: if this machine's member was removed, the member list in a newer copy of the
+  // data lacks it.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && recoveryTarget.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
-  // Only releases that report their last log entry can switch to a recovered cluster while running.
+  // A running member can switch to the recovered cluster only if its release is new enough to report its last Raft log
+  // entry.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
     throw new CommandFailure(
@@ -67,8 +69,8 @@ export function planRecreation(
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
-    // The old ID lets a member find its slot in the new cluster, even if this command exits before the member's
-    // directory is prepared.
+    // Record each member's old ID, so that the member finds its entry in the new cluster's member list even if this
+    // command exits before the member's data directory is prepared.
     .map(([url, member]) => ({
       id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
       peerUrls: [url],
@@ -84,8 +86,8 @@ export function planRecreation(
 }
 
 /**
- * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs when everything is staged, and
- * may abort by rejecting.
+ * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs once the new cluster's data is
+ * staged, and may abort the recovery by rejecting.
  */
 export async function recreateCluster(
   context: RecoveryContext,
@@ -126,7 +128,8 @@ export async function recreateCluster(
   }
   if (!(await confirmPlan(values))) return;
 
-  // The old cluster may have accepted more writes while the operator was reading the plan.
+  // Raise the new cluster's revision further, because the old cluster may have accepted more writes while the operator
+  // was reading the plan.
   const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
   if (raised > revision)
     printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);

@@ -17,11 +17,14 @@ import { findBackup } from "./backup-lookup.ts";
 import { type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 import { salvageLines } from "./salvage-report.ts";
 
-/** Several backups are tried, because a backup may also be corrupt, or come from another cluster with the same ID. */
+/**
+ * The maximum number of backups that a salvage tries. One is not enough, because a backup may also be corrupt, or come
+ * from another cluster with the same ID.
+ */
 const BACKUPS_TRIED_MAX = 3;
 /**
- * The error kinds for files of another release or another member. Opening the directory later reports these errors with
- * advice.
+ * The kinds of errors that mean that a data directory's files belong to another release or another member. These errors
+ * are reported later, with advice, when the directory is opened.
  */
 const ERROR_KINDS_REPORTED_ON_OPEN: readonly unknown[] = ["StorageVersion", "WalVersion", "DataDirectory"];
 
@@ -35,7 +38,7 @@ export async function corruptDirectoryAt(
   path?: string,
 ): Promise<CorruptDirectory | null> {
   const directory = path ?? recoveryTarget.config.dataDirectory;
-  // A copy on a read-only or full volume cannot be locked.
+  // The check for a running member needs the directory's lock, which cannot be taken on a read-only or full volume.
   const isRunning = await isRunningIn(directory).catch((error: Error) => {
     if (!lacksSpace(error)) throwUnlessAboutCopy(error);
     printLine(`${directory} is read as if its member were stopped, which cannot be checked: ${error.message}`);
@@ -57,10 +60,10 @@ export async function corruptDirectoryAt(
 }
 
 /**
- * Salvages the directories, and prints a report for each. `unreadPaths` are the named copies that could not be read.
- * `leftOut` are the salvaged copies that have lost data while another member's copy is as new and has lost less.
- * Rejects with {@link CommandFailure} if a snapshot in `intact` has a different history, and as
- * {@link throwUnlessAboutCopy} does.
+ * Salvages the corrupt data directories, and prints a report for each. In the result, `unreadPaths` are the user's
+ * copies of the data that could not be read. `leftOut` are the salvaged copies that have lost data, although another
+ * member's copy is equally new and has lost less. Rejects with {@link CommandFailure} if a snapshot in `intact` has a
+ * different history, and as {@link throwUnlessAboutCopy} does.
  */
 export async function salvageAndReport(
   context: RecoveryContext,
@@ -71,10 +74,10 @@ export async function salvageAndReport(
   const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
   const allDonors = await donorsAmong(context, corrupt, unreadPaths);
   const results = new Map<CorruptDirectory, SalvagedCopy>();
-  /** The number of snapshots that were available to the last salvage of each directory. */
+  /** For each corrupt directory, the number of snapshots that its last salvage attempt could take missing data from. */
   const sourceCounts = new Map<CorruptDirectory, number>();
-  // Repeat an incomplete salvage when there are new sources: another directory's complete salvage or backup may have
-  // the missing data.
+  // Repeat an incomplete salvage when more snapshots have become available: the complete salvage or the backup of
+  // another directory may have the missing data.
   const isDue = (directory: CorruptDirectory): boolean =>
     !sourceCounts.has(directory) ||
     (results.get(directory)?.loss !== null && sourceCounts.get(directory)! < names.size);
@@ -100,7 +103,9 @@ export async function salvageAndReport(
   return { salvaged, leftOut };
 }
 
-/** Returns the donor files from which a salvage may take records, keyed by data directory. */
+/**
+ * Returns the files of other members (donors) from which a salvage may copy missing records, keyed by data directory.
+ */
 async function donorsAmong(
   { recoveryTarget }: RecoveryContext,
   corrupt: readonly CorruptDirectory[],
@@ -118,7 +123,9 @@ async function donorsAmong(
   return donors;
 }
 
-/** A salvage of one corrupt directory, with the other directories as donors. */
+/**
+ * An attempt to salvage one corrupt data directory, which may copy missing records from the other directories (donors).
+ */
 interface Attempt {
   readonly path: string;
   readonly salvage: (backupPaths: readonly string[]) => SalvagedCopy;

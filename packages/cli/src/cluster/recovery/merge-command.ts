@@ -82,7 +82,10 @@ const RELEASE = "its member moves its files to aside/, and rejoins as a new memb
 interface Target {
   readonly connection: ConnectionOptions;
   readonly report: StatusReport;
-  /** The superseded members that hold unmerged writes, ordered by most up-to-date WAL first. */
+  /**
+   * The members of a replaced cluster that hold writes which this cluster lacks, the member with the most up-to-date
+   * WAL first.
+   */
   readonly records: readonly UnmergedWrites[];
 }
 
@@ -236,8 +239,8 @@ async function mergeFrom(
 }
 
 /**
- * Clears the record of unmerged writes on every member, because any member may have copied it since the status report.
- * Errors are ignored for a member that had no record, which may run an earlier release.
+ * Clears the record of unmerged writes on every member, because any member may have copied that record since the status
+ * was collected. Errors are ignored for a member that had no record, because that member may run an earlier release.
  */
 async function dismiss(
   { report, connection }: Target,
@@ -263,8 +266,8 @@ async function dismiss(
 }
 
 /**
- * Returns a client pinned to one voter, so that its snapshot is at least as new as the preceding read. The caller must
- * close it.
+ * Returns a client that uses only one voter, so that a snapshot is at least as new as the client's preceding read. The
+ * caller must close the client.
  */
 async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const [{ Cluster, readEndpoints }, { nodePlatform }] = await Promise.all([

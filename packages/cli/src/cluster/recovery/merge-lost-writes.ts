@@ -25,11 +25,14 @@ export interface MergeOptions extends Choices {
   readonly cluster: Cluster;
   /** The temporary path for the cluster's snapshot. The caller removes the file. */
   readonly scratchPath: string;
-  /** Present if the cluster was created by a rescue of the copy's cluster. */
+  /**
+   * The revisions at which the two histories diverged. Present if the running cluster was created by a rescue of the
+   * cluster that the data copy belongs to.
+   */
   readonly rescue: RescueRevisions | undefined;
-  /** True if the copy has the cluster's ID, so that their histories can be compared. */
+  /** True if the data copy has the running cluster's ID, so that their histories can be compared. */
   readonly isSameCluster: boolean;
-  /** The last common revision according to the operator (--after-revision). */
+  /** The last revision that the data copy and the cluster share, according to the operator (--after-revision). */
   readonly afterRevision: number | undefined;
   /** Called after the plan has been printed. If it resolves with false, nothing is applied. */
   readonly confirmPlan: () => Promise<boolean>;
@@ -50,13 +53,16 @@ const REASONS: Readonly<Record<Reason, string>> = {
 export interface MergeResult {
   readonly appliedCount: number;
   /**
-   * One clause for each kind of remaining difference, with what the operator can do about it. Keys with leases are not
-   * counted.
+   * The differences that remain after the merge: one clause for each kind, with what the operator can do about it. Keys
+   * with leases are not counted.
    */
   readonly left: readonly string[];
 }
 
-/** Resolves with null if the plan is not confirmed (--dry-run). Rejects with a user-facing Error. */
+/**
+ * Applies to the cluster the writes that only the data copy holds. Resolves with null if the plan is not confirmed
+ * (--dry-run). Rejects with a user-facing Error.
+ */
 export async function mergeCopy(options: MergeOptions): Promise<MergeResult | null> {
   const { copy, cluster, scratchPath, rescue } = options;
   const history = new HistoryReader(cluster, rangeOfPrefix(NO_BYTES));
@@ -127,8 +133,8 @@ function authText(difference: AuthDifference): string {
 }
 
 /**
- * How often the cluster's deletions are read. A transaction cannot distinguish a key that never existed from one that
- * was created and deleted.
+ * How often the merge reads the cluster's recent deletions. They are needed because a transaction's compare cannot
+ * distinguish a key that never existed from a key that was created and deleted.
  */
 const DELETIONS_EVERY_MS = 1000;
 

@@ -23,11 +23,17 @@ import {
   rejectIfNewerMemberRuns,
 } from "./source-selection.ts";
 
-/** Members notice that they have lost the quorum only after an election timeout. */
+/**
+ * How long to wait for members to report that they have no leader. They notice a quorum loss only after an election
+ * timeout.
+ */
 const LEADERLESS_WITHIN_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
 
-/** `paths` are further copies of the data, in addition to this machine's. Rejects with {@link CommandFailure}. */
+/**
+ * Runs `quorate cluster rescue`. `paths` are further copies of the data, in addition to this machine's. Rejects with
+ * {@link CommandFailure}.
+ */
 export async function rescue(context: RecoveryContext, paths: readonly string[]): Promise<void> {
   const { recoveryTarget } = context;
   if (context.cachedMembers !== null && (await hasLeaderStill(context, context.cachedMembers))) return;
@@ -43,7 +49,8 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
       `there is no data to recover from: name copies of members' data directories or snapshots${recoveryTarget.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
-  // Excluded copies are ranked too, so that a copy from another cluster is still detected and cannot be chosen instead.
+  // Rank all copies of the data before dropping the excluded copies, so that a copy from another cluster is still
+  // detected and cannot be chosen instead.
   const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
   // The newest member list, combined with the ID of this machine's member.
@@ -106,7 +113,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   const newer = newerObserverText(running, best);
   if (newer !== null) printLine(newer);
   await recreateCluster(context, recreation, async () => {
-    // Check again, because the operator may have taken a long time to confirm.
+    // Check the running members again, because the operator may have taken a long time to confirm.
     const now = old === null ? [] : await recoveryTarget.findRunningMembers(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
@@ -123,19 +130,19 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
 }
 
 interface Copies {
-  /** The copy from this machine's data directory; null if there is none. */
+  /** The copy of the data in this machine's data directory; null if there is none. */
   readonly own: Copy | null;
   readonly copies: Copy[];
   /** The copies that were salvaged from corrupt directories. */
   readonly salvaged: SalvagedCopy[];
   /**
-   * Salvaged copies that are excluded because they have lost data, while another member's copy is as new and has lost
-   * less.
+   * Salvaged copies of the data that are excluded because they have lost data, although another member's copy is
+   * equally new and has lost less.
    */
   readonly leftOut: readonly Copy[];
 }
 
-/** Reads all copies, and salvages the corrupt ones. Rejects with {@link CommandFailure}. */
+/** Reads all copies of the data, and salvages the corrupt copies. Rejects with {@link CommandFailure}. */
 async function readCopies(context: RecoveryContext, otherPaths: readonly string[]): Promise<Copies> {
   const { recoveryTarget } = context;
   // Imported lazily, because shell completion imports this file.
@@ -164,8 +171,8 @@ function hasIntactDatabase({ report }: RunningPeer): boolean {
 
 /**
  * If the cluster has a leader and a quorum, prints that and resolves with true. Rejects with {@link CommandFailure} if
- * it could work without a rescue: a quorum is running, or would be with this machine's member, provided that `canStart`
- * returns true.
+ * the cluster could work without a rescue. That is the case if a quorum is running, or if starting this machine's
+ * member would complete a quorum and `canStart` returns true.
  */
 async function hasLeaderStill(
   { recoveryTarget }: RecoveryContext,

@@ -65,7 +65,8 @@ const RESTORE_HELP = `Usage:
 ${restOf(RESTORE_OPTIONS)}`;
 
 /**
- * Like `restoreCommand`, resolves with the exit code, and rejects with {@link UsageError} or {@link CommandFailure}.
+ * Runs `quorate cluster rescue`. Like `restoreCommand`, resolves with the exit code, and rejects with
+ * {@link UsageError} or {@link CommandFailure}.
  */
 export function rescueCommand(args: readonly string[]): Promise<number> {
   return run(args, RECOVERY_OPTIONS, RESCUE_HELP, () => rescue);
@@ -93,8 +94,8 @@ async function run(
   }
   const work = workFor(names);
   const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
-  // On a signal, withdraw the staged recovery from the running member, so that it cannot take effect unexpectedly
-  // later.
+  // If this command is interrupted by a signal, withdraw the recovery that it has staged for the running member, so
+  // that the recovery cannot take effect unexpectedly later.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.once(signal, () => {
       context.recoveryTarget.close();

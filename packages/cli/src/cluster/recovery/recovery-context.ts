@@ -22,7 +22,7 @@ export interface RecoveryContext {
   readonly local: {
     readonly directory: string;
     readonly members: ReadonlyMap<string, LocalMember>;
-    /** Null if `cluster up` is not running. */
+    /** The client for the supervisor of `cluster up`; null if `cluster up` is not running. */
     readonly control: ControlClient | null;
   } | null;
 }
@@ -32,7 +32,10 @@ interface LocalMember {
   readonly dataDirectory: string;
 }
 
-/** The caller must close the returned recovery target. Rejects with a user-facing Error. */
+/**
+ * Locates the member on this machine for a recovery command. The caller must close the `recoveryTarget` of the result.
+ * Rejects with a user-facing Error.
+ */
 export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
   // Imported lazily: this module loads the storage engine, and shell completion imports this file.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
@@ -45,8 +48,8 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
-  // The directory of a local cluster is ambiguous only if that cluster is running; a stopped one may be left from an
-  // experiment.
+  // If there is both a member's data directory and a local cluster of `cluster up`, the choice is ambiguous only while
+  // that cluster is running. A stopped local cluster may be left over from an experiment.
   if (given === undefined && found !== undefined && (await connectToSupervisor(resolve(DIRECTORY_DEFAULT))) !== null) {
     throw new CommandFailure(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
@@ -114,8 +117,8 @@ export function readCopyOrWarn(recoveryTarget: RecoveryTarget, path?: string): P
 }
 
 /**
- * Rethrows programming errors and out-of-space errors. Neither justifies skipping a copy, because the other copies may
- * be older and lack acknowledged writes.
+ * Rethrows programming errors and out-of-space errors. Neither justifies skipping the copy of the data that was being
+ * read, because the other copies may be older and lack acknowledged writes.
  */
 export function throwUnlessAboutCopy(error: unknown): void {
   throwIfBroken(error);

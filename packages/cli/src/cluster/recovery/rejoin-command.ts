@@ -51,7 +51,9 @@ Exit codes: 0 the member has left its cluster, or will at its next start; 1 it h
 `;
 
 const POLL_INTERVAL_MS = 100;
-/** The member polls for a request twice a second. */
+/**
+ * How long to wait for the member to pick up the rejoin request. The member polls for such a request twice a second.
+ */
 const TAKEN_WITHIN_MS = 30_000;
 const DONE_WITHIN_MS = 300_000;
 const CAUGHT_UP_WITHIN_MS = 3_600_000;
@@ -71,7 +73,10 @@ export async function rejoinCommand(args: readonly string[]): Promise<number> {
   return 0;
 }
 
-/** `text` is the join token or the peer URLs; null if --endpoints is given. */
+/**
+ * Makes this machine's member rejoin its original cluster. `text` is the join token or the peer URLs; null if
+ * --endpoints is given.
+ */
 async function rejoin(text: string | null, values: OptionValues): Promise<void> {
   const request = text === null ? { peerUrls: [] } : requestIn(text);
   // Imported lazily: this module loads much of the server, and shell completion imports this file.
@@ -89,7 +94,8 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
       `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
-  // Only the member's process knows whether it has a join secret, so it validates the request again.
+  // Only the member's process knows whether it has a join secret, so that process validates the rejoin request a second
+  // time.
   const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
   if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
@@ -102,8 +108,8 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
 }
 
 /**
- * Runs `cluster replace` against the other cluster, and switches this member over once that cluster has added it as a
- * learner.
+ * Runs `cluster replace` against the cluster to rejoin. Once that cluster has added this machine as a learner, switches
+ * the local member over to it.
  */
 async function replaceAndSwitch(
   directory: string,
@@ -118,8 +124,8 @@ async function replaceAndSwitch(
   const ownUrls = own.members.flatMap(({ peerUrls }) => peerUrls);
   const memberStates = memberStatesIn(report);
   const memberState = memberStates.find(({ peerUrls }) => ownUrls.includes(peerUrls[0]!));
-  // Without these checks, the endpoints could name an unrelated cluster, or one whose members use the same URLs on
-  // other machines.
+  // The cluster at --endpoints must have an unreachable member with this machine's peer URL. Otherwise it could be an
+  // unrelated cluster, or a cluster whose members use the same URLs on other machines.
   if (memberState === undefined)
     throw new CommandFailure(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
   if (memberState.isReachable)

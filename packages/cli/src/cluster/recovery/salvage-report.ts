@@ -22,9 +22,9 @@ export function revisionsText({ first, last }: { readonly first: number; readonl
 }
 
 /**
- * Returns the report for one salvaged directory. `names` maps the paths of backups to their display names. `betterPath`
- * is the copy that is used instead of this one, if any; this copy's losses are then not listed, because they do not
- * affect the rescue.
+ * Returns the report for one salvaged data directory. `names` maps the paths of backups to their display names.
+ * `betterPath` is the path of another copy of the data that the rescue uses instead, if any. This directory's losses
+ * are then not listed, because they do not affect the rescue.
  */
 export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>, betterPath?: string): string[] {
   const { path, corruptions, replayedCount, usedBackups, usedDonors, loss } = copy;

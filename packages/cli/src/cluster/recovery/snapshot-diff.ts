@@ -1,7 +1,7 @@
 /**
- * Compares two snapshot files for `quorate cluster merge`: the copy's and the running cluster's. merge-plan.ts in
- * packages/lifecycle decides what to do with each key. Memory use grows with the number of differing keys, not with the
- * size of the databases.
+ * Compares two snapshot files for `quorate cluster merge`: that of the data to be merged (the "copy"), and that of the
+ * running cluster. merge-plan.ts in packages/lifecycle decides what to do with each key. Memory use grows with the
+ * number of differing keys, not with the size of the databases.
  */
 import { createHash } from "node:crypto";
 import type { KeyValue } from "@quorate/api/messages";
@@ -28,14 +28,17 @@ export interface Snapshot extends SnapshotOutline {
 
 export interface Change extends MergeStep {
   readonly key: Uint8Array;
-  /** Empty for a delete. */
+  /** The value to put; empty if the change deletes the key. */
   readonly value: Uint8Array;
   readonly lease: bigint;
   /** The key's mod revision in the cluster's snapshot; 0 if the key does not exist there. */
   readonly clusterRevision: number;
 }
 
-/** Bounds the memory used for the per-revision digests. */
+/**
+ * The maximum number of revisions that are compared between the two snapshots. It bounds the memory used for the
+ * per-revision digests.
+ */
 const COMPARED_REVISIONS_MAX = 2_000_000;
 const DIGEST_BYTES = 6;
 
@@ -59,12 +62,15 @@ export async function findCommonRevision({ copy, cluster }: Sides<Snapshot>): Pr
   return commonRevision(await digestsOf(copy), await digestsOf(cluster), { compactRevision, lastRevision });
 }
 
-/** A record with its position in the snapshot, which orders even the records of one revision. */
+/** A key version with its position in the snapshot file. The position also orders the versions within one revision. */
 type NumberedVersion = KeyVersion & { readonly position: number };
 
 type Planned = Omit<Change, "key" | "value"> & { readonly position: number | undefined; isDeletedSince: boolean };
 
-/** The copy's changes that the cluster lacks, in the copy's revision order. May be iterated more than once. */
+/**
+ * The changes that the data to be merged has and the running cluster lacks, in their original revision order. May be
+ * iterated more than once.
+ */
 export class Changes implements Iterable<Change> {
   readonly #planned = new Map<string, Planned>();
   readonly #rows = new ExternalSorter<"">((a, b) => a.modRevision - b.modRevision || Buffer.compare(a.key, b.key));

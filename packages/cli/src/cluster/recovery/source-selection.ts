@@ -10,7 +10,8 @@ import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 
 /**
- * Returns the copies, best first. Throws {@link CommandFailure} if a copy belongs to a different cluster than `own`.
+ * Returns the copies of the data, the best source for a rescue first. Throws {@link CommandFailure} if a copy belongs
+ * to a different cluster than `own`.
  */
 export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
   const { order, foreign } = rankCopies(copies, own);
@@ -48,9 +49,9 @@ export const NO_REPORT_ADVICE: string =
   "--cacert, --cert and --key with a member's credentials let this command query it";
 
 /**
- * Returns a sentence on whether acknowledged writes could be missing. `seenIds` are the members whose logs are known,
- * from a copy or because they are running. Returns null if enough logs are known but `isAllRead` is false, because the
- * salvage report has then listed the losses.
+ * Returns a sentence on whether acknowledged writes could be missing after the rescue. `seenIds` are the members whose
+ * Raft logs are known, from a copy of their data or because they are running. Returns null if enough logs are known but
+ * `isAllRead` is false, because the salvage report has then listed the losses.
  */
 export function missingText(
   { members }: CachedMemberList,

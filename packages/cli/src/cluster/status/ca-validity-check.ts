@@ -7,7 +7,10 @@ import { readFileSync } from "node:fs";
 import { type Finding, timeText } from "@quorate/health";
 import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
-/** `caFile` is a path or PEM text; null if the command uses the system's trust store. */
+/**
+ * Returns a finding if the built-in CA certificate that the command trusts is not yet valid. `caFile` is a path or PEM
+ * text; null if the command uses the system's trust store.
+ */
 export function trustedCaFindings(caFile: string | null, nowMs: number): Finding[] {
   if (caFile === null || !isBuiltInCaFile(caFile)) return [];
   const { X509Certificate } = process.getBuiltinModule("node:crypto");

@@ -44,13 +44,13 @@ import type { MemberStatus, StatusReport } from "./status-report.ts";
 import { ownReportAt, relayFindings, withObservers } from "./status-via-observer.ts";
 
 export interface CollectedStatus {
-  /** Null if no endpoint could list the members. */
+  /** The cluster's status report; null if no endpoint could list the members. */
   readonly report: StatusReport | null;
   /** The given endpoints that did not respond, with their errors. */
   readonly unreachable: readonly { readonly endpoint: string; readonly problem: string }[];
-  /** Given endpoints that belong to another cluster. */
+  /** The user's endpoints that belong to another cluster. */
   readonly foreign: readonly string[];
-  /** Given endpoints whose list of members differs from the report's. */
+  /** The user's endpoints that return a different member list than the list in `report`. */
   readonly differing: readonly string[];
   /** The auth token with which the members were listed, for reuse in the next poll. */
   readonly session?: Metadata | undefined;
@@ -70,13 +70,13 @@ export interface CollectOptions {
    */
   readonly session?: Metadata | undefined;
   /**
-   * True to let an observer among the endpoints relay the status of unreachable members. That is useless for commands
-   * that go on to call those members. Default false.
+   * True to let an observer among the endpoints relay the status of unreachable members. A relayed status is useless
+   * for commands that must then call those members directly. Default false.
    */
   readonly relays?: boolean;
 }
 
-/** A given endpoint and its responses. */
+/** One of the user's endpoints, with its responses. */
 interface EndpointResult {
   readonly endpoint: Endpoint;
   readonly status: StatusResponse | null;
@@ -153,8 +153,8 @@ async function queryEndpoint(endpoint: Endpoint): Promise<EndpointResult> {
 }
 
 /**
- * Returns the result of the member that has applied the most entries, because the others may not know the latest
- * membership change.
+ * Returns the result of the member that has applied the most Raft entries, because the other members may not know the
+ * latest membership change.
  */
 function mostUpToDate(results: readonly EndpointResult[]): EndpointResult | undefined {
   return results
@@ -222,7 +222,7 @@ async function queryMember(
   const tries = member.clientURLs.map(async (url): Promise<MemberResult> => {
     try {
       const address = parseAddress(url, false);
-      // This address was among the given endpoints and did not respond. Do not wait for it a second time.
+      // This address was among the user's endpoints and did not respond. Do not wait for its timeout a second time.
       const silent = results.find(({ endpoint, status }) => status === null && endpoint.text === addressText(address));
       if (silent !== undefined) throw new Error(silent.problem!);
       const at = connect(address);
@@ -240,8 +240,8 @@ async function queryMember(
 }
 
 /**
- * Builds the report. A member that seems to lag far behind is queried once more, because in a busy cluster the indexes
- * of any two responses differ.
+ * Builds the status report. A member that seems to lag far behind is queried once more, because in a busy cluster the
+ * Raft indexes in any two responses differ.
  */
 async function reportOf(
   best: EndpointResult,
@@ -272,8 +272,8 @@ async function reportOf(
 }
 
 /**
- * Converts the results, and uses the members' reports about each other to reclassify failed calls (a closed client
- * port, a displaced member).
+ * Converts the query results to member statuses. The members' reports about each other are used to reclassify failed
+ * calls: a member may be running behind a closed client port, or another cluster may respond at its address.
  */
 function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
   return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
@@ -315,7 +315,7 @@ function memberOf({ member, response, own, release = "" }: MemberResult): Member
 type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
 
 /**
- * Returns substitute fields for a member without a self-report. The certificate is the one that it presented in the TLS
+ * Returns substitute report fields for a member without a self-report. The certificate is taken from the member's TLS
  * handshake.
  */
 function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): FallbackFields {
@@ -349,7 +349,7 @@ function statusFieldsOf(status: StatusResponse): Omit<SelfReport, keyof Fallback
 function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
   const alarms = new Map<string, Alarm>();
   for (const error of statuses.flatMap(({ errors }) => errors)) {
-    // The text omits the member ID if it is 0.
+    // An alarm's error text in the Status response omits the member ID if the ID is 0.
     const [, id = "0", type] = /(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/.exec(error) ?? [];
     if (type !== undefined) alarms.set(`${id} ${type}`, { memberId: idText(BigInt(id)), type });
   }
@@ -388,7 +388,8 @@ function noResponseFinding({
     const advice = "That takes a majority of the members: start those that are down.";
     return { kind: "no-answer", severity: "down", title: `No endpoint can log us in: ${locations}.`, advice };
   }
-  // This advice has the lowest priority, because a member that is shutting down also closes connections.
+  // A closed connection may mean that the endpoint expects TLS. That advice has the lowest priority, because a member
+  // that is shutting down also closes connections.
   const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
   if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${locations}.` };
@@ -406,7 +407,8 @@ function endpointFindings(
     return { kind, severity: "degraded", title, advice };
   };
   return [
-    // Skip a member's own address, because there is already a finding about that member.
+    // Skip an unresponsive endpoint that is a member's own address, because there is already a finding about that
+    // member.
     ...silent
       .filter(({ endpoint }) => !members.some((member) => member.endpoint === endpoint))
       .map(({ endpoint, problem }) =>

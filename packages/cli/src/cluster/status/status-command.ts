@@ -164,7 +164,7 @@ function text(
     const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
     const next = findings[i + 1];
     lines.push(`${SEVERITIES[severity]}: ${printable(sentencesOf(finding))}`);
-    // Commands that several consecutive findings share are printed once, after the last of those findings.
+    // Suggested commands that several consecutive findings share are printed once, after the last of those findings.
     if (String(ownCommands) !== String(next?.ownCommands))
       lines.push(...ownCommands.map((words) => `  ${formatter.own(words)}`));
     if (clusterCommand !== undefined) lines.push(`  ${formatter.cluster(clusterCommand)}`);

@@ -3,9 +3,12 @@ import type { ClusterReport, ReportedMember } from "@quorate/health";
 
 export interface StatusReport extends ClusterReport {
   readonly clusterId: string;
-  /** Sorted by name. */
+  /** The status of each member, sorted by name. */
   readonly members: readonly MemberStatus[];
-  /** The report after rechecking the members that seemed to lag far behind; the same data if none did. */
+  /**
+   * The report after the members that seemed to lag far behind were queried again; the same data if no member seemed to
+   * lag.
+   */
   readonly later: ClusterReport;
 }
 

@@ -32,7 +32,7 @@ const COLUMNS = [
   "ERRORS",
 ] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
-/** With more observers than this, the table lists only unhealthy ones, up to this number. */
+/** With more observers than this, the table lists only the unhealthy observers, and at most this many. */
 const OBSERVER_ROWS_MAX = 10;
 
 /** Returns the lines of the tables, followed by an empty line. */

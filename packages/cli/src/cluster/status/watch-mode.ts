@@ -7,7 +7,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 export interface RenderedStatus {
   /** The output, as complete lines. */
   readonly text: string;
-  /** Changes when the leader, the observers or the findings change, but not when only numbers such as indexes do. */
+  /**
+   * A summary of the status that changes when the leader, the observers or the findings change, but not when only
+   * numbers such as Raft indexes change.
+   */
   readonly fingerprint: string;
 }
 

@@ -141,7 +141,7 @@ async function healthOf(session: Session, name: string, failures: CommandError[]
   const took = (): string => formatDuration(performance.now() - startedMs);
   const call = async (connection: Connection): Promise<Health> => {
     await connection.call(methods.range, { key: Buffer.from("health") }).catch((error: unknown) => {
-      // A permission error also proves that the request went through consensus.
+      // A permission error still counts as healthy, because it proves that the read went through consensus.
       if (!(error instanceof AccessError && error.code === "PERMISSION_DENIED")) throw error;
     });
     const tookText = took();

@@ -72,7 +72,7 @@ export class Load {
       const request = { ...prefixRange(prefix), limit: 1, keysOnly: true };
       const answers = await Promise.all(connections.map((each) => each.call(methods.range, request)));
       if (answers[0]!.kvs.length > 0) {
-        // Scripts that parse the output get etcdctl's exact text.
+        // Name the program "etcdctl" when the output goes to a script, so that the script gets etcdctl's exact text.
         const program = session.io.showsHints ? "quorate ctl" : "etcdctl";
         const text = `prefix ${quoted(prefix)} has keys. Delete with ${hint(`${program} del --prefix ${prefix}`)} first`;
         throw new CommandError(EXIT.badInput, text);

@@ -35,13 +35,13 @@ export const lock: CtlCommand = {
     const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waitNotifier.onWait })
       .catch(canceled(stop))
       .finally(() => waitNotifier.end());
-    // The revision of this read is greater than that of any earlier holder, however long this process has waited for
-    // the lock.
+    // Read the lock key to get a revision for this holder. That revision is greater than the revision of any earlier
+    // holder, however long this process has waited for the lock.
     const response = await connection.call(methods.range, { key: Buffer.from(held.key) });
     if (command.length > 0) {
       const variables = { ETCD_LOCK_KEY: held.key, ETCD_LOCK_REV: String(response.header!.revision) };
       try {
-        // The command keeps running if the lock is lost. `quorate exec`, in contrast, terminates it.
+        // The user's command keeps running if the lock is lost. `quorate exec`, in contrast, terminates the command.
         await runToCompletion(command, { ...variables, ...process.env });
       } finally {
         await releaseHold(held);

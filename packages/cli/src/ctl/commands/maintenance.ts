@@ -28,7 +28,7 @@ export const alarm: CtlGroup = {
           const request = { action: AlarmAction.DEACTIVATE, memberID, alarm: type };
           alarms.push(...(await connection.call(methods.alarm, request)).alarms);
         }
-        // The result merges zero or more responses, so it has no header.
+        // The printed result merges zero or more Alarm responses, so it has no response header.
         await print(session, { ...active, header: undefined, alarms });
       },
     },

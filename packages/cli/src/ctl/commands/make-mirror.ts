@@ -86,7 +86,7 @@ export const makeMirror: CtlCommand = {
         const text = "etcdserver: mvcc: required revision has been compacted";
         throw new CommandError(EXIT.error, text, { cause: error });
       }
-      // etcdctl would keep retrying silently.
+      // Exit with an error if a cluster is unavailable, where etcdctl would keep retrying silently.
       if (error instanceof UnavailableError) {
         throw new CommandError(EXIT.badConnection, withFlagNames(error.message, PREFIXES[mirror.failed ?? "source"]));
       }
@@ -110,7 +110,10 @@ async function rejectIfSameCluster(source: Cluster, destination: Cluster, mirror
   );
 }
 
-/** The TTL of the probe lease, long enough to survive a temporary outage. Normally the lease is revoked immediately. */
+/**
+ * The TTL of the lease that tests whether two connections lead to the same cluster. Long enough to survive a temporary
+ * outage. Normally the lease is revoked immediately.
+ */
 const LEASE_SECONDS = 600;
 
 /**

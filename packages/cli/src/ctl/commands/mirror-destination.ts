@@ -20,10 +20,16 @@ interface Fence {
 export class Destination {
   readonly #cluster: Cluster;
   #fence: Fence | null = null;
-  /** True if a write that was sent under the current fence may still be applied. */
+  /**
+   * True if a write that was sent with the fence key's current mod revision has an unknown outcome, and may still be
+   * applied.
+   */
   #isInDoubt = false;
   #renewal: Promise<void> | null = null;
-  /** False if the user lacks the permission to read the fence key. */
+  /**
+   * False if the user lacks the permission to read the fence key, so that writes cannot be made conditional on that
+   * key.
+   */
   #mayCompare = true;
 
   constructor(cluster: Cluster) {
@@ -62,7 +68,10 @@ export class Destination {
     return this.#cluster.call(methods.txn, { compare, success });
   }
 
-  /** Marks the current fence for renewal. Writes that were sent under an earlier fence are already invalid. */
+  /**
+   * Records that a write under `fence` has an unknown outcome, so that the fence key gets rewritten. Writes that were
+   * sent under an earlier fence can no longer be applied anyway.
+   */
   #doubt(fence: Fence | null): void {
     if (fence !== null && fence === this.#fence) this.#isInDoubt = true;
   }

@@ -75,7 +75,7 @@ export class Mirror {
     await this.retry("source", async () => {
       revision = (await this.#source.get(prefix || "foo")).readRevision;
     });
-    // `from` may be a future revision.
+    // The start revision `from` may be later than the source's current revision.
     if (revision < from) await this.#follow(latest, from - 1);
     else {
       latest.close();
@@ -94,13 +94,13 @@ export class Mirror {
         throw new CompactedError(`the changes after revision ${revision} are gone`, { code: "OUT_OF_RANGE" });
       }
       if (batch.revision <= revision) continue;
-      // A resync may produce more changes than one transaction allows.
+      // A batch that resynchronizes the watch may have more changes than one transaction allows.
       if (batch.isResync) await this.#writeEach(batch);
       else await this.#writeTogether(batch);
     }
   }
 
-  /** Copies all keys, and returns the revision of the first listing. */
+  /** Copies all keys to the destination, and returns the revision at which the source's keys were first listed. */
   async #copyAll(): Promise<number> {
     let revision = 0;
     const copy = async (): Promise<void> => {
@@ -165,7 +165,8 @@ export class Mirror {
         return result;
       } catch (error) {
         if (!(error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError))) {
-          // Keep the side that failed first: a write to the destination may be nested in a read of the source.
+          // Remember the cluster that failed first, because a write to the destination may be nested in a read of the
+          // source.
           this.failed ??= side;
           throw error;
         }

@@ -78,14 +78,14 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
     }
   }
   if (failure !== null) throw failure;
-  // No endpoint was reachable. A restarting member may be back soon; otherwise this attempt reports each endpoint's
-  // error.
+  // No endpoint was reachable, so make one last attempt over all endpoints. A restarting member may be back in time;
+  // otherwise the attempt reports each endpoint's error.
   return saveSnapshot(cluster, path, deadlineMs - performance.now());
 }
 
 interface Choice {
   readonly endpoint: string;
-  /** The caller must close this connection. */
+  /** The connection to the chosen member, which the caller must close. */
   readonly connection: Connection;
   /** True if the member is a voter and has a leader. A partitioned member may have stale data. */
   readonly hasLeader: boolean;
@@ -221,13 +221,16 @@ export class SnapshotFile {
   readonly #part: string;
   readonly #descriptor: number;
 
-  /** Throws CommandError, like all methods, on a disk error or if `path` must not be replaced. */
+  /**
+   * Creates the file FILE.part for `path`. Like all methods, throws CommandError on a disk error or if `path` must not
+   * be replaced.
+   */
   constructor(path: string) {
     const reason = attempt(`could not look at ${path}`, () => invalidTargetReason(path));
     if (reason !== null) throw new CommandError(EXIT.badArguments, reason);
     this.#path = path;
     this.#part = `${path}.part`;
-    // Never reuse a file that another process may still be writing.
+    // Remove any existing FILE.part instead of reusing it, because another process may still be writing to it.
     remove(this.#part);
     this.#descriptor = attempt(`could not open ${this.#part}`, () => openSync(this.#part, "wx", 0o600));
   }
@@ -313,8 +316,8 @@ export function invalidTargetReason(path: string): string | null {
 }
 
 /**
- * A snapshot ends with the SHA-256 of the preceding bytes. The database itself consists of whole pages, so the total
- * size shows whether a checksum follows.
+ * The size of the SHA-256 checksum at the end of a snapshot, which covers all preceding bytes. The database itself
+ * consists of whole pages, so the total size shows whether a checksum follows.
  */
 const CHECKSUM_BYTES = 32;
 const SECTOR_BYTES = 512;
@@ -325,7 +328,7 @@ export class SnapshotChecksum {
   #last: Uint8Array = new Uint8Array(0);
   #sizeBytes = 0;
 
-  /** Adds the next chunk, which is borrowed until return. */
+  /** Adds the next chunk of the snapshot. The chunk is not referenced after the call returns. */
   add(chunk: Uint8Array): void {
     this.#sizeBytes += chunk.length;
     const all = Buffer.concat([this.#last, chunk]);

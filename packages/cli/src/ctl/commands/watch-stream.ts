@@ -42,7 +42,10 @@ export interface WatchListener {
 interface Watch {
   readonly request: Init<WatchCreateRequest>;
   readonly listener: WatchListener;
-  /** The next revision that the watch expects; 0 means that it starts at the time of its creation. */
+  /**
+   * The next revision that the watch expects; 0 means that the watch starts at the revision that is current when it is
+   * created.
+   */
   next: number;
 }
 
@@ -61,7 +64,10 @@ export class WatchStream {
   #isPaused = false;
   #pause: NodeJS.Timeout | null = null;
 
-  /** If `age` is given, the stream leaves a member whose data may be staler than that bound. */
+  /**
+   * If the staleness bound `age` is given, the watch stream disconnects from a member whose data may be staler than
+   * that bound.
+   */
   constructor(cluster: Cluster, age?: StreamAge) {
     this.#age = age;
     this.#cluster = cluster;
