@@ -43,7 +43,9 @@ export interface BackendOptions {
 const DEFAULT_CHUNK_BYTES = 1024 * 1024;
 const DEFAULT_CACHE_BYTES = 64 * 1024 * 1024;
 
-/** An entry with more records than this is a mass delete: no request is large enough to put this many keys. */
+/**
+ * A Raft entry that writes more records than this is a mass delete: no request is large enough to put this many keys.
+ */
 const LARGE_ENTRY_RECORDS = 250_000;
 
 /** Keys in the table "meta". As in etcd, their values are 8-byte big-endian integers. */
@@ -54,8 +56,8 @@ export class Backend {
   readonly storage: Storage;
   readonly revisionMetadata: RevisionMetadataTable;
   /**
-   * True while a write transaction is open, which may span many event-loop turns. Nothing may be sealed meanwhile. Set
-   * by the store.
+   * True while a write transaction is open, which may span many event-loop turns. Meanwhile no changes may be sealed
+   * (marked as ready to flush). Set by the store.
    */
   isTxnOpen = false;
   readonly #recordBuffer: RecordBuffer;
@@ -64,7 +66,10 @@ export class Backend {
 
   #openChanges = new TableChanges();
   #sealedChanges = new TableChanges();
-  /** Records dropped since the last flush began. The first #sealedDrops of them belong to fully applied entries. */
+  /**
+   * The records that compaction has dropped since the last flush began. The first #sealedDrops records in the list
+   * belong to fully applied Raft entries.
+   */
   #drops = new CompactedRevisionList();
   #sealedDrops = 0;
   readonly #unreadableDrops: UnreadableDrop[] = [];
@@ -72,7 +77,7 @@ export class Backend {
   #writtenRecords = 0;
   #sealedRecordCount = 0;
   #sealedPosition = 0;
-  /** The size of the large entries that are sealed but not yet being flushed, in bytes. */
+  /** The bytes written by mass deletes (very large Raft entries) that are fully applied but not yet being flushed. */
   #sealedLargeBytes = 0;
 
   #appliedIndex: number;
@@ -141,7 +146,10 @@ export class Backend {
     return this.#writtenRecords;
   }
 
-  /** The number of records dropped since the last flush began. The next flush removes them from storage. */
+  /**
+   * The number of records that compaction has dropped since the last flush began. The next flush removes these records
+   * from storage.
+   */
   get pendingDrops(): number {
     return this.#drops.length;
   }
@@ -194,9 +202,10 @@ export class Backend {
   }
 
   /**
-   * Adds a record of `sizeBytes` and returns a span that the caller must fill before its next call to the backend. Only
-   * a put's long value may be written later, while the transaction is open: the space is neither moved nor sealed until
-   * then. The span object is reused and is valid until the next reserve or append.
+   * Adds a record of `sizeBytes` and returns a span of buffer memory for the record's bytes. The caller must fill the
+   * span before its next call to the backend. The exception is a put's long value, which may be written at any time
+   * while the transaction is open, because the memory is neither moved nor sealed for flushing until the transaction
+   * ends. The span object is reused and is valid until the next `reserve` or `append`.
    */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number): RecordSpan {
     assert(!this.#isScanning, "nothing is added during a scan");
@@ -213,8 +222,8 @@ export class Backend {
   }
 
   /**
-   * Removes the records reported by a StorageCorruptError, for a compaction that keeps none of them. Must be called
-   * between Raft entries. Scans that reach these records fail until the next batch is durable.
+   * Removes the corrupt records that a StorageCorruptError reported, when a compaction needs none of those records.
+   * Must be called between Raft entries. Scans that reach the records fail until the next batch is durable.
    */
   dropUnreadable(drop: UnreadableDrop): void {
     assert(!this.isTxnOpen && !this.#isScanning, "unreadable records are dropped between entries");
@@ -231,9 +240,9 @@ export class Backend {
   }
 
   /**
-   * Seals all changes so far as the effects of the Raft entries up to `index`. Must be called after every entry,
-   * whatever its outcome. Work done between entries, such as a compaction step, is sealed by repeating the current
-   * index.
+   * Seals all changes so far: marks them as the complete effects of the Raft entries up to `index`, ready to flush.
+   * Must be called after every entry, whatever its outcome. To seal work done between entries, such as part of a
+   * compaction, call this method again with the current index.
    */
   applied(index: number, term: number): void {
     assert(!this.isTxnOpen, "only whole entries are sealed");
@@ -259,7 +268,10 @@ export class Backend {
     assert(this.storage.readRecord(main, sub, isTombstone, span), "a record that left memory is in storage");
   }
 
-  /** Like Storage.fetchRecord, but does nothing if the record is still in memory at `position`. */
+  /**
+   * Prefetches a record from disk like Storage.fetchRecord, unless the record is still in the in-memory buffer at
+   * `position`.
+   */
   fetch(position: number, main: number, sub: number, done: () => void): boolean {
     return position < this.#recordBuffer.firstPosition && this.storage.fetchRecord(main, sub, done);
   }
@@ -348,7 +360,8 @@ export class Backend {
         return;
       }
       if (error !== null) {
-        // The batch stays counted and readable: it exists only in memory and will never be flushed.
+        // The flush failed for good. Its batch stays readable in memory and still counts as unflushed, because it will
+        // never reach storage.
         this.#hasFailed = true;
         done(error);
         return;
@@ -361,7 +374,10 @@ export class Backend {
     });
   }
 
-  /** Requeues the in-flight batch ahead of everything sealed since. `changes` are that batch's table changes. */
+  /**
+   * Puts the batch that could not be flushed back in the flush queue, ahead of all newer changes. `changes` are that
+   * batch's table changes.
+   */
   #requeueBatch(changes: TableChanges): void {
     changes.mergeFrom(this.#sealedChanges);
     this.#sealedChanges = changes;
@@ -412,8 +428,8 @@ const EMPTY_BATCH: StorageBatch = { regions: [], recordCount: 0, drops: new Floa
 const DROP_BYTES = 16;
 
 /**
- * Merges storage and memory into one scan. Records of the in-flight batch may be visible in both, so the storage phase
- * stops before the first unflushed record.
+ * Merges the records in storage and the records in memory into one scan. Records that are being flushed may be visible
+ * in both, so the scan of storage stops before the first unflushed record.
  */
 class MergingVisitor implements RecordVisitor {
   readonly #backend: Backend;
@@ -432,7 +448,10 @@ class MergingVisitor implements RecordVisitor {
     if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();
   }
 
-  /** Removes the upper bound, for the phase of the scan that reads from memory. */
+  /**
+   * Switches the scan from storage to the in-memory records, by removing the upper revision bound that applied to
+   * storage.
+   */
   startMemoryPhase(): void {
     this.#limit.main = Number.POSITIVE_INFINITY;
     this.#limit.sub = 0;
@@ -477,7 +496,7 @@ class TableChanges {
   }
 
   put(table: Table, key: Uint8Array, value: Uint8Array | null): void {
-    // Not slice(): a Buffer's slice is a view of the same memory.
+    // Copy the key and value with `new Uint8Array`, because a Buffer's slice() returns a view of the same memory.
     this.#set({ table, key: new Uint8Array(key), value: value === null ? null : new Uint8Array(value) });
   }
 

@@ -51,7 +51,7 @@ export class MemoryStorage implements Storage {
   scan(table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void {
     this.#assertOpen();
     const entries = this.image.table(table);
-    // Lower-case hex sorts as the bytes do.
+    // The keys are stored as lowercase hex strings, which sort in the same order as the key bytes.
     for (const name of [...entries.keys()].sort()) visit(Buffer.from(name, "hex"), entries.get(name)!.slice());
   }
 
@@ -176,7 +176,8 @@ export class MemoryStorage implements Storage {
   #completeFirst(): boolean {
     const work = this.#queue[0];
     if (work === undefined) return false;
-    // Dequeue only after running, so that an operation enqueued by this one is not scheduled twice.
+    // Remove the operation from the queue only after it has run, so that any operation that it enqueues is not
+    // scheduled twice.
     work();
     this.#queue.shift();
     return true;

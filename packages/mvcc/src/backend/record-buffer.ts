@@ -20,7 +20,10 @@ import { assert } from "@quorate/platform";
 import { FRAME_HEADER_BYTES, FrameView, frameBytes, SUB_MAX } from "./record-frame.ts";
 import type { RecordRegion, RecordSpan, RecordVisitor } from "./storage.ts";
 
-/** Consecutive slots of an arena: `arena.shared[origin, origin + slots × slotBytes)`. */
+/**
+ * A range of consecutive fixed-size slots in one shared memory arena: `arena.shared[origin, origin + slots ×
+ * slotBytes)`.
+ */
 interface MemoryRange {
   readonly arena: Arena;
   readonly origin: number;
@@ -108,7 +111,10 @@ export class RecordBuffer {
   readonly #chunkBytes: number;
   readonly #cacheBytes: number;
   readonly #memory: ChunkMemory;
-  /** The chunk for each slot, starting at #firstSlot. A large chunk appears once for each slot that it covers. */
+  /**
+   * The memory chunk that backs each fixed-size slot of the buffer, starting at slot #firstSlot. A large chunk appears
+   * once for each slot that it covers.
+   */
   #slots: Chunk[] = [];
   #firstSlot = 0;
   /** The chunk being filled; null before the first record. */
@@ -129,7 +135,7 @@ export class RecordBuffer {
     this.#memory = new ChunkMemory(chunkBytes);
   }
 
-  /** The position of the next frame, if it fits in the current chunk. */
+  /** The buffer position at which the next record will be written, if the record fits in the current chunk. */
   get endPosition(): number {
     return this.#end;
   }
@@ -189,7 +195,10 @@ export class RecordBuffer {
     return true;
   }
 
-  /** Returns the unflushed records before position `to` as the regions of a batch, borrowed until {@link flushedTo}. */
+  /**
+   * Returns the memory regions that hold the unflushed records before position `to`, for a storage batch. The regions
+   * are borrowed until {@link flushedTo} is called.
+   */
   regionsBefore(to: number): RecordRegion[] {
     const regions: RecordRegion[] = [];
     let position = this.#flushed;
@@ -272,7 +281,7 @@ export class RecordBuffer {
     this.#firstSlot += chunk.range.slots;
     this.#memoryBytes -= chunk.capacity;
     this.#memory.release(chunk.range);
-    // No frame lies between a chunk's last frame and the next slot, so #flushed can advance over that gap.
+    // The unused space at the end of the evicted chunk holds no records, so the flushed position can skip that space.
     if (this.#flushed < this.firstPosition) this.#flushed = this.firstPosition;
     return true;
   }
@@ -300,7 +309,10 @@ export class RecordBuffer {
   }
 }
 
-/** A memory range filled with frames, starting at its origin. `base` is the position of the first frame. */
+/**
+ * One chunk of the record buffer: a memory range that is filled with record frames from its start. `base` is the buffer
+ * position of the first frame.
+ */
 class Chunk {
   readonly range: MemoryRange;
   readonly frames: FrameView;

@@ -12,12 +12,18 @@
 
 export const FRAME_HEADER_BYTES = 16;
 
-/** The largest sub revision. A transaction runs out of memory long before it. */
+/**
+ * The largest sub revision (the index of a change within its transaction). A transaction runs out of memory long before
+ * it reaches this limit.
+ */
 export const SUB_MAX = 0x7fff_ffff;
 
 /** Typed views over a memory region that contains record frames. */
 export class FrameView {
-  /** A Buffer, because its copy() is several times faster than set() when large records come from shared memory. */
+  /**
+   * The region's bytes. This is a Buffer because Buffer.copy() is several times faster than set() for large records in
+   * shared memory.
+   */
   readonly bytes: Buffer;
   readonly #words: Uint32Array;
   readonly #doubles: Float64Array;

@@ -26,7 +26,9 @@ export function writeRevisionKey(to: Uint8Array, at: number, main: number, sub: 
   return at + REVISION_KEY_BYTES + 1;
 }
 
-/** True if `from[at, end)` is a well-formed revision key. Its numbers may still exceed 2^53. */
+/**
+ * True if `from[at, end)` is a well-formed revision key. Does not check that the main and sub revision are below 2^53.
+ */
 export function isRevisionKey(from: Uint8Array, at: number, end: number): boolean {
   if (from[at + 8] !== UNDERSCORE) return false;
   const length = end - at;

@@ -52,7 +52,9 @@ export class MetadataRowWriter {
   #earliestMs = 0;
   #latestMs = 0;
   #timeMs = 0;
-  /** Caches the author of the previous entry, which is usually also the author of the next. */
+  /**
+   * Caches the client (user and address) that wrote the previous revision, which usually writes the next revision too.
+   */
   #user: string | null = null;
   #address = "";
   #author = 0;
@@ -85,7 +87,10 @@ export class MetadataRowWriter {
     return rowOf(this.#first, value.bytes());
   }
 
-  /** Selects the current author. Returns true if the author is new to this row. */
+  /**
+   * Makes this user and address the author of the entry being added. Returns true if the row has no earlier entry by
+   * that author.
+   */
   #changeAuthor(user: string, address: string): boolean {
     const name = `${address.length} ${address}${user}`;
     const known = this.#authors.get(name);

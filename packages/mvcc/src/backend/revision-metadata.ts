@@ -23,21 +23,27 @@ import {
 } from "./revision-metadata-row.ts";
 import type { Storage } from "./storage.ts";
 
-/** The target row size. Rows are small because each batch rewrites the open row. */
+/**
+ * The target size of a row of revision metadata. Rows are small because every flush rewrites the row that is still
+ * being filled.
+ */
 const ROW_BYTES = 1024;
 
 /** The revisions around a given time. Members' clocks differ, so revision times are not necessarily monotonic. */
 export interface RevisionsAtTime {
-  /** The last revision known to be older than the time; 0 if there is none. */
+  /** The last revision known to have been created before the requested time; 0 if there is none. */
   readonly revisionBefore: number;
-  /** No revision below this one is known to be at or after the time. At most `revisionBefore` + 1. */
+  /**
+   * A lower bound on the revisions that are known to have been created at or after the requested time. At most
+   * `revisionBefore` + 1.
+   */
   readonly firstRevisionSince: number;
-  /** The first revision known to be at or after the time; 0 if there is none. */
+  /** The first revision known to have been created at or after the requested time; 0 if there is none. */
   readonly revisionAfter: number;
 }
 
 export class RevisionMetadataTable {
-  /** The sealed rows: all except the open row. */
+  /** The completed metadata rows, which excludes the row that is still being filled. */
   readonly #rows: MetadataRow[] = [];
   #open = new MetadataRowWriter();
   #hasOpenChanged = false;
@@ -87,7 +93,10 @@ export class RevisionMetadataTable {
     return { revisionBefore, firstRevisionSince, revisionAfter: since?.revision ?? 0 };
   }
 
-  /** Starts pruning for a compaction at this revision. Only one sweep may run at a time; abandoning one is safe. */
+  /**
+   * Starts removing the metadata of the revisions that a compaction at `compactRevision` discards. Only one sweep may
+   * run at a time, and a sweep may safely be abandoned.
+   */
   sweep(compactRevision: number): MetadataSweep {
     this.#seal();
     return new MetadataSweep(this.#rows, this.#changed, compactRevision);
@@ -123,13 +132,17 @@ export class RevisionMetadataTable {
 }
 
 /**
- * Prunes each row once the compaction has passed its last revision, which spreads the work over the compaction's steps.
+ * Removes the metadata of compacted revisions. Each metadata row is pruned as soon as the compaction has passed the
+ * row's last revision, which spreads the work over the whole compaction.
  */
 export class MetadataSweep {
   readonly #rows: MetadataRow[];
   readonly #changed: Map<number, MetadataRow | null>;
   readonly #compactRevision: number;
-  /** The index of the current or next row of the compaction, and that row's revisions that keep a record. */
+  /**
+   * `#at` is the index of the next metadata row to prune. `#kept` holds the revisions in that row of which the
+   * compaction keeps a record.
+   */
   #at = 0;
   readonly #kept = new Set<number>();
 
@@ -168,8 +181,8 @@ export class MetadataSweep {
   }
 
   /**
-   * Replaces the next `count` rows with one row of these entries (or with no row if there are none), and advances past
-   * it.
+   * Replaces the next `count` metadata rows with one row that holds `entries`, or with no row if `entries` is empty.
+   * The sweep then continues after the replacement.
    */
   #replace(count: number, entries: readonly RevisionMetadata[]): void {
     const writer = new MetadataRowWriter();

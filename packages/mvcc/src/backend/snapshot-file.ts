@@ -60,7 +60,9 @@ const FIRST_REVISION = 1;
 /** The number of bytes written between two progress checks: about a millisecond of work. */
 const CHECK_INTERVAL_BYTES = 1024 * 1024;
 
-/** The committed state to write. It must not change while it is read. */
+/**
+ * The committed database state to write into a snapshot. The state must not change while the snapshot is being written.
+ */
 export interface SnapshotContents {
   scan(table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void;
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void;
@@ -174,8 +176,8 @@ class DatabaseWriter implements RecordVisitor {
   }
 
   /**
-   * Pops and writes the rows of `named` (sorted descending) whose names sort before `key`, or all rows if `key` is
-   * null.
+   * Writes the user or role rows in `named` whose names sort before `key`, or all rows if `key` is null, and removes
+   * those rows from `named`. `named` is sorted in descending order.
    */
   #writeNamed(named: [name: Uint8Array, value: Uint8Array][], key: Uint8Array | null): void {
     while (named.length > 0) {
@@ -188,7 +190,7 @@ class DatabaseWriter implements RecordVisitor {
 
   #writeMeta(): void {
     const rows = metaOf(this.#contents);
-    // A latin1 string sorts as its bytes do.
+    // The keys are latin1 strings, which sort in the same order as the key bytes.
     for (const name of [...rows.keys()].sort()) {
       const value = rows.get(name)!;
       this.#put(Buffer.from(name, "latin1"), name.length, value, 0, value.length);
@@ -342,7 +344,10 @@ class DatabaseReader {
       this.#failRow("meta", key, "its value is not a revision");
   }
 
-  /** For a hashed key, or a name long enough to be hashed, checks that the name in the record matches the key. */
+  /**
+   * Checks that the user or role name inside a row's value matches the row's key. Applies only to names so long that
+   * the database stores the row under a hash of the name.
+   */
   #checkName(table: Table, key: Uint8Array, value: Uint8Array): void {
     const isHashed = isHashedNameKey(table, key);
     if (key.length <= TABLE_KEY_BYTES_MAX && !isHashed) return;

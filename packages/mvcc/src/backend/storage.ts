@@ -32,8 +32,8 @@ export const TABLES = [
 export type Table = (typeof TABLES)[number] | "stamps";
 
 /**
- * The maximum key size in a metadata table. Clients control only the length of user and role names;
- * long-auth-name-key.ts handles longer ones.
+ * The maximum key size in a metadata table. The only keys whose length a client controls are user and role names, and
+ * long-auth-name-key.ts handles names above this limit.
  */
 export const TABLE_KEY_BYTES_MAX = 1024;
 
@@ -50,8 +50,8 @@ export interface Storage {
    */
   readRecord(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean;
   /**
-   * True if recent reads have blocked on the disk, so that the next record should be prefetched. Call it once per read
-   * that could block.
+   * True if recent reads have blocked on the disk, so the caller should prefetch the next record with `fetchRecord`.
+   * Call this method once per read that could block.
    */
   shouldFetch(): boolean;
   /**
@@ -121,15 +121,15 @@ export interface SnapshotOptions {
    * Extra rows for a "bbolt" snapshot, which override database rows with the same key. They are copied. Default: none.
    */
   readonly rows?: readonly SnapshotRow[];
-  /** Default "durable". */
+  /** Whether the snapshot must outlive the process, and so is fsynced. Default "durable". */
   readonly lifetime?: SnapshotLifetime;
-  /** Default "bbolt". A storage without a native file format always writes "bbolt". */
+  /** The snapshot's file format. Default "bbolt". A storage without a native file format always writes "bbolt". */
   readonly form?: SnapshotForm;
 }
 
 /**
- * A "process" snapshot is useless after the process exits, so it is not fsynced, which avoids delaying other disk
- * writes.
+ * How long a snapshot file is needed. A "durable" snapshot is fsynced. A "process" snapshot is useless after the
+ * process exits, so it is not fsynced, which avoids delaying other disk writes.
  */
 export type SnapshotLifetime = "durable" | "process";
 
@@ -149,7 +149,7 @@ export class RecordSpan {
 }
 
 export interface RecordVisitor {
-  /** Returns false to stop the scan. */
+  /** Called for each record of a scan. Returns false to stop the scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean;
 }
 
@@ -158,7 +158,10 @@ export interface StorageBatch {
   /** The new records, as frames (record-frame.ts) in ascending order. All are newer than every stored record. */
   readonly regions: readonly RecordRegion[];
   readonly recordCount: number;
-  /** Revisions to remove, as pairs (main, sub × 2 + 1 if a tombstone). Absent ones are ignored. */
+  /**
+   * The revisions of the records to remove, as pairs (main, sub × 2 + 1 if a tombstone). Revisions that are not in
+   * storage are ignored.
+   */
   readonly drops: Float64Array;
   /**
    * Records to remove without reading them, as reported by a {@link StorageCorruptError} of this storage. Default:
@@ -197,7 +200,8 @@ export interface SnapshotInfo {
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   /**
-   * The Raft configuration at that entry, as etcd's JSON from the row "confState" of the table "meta"; null if absent.
+   * The Raft configuration at the snapshot's applied index, as etcd's JSON from the row "confState" of the table
+   * "meta"; null if absent.
    */
   readonly confState: Uint8Array | null;
   /** The storage version recorded in the file, such as "3.7.0"; "" if there is none, as for etcd 3.5. */

@@ -36,7 +36,8 @@ export class KeyIndexCheckpointError extends Error {
 }
 
 /**
- * Writes a checkpoint incrementally. Between slices, revisions newer than the checkpoint's may be added to the index.
+ * Writes a checkpoint of the key index in time slices. Between time slices, revisions newer than the checkpoint's
+ * revision may be added to the index.
  */
 export class CheckpointSave {
   readonly #slab: KeySlab;
@@ -46,15 +47,15 @@ export class CheckpointSave {
   readonly #write: (chunk: Uint8Array) => void;
 
   #block: Buffer = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + BLOCK_BYTES);
-  /** A view of #block. V8 inlines DataView methods into the loop, unlike Buffer's. */
+  /** A DataView of the output block, used because V8 inlines DataView methods into the loop, but not Buffer methods. */
   #view: DataView = viewOf(this.#block);
   #blockEnd = BLOCK_HEADER_BYTES;
   #crc = 0;
   #keyCount = 0;
   #revisionCount = 0;
   /**
-   * The last key saved; empty before the first. Each slice seeks to this key again, because the tree's pages may change
-   * between slices.
+   * The last key written to the checkpoint; empty before the first key. Each time slice looks this key up again,
+   * because the B+tree's pages may change between time slices.
    */
   #lastKey: Buffer = Buffer.allocUnsafe(256);
   #lastKeyLength = 0;
@@ -136,7 +137,10 @@ export class CheckpointSave {
     return count;
   }
 
-  /** Reserves space for one unit and returns its offset, flushing the current block first if it is full. */
+  /**
+   * Reserves space in the output block for one key or revision node, and returns its offset. Writes the block out first
+   * if it is full.
+   */
   #reserve(sizeBytes: number): number {
     if (this.#blockEnd + sizeBytes > this.#block.length) {
       this.#flush();
@@ -172,7 +176,10 @@ export class CheckpointSave {
   }
 }
 
-/** Loads a checkpoint into an empty slab, tree and node pool. If `run` throws, all three must be discarded. */
+/**
+ * Loads a checkpoint into the three empty parts of a key index: key slab, B+tree and revision nodes. If `run` throws,
+ * all three parts must be discarded.
+ */
 export class CheckpointReader {
   readonly #slab: KeySlab;
   readonly #tree: KeyTree;
@@ -197,7 +204,7 @@ export class CheckpointReader {
     this.#read = read;
   }
 
-  /** Throws KeyIndexCheckpointError. */
+  /** Reads the whole checkpoint into the index. Throws KeyIndexCheckpointError. */
   run(): void {
     const magic = this.#take(MAGIC.length);
     if (!MAGIC.equals(magic)) this.#reject("not a key index checkpoint");
@@ -261,7 +268,10 @@ export class CheckpointReader {
     return newest;
   }
 
-  /** Ensures that a unit starts at #block[#at], reading the next block if necessary. Returns false at the footer. */
+  /**
+   * Ensures that the next key or revision node can be read at #block[#at], reading the checkpoint's next block if
+   * necessary. Returns false at the checkpoint's footer.
+   */
   #nextUnit(): boolean {
     if (this.#at < this.#block.length) return true;
     if (this.#footer !== null) return false;

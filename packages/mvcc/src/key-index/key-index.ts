@@ -36,13 +36,16 @@ export interface SlotVisitor {
 }
 
 /**
- * A compactSlice cursor encodes the resume position as chunk · CURSOR_STRIDE + block + 1. A chunk has fewer blocks than
- * the stride. The + 1 distinguishes resuming at the first block, possibly in the middle of a chain, from a fresh start
- * (0).
+ * The cursor that `compactSlice` returns encodes where in the key slab to resume, as chunk · CURSOR_STRIDE + block + 1.
+ * A chunk has fewer blocks than CURSOR_STRIDE. The + 1 keeps cursor 0 free to mean a fresh start, which differs from
+ * resuming partway through the revisions of the first key.
  */
 const CURSOR_STRIDE = 8192;
 
-/** The maximum number of steps along a revision chain before a lookup switches to the ChainSkipIndex. */
+/**
+ * The maximum number of a key's revisions that a lookup traverses one by one before it switches to the skip index
+ * (ChainSkipIndex).
+ */
 const WALK_MAX = 64;
 
 export class KeyIndex {
@@ -56,8 +59,8 @@ export class KeyIndex {
   #liveBytes = 0;
 
   /**
-   * The node at which a compaction resumes if its last slice ran out of budget inside a long chain. NONE means that it
-   * starts at the key's newest node.
+   * The revision node at which compaction resumes, if its last time slice ended partway through a key with many
+   * revisions. NONE means that compaction starts at the key's newest revision.
    */
   #compactionNode: number = NONE;
 
@@ -80,16 +83,16 @@ export class KeyIndex {
   }
 
   /**
-   * The size that the current records of all live keys count against the quota, in bytes. Compaction does not change
-   * it.
+   * The bytes that the current records of all live keys count against the quota. Compaction does not change this
+   * number.
    */
   get liveBytes(): number {
     return this.#liveBytes;
   }
 
   /**
-   * The counted size of all superseded records and tombstones, in bytes. A compaction at the newest revision reduces it
-   * to 0.
+   * The bytes that all superseded records and tombstones count against the quota. A compaction at the newest revision
+   * reduces this number to 0.
    */
   get historyBytes(): number {
     return this.#nodes.totalBytes - this.#liveBytes;
@@ -271,8 +274,9 @@ export class KeyIndex {
   }
 
   /**
-   * Returns the node visible at `revision`: the newest with main <= revision, or NONE if there is none or it is a
-   * tombstone. HashKV treats this as the only node up to `revision` that a compaction there would keep.
+   * Returns the key's revision node that a read at `revision` sees: the newest node with main <= revision. Returns NONE
+   * if there is no such node or the node is a tombstone. HashKV treats the result as the key's only node up to
+   * `revision` that a compaction at `revision` would keep.
    */
   nodeAt(slot: number, revision: number): number {
     const node = this.newestAtOrBefore(slot, revision);
@@ -299,9 +303,10 @@ export class KeyIndex {
   }
 
   /**
-   * Like {@link nodeAt}, for callers that read many keys at one revision, which must be readable. Charges the traversal
-   * to `walk`. If `walk.reached` is not NONE afterwards, the budget ran out and the result is meaningless: the caller
-   * must retry the same key. Hot path: see bench/range-large.ts.
+   * Like {@link nodeAt}, for callers that read many keys at one revision, which must be readable. The cost of
+   * traversing the key's revisions is subtracted from the work budget in `walk`. If `walk.reached` is not NONE
+   * afterwards, the work budget ran out and the result is meaningless: the caller must retry the same key. Hot path:
+   * see bench/range-large.ts.
    */
   visibleAt(slot: number, revision: number, walk: ChainWalk): number {
     const newest = this.#slab.newest(slot);
@@ -430,10 +435,10 @@ export class KeyIndex {
   }
 
   /**
-   * Runs one slice of the compaction at `revision`, removing the nodes that it does not keep
-   * ({@link CompactionFilter}). Pass cursor 0 for the first slice and the returned cursor for each following slice,
-   * until −1 is returned. A slice processes about `budget` (at least 1) keys and nodes. Keys may be written between
-   * slices, at newer revisions only. A compaction at a different revision starts at cursor 0.
+   * Runs one time slice of the compaction at `revision`, removing the revision nodes that the compaction does not keep
+   * ({@link CompactionFilter}). Pass cursor 0 to the first call and the returned cursor to each following call, until
+   * −1 is returned. A call processes about `budget` (at least 1) keys and nodes. Keys may be written between calls, at
+   * newer revisions only. A compaction at a different revision starts at cursor 0.
    */
   compactSlice(revision: number, cursor: number, budget: number): number {
     const slab = this.#slab;
@@ -457,7 +462,7 @@ export class KeyIndex {
         }
         block++;
       }
-      left--; // a freed chunk costs one step too
+      left--; // charge the work budget even for a chunk with no keys
       chunk++;
       block = 0;
     }
@@ -465,13 +470,13 @@ export class KeyIndex {
   }
 
   /**
-   * Compacts one key and returns the remaining budget. A negative result means that the next slice must resume this key
-   * at #compactionNode.
+   * Compacts one key and returns the remaining work budget. A negative result means that the budget ran out, and the
+   * next time slice must resume this key at #compactionNode.
    */
   #compactKey(slot: number, revision: number, budget: number): number {
     const nodes = this.#nodes;
     let left = budget;
-    let after = this.#compactionNode; // the predecessor of `node` in the chain (newer than `revision`), or NONE
+    let after = this.#compactionNode; // the next newer revision node before `node`, or NONE
     let node = after === NONE ? this.#slab.newest(slot) : nodes.older(after);
     this.#compactionNode = NONE;
     while (node !== NONE && nodes.main(node) > revision) {
@@ -487,8 +492,8 @@ export class KeyIndex {
     this.#skipIndex.invalidate(slot);
 
     const keep = oldestKept(nodes, node, revision);
-    // If the tombstone is removed too, remove it last. Otherwise a slice that ends here would make the deleted value
-    // visible again.
+    // Remove the key's older revisions before its tombstone. Otherwise, if the compaction paused in between, the
+    // deleted value would become visible again.
     let toDelete = nodes.older(keep);
     while (toDelete !== NONE && left >= 0) {
       const older = nodes.older(toDelete);
@@ -517,19 +522,22 @@ export class KeyIndex {
 
   // Checkpoint.
 
-  /** Writes the whole index in chunks, each borrowed until `write` returns. Positions are not saved. */
+  /**
+   * Writes a checkpoint of the whole index in chunks, each borrowed until `write` returns. The records' positions in
+   * the in-memory record buffer are not saved.
+   */
   save(write: (chunk: Uint8Array) => void): void {
     const saving = this.startSave(Number.POSITIVE_INFINITY, write);
     while (!saving.slice(Number.POSITIVE_INFINITY)) {
-      // With an unlimited budget, the first slice writes everything.
+      // The work budget is unlimited, so one call writes the whole checkpoint.
     }
   }
 
   /**
    * Starts an incremental {@link save}, so that a large index does not block the event loop. The checkpoint contains
    * the index as of `revision`, which must be at least the newest revision so far; later writes are excluded. If a
-   * compaction runs concurrently, some keys are saved compacted and others not. Compacting the loaded index again at
-   * the same revision fixes that.
+   * compaction runs concurrently, only some of the saved keys are compacted, so the loaded index must be compacted
+   * again at the same revision.
    */
   startSave(revision: number, write: (chunk: Uint8Array) => void): CheckpointSave {
     return new CheckpointSave(this.#slab, this.#tree, this.#nodes, revision, write);

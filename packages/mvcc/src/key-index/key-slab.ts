@@ -20,13 +20,13 @@ import { KEY_BYTES_MAX, KeyIndexLimitError, NONE } from "./limits.ts";
 
 const CHUNK_BYTES = 64 * 1024;
 const UNIT_BYTES = 8;
-const SLOT_SHIFT = 13; // a chunk is 2^13 units
+const SLOT_SHIFT = 13; // a 64 KiB chunk has 2^13 units of 8 bytes
 const UNIT_MASK = (1 << SLOT_SHIFT) - 1;
 const CHUNKS_MAX = 2 ** (32 - SLOT_SHIFT);
 const HEADER_BYTES = 8;
 /**
- * The largest size class. Larger blocks get a dedicated chunk, because fewer than four per chunk would waste too much
- * space.
+ * The block size of the largest size class. A larger block gets a dedicated chunk, because a chunk with fewer than four
+ * blocks would waste too much space.
  */
 const CLASS_BYTES_MAX = 16 * 1024;
 const CLASS_COUNT = 105;
@@ -106,8 +106,8 @@ export class KeySlab {
   }
 
   /**
-   * Returns the slot's chunk, in which the key is at [startOf, startOf + length). Borrowed until the next allocate or
-   * free.
+   * Returns the bytes of the chunk that holds the key with this slot. The key is at [startOf, startOf + length) in the
+   * chunk. The bytes are borrowed until the next `allocate` or `free`.
    */
   bytesOf(slot: number): Uint8Array {
     return this.#bytes[slot >>> SLOT_SHIFT]!;
@@ -156,7 +156,10 @@ export class KeySlab {
     return this.sharedPrefix(slot, this.bytesOf(other), start, start + length, 0, length);
   }
 
-  /** Returns the six key bytes after the first `skip` as a sortable number (see headOf). */
+  /**
+   * Returns the six key bytes that follow the first `skip` bytes, packed into a number that sorts like those bytes (see
+   * headOf).
+   */
   head(slot: number, skip: number): number {
     const at = this.startOf(slot);
     return headOf(this.#bytes[slot >>> SLOT_SHIFT]!, at + skip, at + this.length(slot));

@@ -74,7 +74,10 @@ export class KeyTree {
   readonly #pathIndexes = new Uint32Array(HEIGHT_MAX);
   /** True if the last #search found an exact match. */
   #isMatch = false;
-  /** The length of the prefix that the search key is known to share with the current subtree. See #search. */
+  /**
+   * The number of leading bytes that the search key is known to share with every key in the subtree being searched. See
+   * #search.
+   */
   #known = 0;
 
   /**
@@ -98,7 +101,10 @@ export class KeyTree {
     return this.#isMatch ? this.slotAt(this.seekPage, this.seekIndex) : NONE;
   }
 
-  /** Inserts a slot at the position where the last `find` missed its key. The tree must not have changed since. */
+  /**
+   * Inserts a key's slot at the position where the last `find` failed to find that key. The tree must not have changed
+   * since that `find`.
+   */
   insertHere(slot: number): void {
     if (this.#height === 0) {
       this.#root = this.#allocatePage();
@@ -303,8 +309,8 @@ export class KeyTree {
   }
 
   /**
-   * Binary-searches the entries with equal heads, from `index` on, by their full bytes. The key is known to have the
-   * page's common prefix.
+   * Binary-searches the page's entries from `index` on that tie with the search key on their six-byte heads, by
+   * comparing their full bytes. The search key is known to have the page's common prefix.
    */
   #searchTies(page: number, index: number, buffer: Uint8Array, start: number, end: number): number {
     const skip = this.#read(page, SKIP);
@@ -393,7 +399,8 @@ export class KeyTree {
     const sibling = this.#allocatePage();
     let raised = separator;
     if (index === count) {
-      // Ascending inserts: keep this page full, and start the new page with only the new child.
+      // Keys are being inserted in ascending order, so leave this page full, and start the new sibling page with only
+      // the new child.
       this.#write(sibling, CHILDREN, right);
     } else {
       const middle = SEPARATOR_MAX >>> 1;
@@ -416,7 +423,7 @@ export class KeyTree {
     this.#insertEntry(page, index, separator);
   }
 
-  /** Moves separators from `index` on, and the children from the same index on, to an empty page. */
+  /** Moves an inner page's separator keys and child pointers from `index` on to the empty page `to`. */
   #moveChildren(page: number, index: number, to: number): void {
     const count = this.#read(page, COUNT);
     for (let i = index; i <= count; i++) this.#write(to, CHILDREN + i - index, this.#read(page, CHILDREN + i));
@@ -480,7 +487,10 @@ export class KeyTree {
 
   // Common prefix of a page.
 
-  /** Extends the page's common prefix to that of its first and last key, if the gain is worth reading all its keys. */
+  /**
+   * Lengthens the page's stored common prefix to the prefix shared by the page's first and last key. Does so only if
+   * the prefix grows enough to justify rereading every key in the page.
+   */
   #extendPrefix(page: number): void {
     const count = this.#read(page, COUNT);
     if (count < 2) return;
@@ -526,8 +536,8 @@ export class KeyTree {
   }
 
   /**
-   * Appends all keys of `right` to `left` and unlinks `right` from the leaf list. The caller removes it from its
-   * parent.
+   * Appends all keys of the leaf `right` to the leaf `left`, and unlinks `right` from the leaf list. The caller removes
+   * `right` from its parent.
    */
   #joinLeaves(left: number, right: number): void {
     const leftCount = this.#read(left, COUNT);
@@ -538,7 +548,10 @@ export class KeyTree {
     this.#unlinkLeaf(right);
   }
 
-  /** Recomputes the page's common prefix from its first and last entry, and all its heads. */
+  /**
+   * Recomputes the page's common prefix from its first and last entry, then recomputes each entry's head (the six key
+   * bytes after that prefix).
+   */
   #shareSkip(page: number): void {
     const count = this.#read(page, COUNT);
     const last = this.#read(page, REFS + Math.max(0, count - 1));
@@ -552,7 +565,10 @@ export class KeyTree {
     if (previous !== NONE) this.#write(previous, NEXT, next);
   }
 
-  /** Frees the page at `level` that the parent's path index selects, and removes it from the parent. */
+  /**
+   * Frees the child page that the last search descended into from the inner page at `level`, and removes the child from
+   * that inner page.
+   */
   #removeChild(level: number): void {
     if (level === 0) {
       this.#freePage(this.#root);

@@ -13,7 +13,7 @@ export const KEY_BYTES_MAX: number = 512 * 1024 * 1024;
 /** The largest revision that is exact in a double. */
 export const REVISION_MAX: number = Number.MAX_SAFE_INTEGER;
 
-/** The largest version, 43 bits: a key reaches it after two years of a hundred thousand puts a second. */
+/** The largest version of a key, 43 bits. Reaching it takes two years of 100,000 puts per second to one key. */
 export const VERSION_MAX: number = 2 ** 43 - 1;
 
 /**

@@ -24,7 +24,10 @@ export const UNKNOWN = -1;
  */
 export class SlotNodes {
   readonly #slab: KeySlab;
-  /** Indexed by slab chunk and block. Each value is node + 1, NONE for "no node", or 0 for "not set". */
+  /**
+   * The stored revision node of each key, indexed by the key's chunk and block in the key slab. Each value is node + 1,
+   * NONE for "no node", or 0 for "not set".
+   */
   readonly #found: (Uint32Array | undefined)[] = [];
   #memoryBytes = 0;
 
@@ -44,8 +47,8 @@ export class SlotNodes {
   }
 
   /**
-   * Stores a node, or NONE, for the key. If the slab has reused the chunk with smaller blocks since the array was
-   * allocated, some keys fall outside the array and stay UNKNOWN.
+   * Stores a revision node, or NONE, for the key. The key slab may have reused the key's chunk for smaller blocks since
+   * this map allocated the chunk's array. Some keys then fall outside the array, are not stored, and stay UNKNOWN.
    */
   set(slot: number, node: number): void {
     const slab = this.#slab;
@@ -63,17 +66,21 @@ export class SlotNodes {
 /** The work budget for traversing revision chains, and the resume point if the budget runs out. */
 export interface ChainWalk {
   /**
-   * The remaining budget, in key visits. Each revision traversed costs {@link STEP_COST}, and the search pauses at 0.
+   * The remaining work budget, where one unit is the cost of visiting one key. Each revision traversed costs
+   * {@link STEP_COST} units, and the search pauses at 0.
    */
   left: number;
   /**
-   * The node at which the last search ran out of budget, or NONE. If set, the next search must be for the same key, and
-   * resumes at this node.
+   * The revision node at which the last search used up its work budget, or NONE. If it is not NONE, the next search
+   * must be for the same key, and resumes at this node.
    */
   reached: number;
 }
 
-/** The cost of traversing one revision, in key visits. It is above 1 because each node may be a CPU cache miss. */
+/**
+ * The work budget charged for traversing one of a key's revisions, where visiting one key costs 1. Traversal costs more
+ * because each revision node may be a CPU cache miss.
+ */
 export const STEP_COST = 2;
 
 /** A key is cached only if the lookup had to traverse at least this many revisions. */
@@ -95,7 +102,9 @@ export class OldRevisionCache {
   #revisions: CachedRevision[] = [];
   /** The cache of the most recently read revision. */
   #current: CachedRevision | null = null;
-  /** The cache of the closest revision newer than #current, if there is one. */
+  /**
+   * The cache of the closest newer revision than the one being read (#current); null if no newer revision is cached.
+   */
   #newer: CachedRevision | null = null;
 
   constructor(slab: KeySlab, nodes: RevisionNodes) {
@@ -121,7 +130,8 @@ export class OldRevisionCache {
       const found = this.#current!.nodes.get(slot);
       if (found !== UNKNOWN) return found;
       node = this.#newer?.nodes.get(slot) ?? NONE;
-      // A key that did not exist at the newer revision may have existed before.
+      // The cache of the newer revision gives no starting point, so search from the key's newest node. Even a key that
+      // did not exist at the newer revision may have existed earlier.
       if (node === UNKNOWN || node === NONE) node = newest;
     }
     let left = Math.max(walk.left, 1);
@@ -164,7 +174,8 @@ export class OldRevisionCache {
 
   #cacheNode(slot: number, node: number): void {
     const { nodes } = this.#current!;
-    // Add a revision to the LRU list, possibly evicting another, only once it has a node to cache.
+    // Add the revision to the LRU list only when its first node is cached, because adding it may evict another
+    // revision.
     if (nodes.memoryBytes === 0) this.#touch(this.#current!);
     nodes.set(slot, node);
   }
@@ -195,7 +206,7 @@ export class CompactionFilter {
   readonly #revision: number;
   /** Caches each key's newest node with main <= revision. */
   readonly #found: SlotNodes;
-  /** The number of nodes traversed so far, for callers with a work budget. */
+  /** The number of revision nodes that this filter has traversed so far, which callers charge to their work budget. */
   walked = 0;
 
   constructor(slab: KeySlab, nodes: RevisionNodes, revision: number) {
@@ -229,8 +240,8 @@ export class CompactionFilter {
 }
 
 /**
- * Returns the oldest node of a key that a compaction at `revision` keeps, assuming that it keeps `newest`, the key's
- * newest node with main <= revision.
+ * Returns the oldest of a key's revision nodes that a compaction at `revision` keeps. `newest` is the key's newest node
+ * with main <= revision, and is assumed to be kept.
  */
 export function oldestKept(nodes: RevisionNodes, newest: number, revision: number): number {
   let keep = newest;

@@ -60,8 +60,8 @@ export class NodeList {
 }
 
 /**
- * Arrays double up to this length and then grow sixteenfold, so that no growth copies more than a few MiB. The OS
- * commits the memory only when it is written.
+ * An array's capacity doubles up to this length and then grows sixteenfold, so that growing never copies more than a
+ * few MiB. The large capacity is cheap, because the OS commits memory only when it is written.
  */
 const DOUBLED_MAX = 1 << 16;
 
@@ -198,9 +198,9 @@ export class RevisionNodes {
   }
 
   /**
-   * Returns the size that a node's record counts against the space limits. A tombstone with no older node counts as 0:
-   * it was left by a compaction at its own revision and cannot be removed until the next write, so counting it could
-   * fill the history limit and block that write forever.
+   * Returns the bytes that a revision node's record counts against the space limits. A tombstone with no older node
+   * counts as 0. Such a tombstone was left by a compaction at its own revision and cannot be removed until the next
+   * write. If it counted, it could keep the history at its size limit and block that write forever.
    */
   countedBytes(node: number): number {
     return this.isTombstone(node) && this.older(node) === NONE ? 0 : RECORD_OVERHEAD_BYTES + this.sizeBytes(node);
@@ -235,7 +235,10 @@ export class RevisionNodes {
     leases[node & NODE_MASK] = lease;
   }
 
-  /** Writes SAVED_NODE_BYTES at into[at …], little-endian: words 0–4, 7 and 9. */
+  /**
+   * Serializes the node for a checkpoint: writes the node's 32-bit words 0–4, 7 and 9 (SAVED_NODE_BYTES in all) to
+   * `into` at `at`, little-endian.
+   */
   save(node: number, into: DataView, at: number): void {
     const words = this.#chunks[node >>> NODE_SHIFT]!;
     const from = (node & NODE_MASK) * NODE_WORDS;
@@ -317,7 +320,7 @@ const SKIP_INTERVAL = 16;
 export class ChainSkipIndex {
   readonly #nodes: RevisionNodes;
   readonly #chains: Map<number, NodeList> = new Map();
-  /** The number of nodes traversed to build the arrays. */
+  /** The number of revision nodes traversed so far to build the skip index. */
   stepCount = 0;
 
   constructor(nodes: RevisionNodes) {
@@ -343,7 +346,8 @@ export class ChainSkipIndex {
       if (nodes.main(chain.nodes[middle]!) <= revision) low = middle + 1;
       else high = middle;
     }
-    // Start at the oldest indexed node that is too new. The result is at most 16 steps further.
+    // Start the linear search at the oldest node in the skip index that is newer than `revision`. The wanted node is at
+    // most 16 nodes further down the key's revision chain.
     let node = low === chain.length ? newest : chain.nodes[low]!;
     while (node !== NONE && nodes.main(node) > revision) node = nodes.older(node);
     return node;

@@ -38,7 +38,7 @@ export interface DatabaseState {
 export interface Hole extends RecordRange {
   /** The number of live records in the range; null if the manifest does not record it. */
   readonly recordCount: number | null;
-  /** The keys parsed from the corrupt bytes. Some may be wrong, and some may be missing. */
+  /** The keys that could be parsed from the corrupt bytes. The list may contain wrong keys and may be incomplete. */
   readonly likelyKeys: readonly Uint8Array[];
 }
 
@@ -53,7 +53,7 @@ export class DatabaseFiles {
   /** The readable manifest commits, oldest first. */
   readonly commits: readonly Commit[];
   readonly isManifestComplete: boolean;
-  /** The state at the last commit before the first lost commit. */
+  /** The database state at the last manifest commit that precedes any lost commit. */
   readonly state: DatabaseState;
   /** The unreadable record ranges, in ascending order. */
   readonly holes: Hole[] = [];
@@ -64,7 +64,7 @@ export class DatabaseFiles {
   readonly #disk: Disk;
   readonly #catalog: Catalog;
   readonly #found: FoundFile[] = [];
-  /** The value of {@link recordCount} when the last hole was added. */
+  /** The value of {@link recordCount} when the last hole (range of unreadable records) was added. */
   #countAtLastHole = -1;
 
   /**
@@ -105,8 +105,8 @@ export class DatabaseFiles {
   }
 
   /**
-   * Returns the tables of `state`, which may be from another database, updated with this database's later readable
-   * commits.
+   * Returns the metadata tables of `state`, updated with the later readable manifest commits of this database. `state`
+   * may come from another database.
    */
   tablesAfter(state: DatabaseState): Tables {
     const tables = new Tables(state.tables.toSection());
@@ -177,8 +177,9 @@ export class DatabaseFiles {
   }
 
   /**
-   * Reads a file's uncataloged blocks. Gaps between blocks may have held records, so they are reported as holes.
-   * Trailing bytes are too, although they may only be a torn write.
+   * Reads the blocks of a file that the manifest's catalog does not list. Gaps between the blocks may have held
+   * records, so the gaps are reported as holes (lost record ranges). Bytes after the last block are reported as a hole
+   * too, although they may only be a torn write.
    */
   *#readFound({ id, blocks }: FoundFile): Generator<StoredRecord | Hole> {
     const fileReader = this.#open(id, ignore);
@@ -204,8 +205,8 @@ export class DatabaseFiles {
   }
 
   /**
-   * Scans for blocks that the catalog does not list, adds one hole covering all records that may be missing among them,
-   * and returns the newest revision.
+   * Scans the files for blocks that the manifest's catalog does not list, and returns the newest revision. If records
+   * may be missing among those blocks, adds one hole (lost record range) that covers all the missing records.
    */
   #findRecords(): number {
     const names = this.#disk.exists(this.directory) ? this.#disk.readDirectory(this.directory) : [];
@@ -237,7 +238,8 @@ export class DatabaseFiles {
     for (const { main, sub, bytes } of this.foundRecords()) {
       if (main < start.main) continue;
       const follows = main === last.main ? sub === last.sub + 1 : main === last.main + 1 && sub === 0;
-      // A gap before an empty record is expected: a restore writes that record to bump the revision.
+      // A gap in the revisions means lost records, unless the record after the gap is empty: a snapshot restore writes
+      // an empty record to bump the revision.
       if (!follows && bytes.length > 0) miss(last.main < start.main ? start : positionAfter(last), { main, sub });
       last = { main, sub };
     }
@@ -247,8 +249,9 @@ export class DatabaseFiles {
     );
     const end = { main: revision + 1, sub: 0 };
     if (revision > last.main) miss(last.main < start.main ? start : positionAfter(last), end);
-    // A rewritten file lacks compacted records, and dropping the last change of a transaction leaves no detectable gap.
-    // So if any file was removed, the whole range counts as a hole.
+    // A missing file may have been rewritten without its compacted records. That loss can be invisible, because
+    // dropping the last change of a transaction leaves no gap in the revisions. So if any file is missing, all
+    // revisions beyond the catalog count as possibly lost.
     const { files, nextFileId } = this.#catalog;
     const newIds = ids.filter((id) => id >= nextFileId);
     const isAnyRemoved = files.some(({ id }) => !ids.includes(id)) || newIds.some((id, i) => id !== nextFileId + i);
@@ -257,7 +260,10 @@ export class DatabaseFiles {
     return revision;
   }
 
-  /** Adds a hole, merging it with an adjacent one, so that a missing file becomes a single hole. */
+  /**
+   * Records a hole (a range of unreadable records). Adjacent holes are merged, so that a missing file becomes a single
+   * hole.
+   */
   #addHole(hole: Hole): void {
     const last = this.holes.at(-1);
     const follows = last !== undefined && this.#countAtLastHole === this.recordCount;
@@ -274,7 +280,10 @@ export class DatabaseFiles {
 
 const UNKNOWN: Omit<Hole, "from" | "until"> = { recordCount: null, likelyKeys: [] };
 
-/** Yields a block's live records, and holes for the unreadable ones. `fileReader` is null if the file is missing. */
+/**
+ * Yields a block's live records, and a `Hole` for each range of unreadable records. `fileReader` is null if the file is
+ * missing.
+ */
 function* readBlock(
   fileReader: RevisionFileReader | null,
   file: RevisionFile,

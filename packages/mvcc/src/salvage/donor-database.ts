@@ -1,7 +1,7 @@
 /**
- * Uses another member's corrupt database (the donor) to fill holes in a corrupt database with the same history. Both
- * contain the same records at the same revisions, except that each has its own holes, may be compacted further, and may
- * end earlier.
+ * Uses another member's corrupt database (the donor) to supply records that are unreadable in the database being
+ * salvaged. Both databases have the same history, so they contain the same records at the same revisions, except that
+ * each has its own holes (unreadable ranges), and either may be compacted further or end earlier than the other.
  */
 import { comparePositions, type RecordPosition, type RecordRange } from "../backend/storage.ts";
 import { storedCompactions } from "../store/compactor.ts";
@@ -9,15 +9,16 @@ import type { DatabaseFiles, Hole } from "./database-files.ts";
 import { joined, type StoredRecord } from "./record-streams.ts";
 
 export class Donor {
-  /** The donor may have compacted records up to this revision. */
+  /** The donor database may have lost records up to this revision to compaction. */
   readonly compactedRevision: number;
   /**
-   * The donor's last finished compaction. Every donor record up to this revision was its key's current value at this
-   * revision.
+   * The revision of the donor database's last finished compaction. Each of the donor's records up to this revision
+   * holds the value that its key had at this revision.
    */
   readonly settledRevision: number;
   /**
-   * The ranges for which the donor has no data, in ascending order: its holes, and everything after its last revision.
+   * The record ranges for which the donor database has no data, in ascending order: its unreadable ranges, and all
+   * revisions after its last.
    */
   readonly unknown: readonly RecordRange[];
   readonly #files: DatabaseFiles;
@@ -35,8 +36,8 @@ export class Donor {
     this.settledRevision = finished;
     // If the end of the manifest is lost, the last transaction may be incomplete.
     const end = files.isManifestComplete ? files.revision : Math.max(files.state.revision, files.revision - 1);
-    // If the donor was compacted beyond `lastRevision`, any missing record may have been superseded by a change that is
-    // ignored here, so all revisions count as unknown.
+    // Donor records after `lastRevision` are ignored. If the donor database was compacted beyond `lastRevision`, an
+    // ignored record may have superseded any record that the donor lacks, so all revisions count as unknown.
     const from = { main: scheduled > lastRevision ? 0 : end + 1, sub: 0 };
     const holes = files.holes.filter((hole) => comparePositions(hole.from, from) < 0);
     this.unknown = [...holes, { from, until: { main: Number.POSITIVE_INFINITY, sub: 0 } }];
@@ -56,7 +57,9 @@ export class Donor {
     return !this.unknown.some((range) => range.from.main <= lastRevision && comparePositions(from, range.until) < 0);
   }
 
-  /** Returns the parts of `holes` that this donor cannot fill, in ascending order. */
+  /**
+   * Returns the parts of `holes` (unreadable record ranges) that this donor database cannot supply, in ascending order.
+   */
   remainderOf(holes: readonly Hole[]): Hole[] {
     return holes.flatMap((hole) =>
       this.unknown.flatMap((range): Hole[] => {

@@ -34,8 +34,8 @@ import { joined, type StoredRecord } from "./record-streams.ts";
 /** Describes the data loss for one key. Keys in this module are latin1 strings, one character per byte. */
 export type KeyLoss =
   /**
-   * The value written at `revision` is lost. The key has the value from `olderRevision` instead, or is missing if that
-   * is 0.
+   * The value written at `revision` is lost. The key has the value from `olderRevision` instead, or is missing if
+   * `olderRevision` is 0.
    */
   | { readonly kind: "value"; readonly revision: number; readonly olderRevision: number }
   /** The key has the value written at `revision`, but a later deletion may have been lost. */
@@ -45,7 +45,10 @@ export type KeyLoss =
 export interface UnnamedLoss extends RevisionRange {
   /** The number of lost records. Null if it is unknown, in which case it may be 0. */
   readonly recordCount: number | null;
-  /** True if keys may have stale values or reappear after their deletion. If false, keys can only be missing. */
+  /**
+   * True if the lost changes may have left keys with stale values, or made deleted keys reappear. If false, the only
+   * possible effect is that keys are missing.
+   */
   readonly mayHideChanges: boolean;
   /** The keys from {@link Hole.likelyKeys}, excluding those that were written again later. */
   readonly likelyKeys: readonly string[];
@@ -67,11 +70,14 @@ interface KeyState {
   /** The revision of the key's newest known change. */
   newest: RecordPosition;
   isTombstone: boolean;
-  /** True if the catalog lists that change as a live record. */
+  /** True if the manifest's catalog lists the key's newest known change as a live record. */
   isCataloged: boolean;
   /** The revision of the newest readable put; null if there is none or the key was deleted since. */
   value: RecordPosition | null;
-  /** True if the key is in the newest complete state or checkpoint. */
+  /**
+   * True if the key exists in the newest source that lists all keys: a complete database state, such as a backup, or a
+   * key index checkpoint.
+   */
   isListed: boolean;
 }
 
@@ -96,7 +102,10 @@ export function readIndexCheckpoint(
   }
 }
 
-/** Merges all sources, holding every key in memory. `states` and `donorFiles` must have the same history as `files`. */
+/**
+ * Determines the best recoverable value of each key from the corrupt database and all other sources, holding every key
+ * in memory. `states` and `donorFiles` must have the same history as `files`.
+ */
 export function mergeKeys(
   files: DatabaseFiles,
   states: readonly DatabaseState[],
@@ -126,8 +135,9 @@ export function mergeKeys(
     const isBeyondCatalog = newest.main > files.state.revision;
     const isCompacted = !state.isCataloged && !isInHole && !isBeyondCatalog;
     const isDeleted = state.isTombstone || (newest.main <= listedRevision && !state.isListed);
-    // If a donor compacted this record away, the key has a later change. That change was a deletion, unless it is in a
-    // hole.
+    // Look for a donor (another member's database) in which compaction has removed the key's newest known record. That
+    // proves that the key was changed later. The later change was a deletion, unless it lies in a range of unreadable
+    // records.
     const dropper = donorKeys.find(
       ({ donor, heldKeys }) =>
         newest.main <= donor.compactedRevision && !heldKeys.has(key) && donor.hasAllRecords(newest, newest.main),
@@ -140,8 +150,9 @@ export function mergeKeys(
     } else if (dropper !== undefined) {
       losses.set(key, { kind: "deletion", revision: newest.main });
     } else if (!state.isCataloged && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
-      // Compaction removes a deleted key entirely, and this record is in a hole, so it may have been deleted and
-      // compacted.
+      // The key's newest known record is unreadable in this database, and a later compaction was scheduled. Compaction
+      // leaves no trace of a deleted key, so the key may have been deleted, unless another member's database shows that
+      // it still exists.
       const isKnownToLive = donorKeys.some(({ donor, heldKeys }) => {
         const main = Math.max(newest.main, donor.settledRevision + 1);
         return heldKeys.has(key) && (main > scheduled || donor.hasAllRecords({ main, sub: 0 }, scheduled));
@@ -162,7 +173,8 @@ export function mergeKeys(
     };
     const likelyKeys = [...new Set(hole.likelyKeys.map(textOf))].filter(isLost);
     const recordCount = first > listedRevision ? hole.recordCount : null;
-    // Up to a finished compaction each key has only one record, so a lost record there cannot expose an older value.
+    // Up to the revision of a finished compaction, each key has only one record. Losing such a record makes the key
+    // disappear, but cannot bring back an older value.
     return [
       { first: Math.max(first, listedRevision + 1), last, recordCount, mayHideChanges: last > finished, likelyKeys },
     ];
@@ -209,7 +221,9 @@ class KeyStates {
     }
   }
 
-  /** Returns the keys whose newest change is in `records`. The records must have been added already. */
+  /**
+   * Returns the keys whose newest change is among `records`. The records must already have been added to this key set.
+   */
   newestAmong(records: Iterable<StoredRecord>): Set<string> {
     const keys = new Set<string>();
     for (const record of records) {

@@ -21,7 +21,10 @@ import type { StoredRecord } from "./record-streams.ts";
 
 export type Report = (corruption: Corruption) => void;
 
-/** A record of a block that has passed its checksum. `bytes` is null if it needs a corrupt part of the dictionary. */
+/**
+ * A record from a block that has passed its checksum. `bytes` is null if decompressing the record needs a corrupt part
+ * of the file's compression dictionary.
+ */
 export interface BlockRecord extends Omit<StoredRecord, "bytes"> {
   readonly bytes: Uint8Array | null;
   /**
@@ -42,14 +45,16 @@ export class RevisionFileReader {
   readonly #report: Report;
   readonly #asStored: Decompressor;
   /**
-   * Null if the stored dictionary is trusted. Otherwise two decompressors whose dictionaries share the verified prefix
-   * and differ in every later byte. A record that both decompress identically depends only on the verified prefix.
+   * Detects which records can be decompressed safely when the compression dictionary is partly corrupt; null if the
+   * whole dictionary is trusted. The two decompressors' dictionaries share the verified prefix and differ in every
+   * later byte. So a record that both decompress identically depends only on the verified prefix.
    */
   readonly #verified: readonly [Decompressor, Decompressor] | null = null;
 
   /**
-   * `states` are the file's entries in the manifest commits, oldest first. If commits were lost, the dictionary may
-   * have grown since, and the extra part is used unverified. Call {@link close} after use.
+   * `states` are the file's entries in the manifest commits, oldest first. If commits were lost, the file's compression
+   * dictionary may have grown beyond its last recorded size, and the extra part is used unverified. Call {@link close}
+   * after use.
    */
   constructor(disk: Disk, path: string, id: number, states: readonly CommittedFile[], report: Report) {
     this.path = path;
@@ -76,7 +81,10 @@ export class RevisionFileReader {
     return this.#recordsIn(bytes);
   }
 
-  /** Parses keys from an unreadable block on a best-effort basis. Any of them may be wrong, and some may be missing. */
+  /**
+   * Parses keys from an unreadable block on a best-effort basis. The result may contain wrong keys and may be
+   * incomplete.
+   */
   likelyKeysAt(offset: number, end: number): (Uint8Array | null)[] {
     const cursor = new BlockCursor();
     const bytes = readOrZeroes(this.#file, offset, end - offset);

@@ -5,14 +5,17 @@
 import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
 /**
- * The number of equal spans that the retained revisions are divided into. A compaction may discard one span more than
- * necessary.
+ * The estimator divides the retained revisions into this many equal spans. The suggested compaction may therefore
+ * discard up to one span of history more than necessary.
  */
 const SPAN_COUNT = 4096;
 
 export class CompactionEstimator extends RecordSizeScan {
   readonly #spanRevisions: number;
-  /** For each span, the additional bytes freed by compacting at its end instead of at the end of the previous span. */
+  /**
+   * For each span of revisions, the additional bytes freed by compacting at the end of that span instead of at the end
+   * of the previous span.
+   */
   readonly #freedBytes = new Float64Array(SPAN_COUNT);
 
   constructor(store: ScannedStore) {
@@ -21,8 +24,8 @@ export class CompactionEstimator extends RecordSizeScan {
   }
 
   /**
-   * Returns a low revision at which a compaction frees at least `bytes`, or the scan's revision if there is none. Call
-   * after the last step.
+   * Returns a low revision at which a compaction frees at least `bytes`. If no compaction frees that much, returns the
+   * revision at which the scan started. Call only after `step` has returned false.
    */
   revisionThatFrees(bytes: number): number {
     let missingBytes = bytes;

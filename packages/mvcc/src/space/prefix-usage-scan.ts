@@ -3,19 +3,19 @@ import { prefixEnd } from "@quorate/api";
 import { PrefixUsageAggregator, Usage } from "./prefix-usage.ts";
 import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
-/** Copying and comparing this many key bytes costs as much as visiting one revision. */
+/** Cost model for the work budget: copying and comparing this many key bytes takes as long as visiting one revision. */
 const KEY_BYTES_PER_STEP = 16;
 
 export class PrefixUsageScan extends RecordSizeScan {
   readonly #sinceRevision: number;
   readonly #aggregator: PrefixUsageAggregator;
-  /** The usage of the key being scanned. */
+  /** The space used by the key that is being scanned. */
   readonly #usage = new Usage();
   #key = new Uint8Array(256);
 
   /**
-   * Growth is measured since `sinceRevision`, which must not be compacted. `prefix` is borrowed until the first step
-   * returns.
+   * The scan measures growth in space usage since `sinceRevision`, which must not be compacted. `prefix` is borrowed
+   * until the first call to `step` returns.
    */
   constructor(store: ScannedStore, prefix: Uint8Array, sinceRevision: number) {
     super(store, prefix, prefixEnd(prefix));
@@ -23,7 +23,10 @@ export class PrefixUsageScan extends RecordSizeScan {
     this.#aggregator = new PrefixUsageAggregator(prefix.length);
   }
 
-  /** Returns the total usage and the largest prefixes. Call once, after the last step. */
+  /**
+   * Returns the total space usage and the key prefixes that use the most space. Call once, after `step` has returned
+   * false.
+   */
   finish(): ReturnType<PrefixUsageAggregator["finish"]> {
     return this.#aggregator.finish();
   }

@@ -16,9 +16,12 @@ export class Usage {
   keyCount = 0;
   liveBytes = 0;
   historyBytes = 0;
-  /** The live bytes at the revision from which growth is measured. */
+  /** The size of the live data at the baseline revision, the earlier revision against which growth is measured. */
   earlierLiveBytes = 0;
-  /** The bytes written after that revision, whether still live or not. */
+  /**
+   * The bytes written since the baseline revision for measuring growth, including data that has since been overwritten
+   * or deleted.
+   */
   writtenBytes = 0;
 
   add(other: Usage): void {
@@ -45,27 +48,36 @@ export interface PrefixUsage extends Omit<Usage, "add" | "clear"> {
 }
 
 const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
-/** The number of largest prefixes kept for each measure. */
+/** The number of largest key prefixes kept for each ranking: by live bytes, by history bytes and by written bytes. */
 export const LARGEST_COUNT = 40;
 /** Keys longer than this are aggregated under their first bytes. */
 const NAME_BYTES_MAX = 1024;
 
 const SEPARATORS: ReadonlySet<number> = new Set(Buffer.from("/:"));
 const JOINERS: ReadonlySet<number> = new Set(Buffer.from("-_."));
-/** A common prefix of this many bytes within a word is treated as meaningful, not coincidental. */
+/**
+ * A prefix shared by several keys that ends in the middle of a word is reported only if it adds at least this many
+ * bytes to its parent prefix. A shorter match is taken to be a coincidence.
+ */
 const STEM_BYTES = 3;
 
 export class PrefixUsageAggregator {
-  /** The stack of open prefixes, shortest first, up to index `#top`. Entries above it are kept for reuse. */
+  /**
+   * The stack of open prefixes: those prefixes of the last key that later keys may still share. Shortest first, up to
+   * index `#top`. Entries above `#top` are kept for reuse.
+   */
   readonly #open: { length: number; readonly usage: Usage }[];
   #top = 0;
   readonly #last = new Uint8Array(NAME_BYTES_MAX);
   /** The length of the last key; -1 before the first key. */
   #lastLength = -1;
-  /** The usage of the last key, not yet added to any open prefix. */
+  /** The space used by the most recently added key, which is not yet included in the total of any prefix. */
   readonly #lastUsage = new Usage();
   #kept: PrefixUsage[] = [];
-  /** The thresholds for being among the largest: a prefix must exceed at least one of these values. */
+  /**
+   * The minimum live, history and written bytes for the list of largest prefixes. A prefix must exceed at least one of
+   * the three to be listed.
+   */
   readonly #floor = new Usage();
 
   /** `rootLength` is the length of the prefix common to all keys that will be added. */
@@ -102,8 +114,8 @@ export class PrefixUsageAggregator {
   }
 
   /**
-   * Closes the last key and its prefixes longer than `shared` bytes, and adds their usage to the open prefix of length
-   * `shared`.
+   * Finalizes the totals of the last key and of its prefixes longer than `shared` bytes, which no later key can share.
+   * Adds those totals to the prefix of length `shared`.
    */
   #closeBeyond(shared: number): void {
     const open = this.#open;

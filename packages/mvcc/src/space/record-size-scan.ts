@@ -15,7 +15,7 @@ export interface ScannedStore {
   readonly compactRevision: number;
 }
 
-/** The `untilRevision` of a record that is live. */
+/** The `untilRevision` of a record that no later change has superseded. */
 export const LIVE: number = Number.POSITIVE_INFINITY;
 
 export abstract class RecordSizeScan extends RangeWalk {
@@ -43,7 +43,7 @@ export abstract class RecordSizeScan extends RangeWalk {
    */
   protected abstract record(bytes: number, revision: number, untilRevision: number): void;
 
-  /** Called after a key's last record, even if the key has no records to report. */
+  /** Called after all records of a key have been visited, even if none of the records was reported to `record`. */
   protected keyEnded(_slot: number): void {}
 
   override visit(slot: number): boolean {

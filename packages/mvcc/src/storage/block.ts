@@ -80,7 +80,7 @@ export class BlockCursor {
   main = 0;
   sub = 0;
   isTombstone = false;
-  /** The record's zero-based index within its file. */
+  /** The record's zero-based index among all records of its revision file. */
   ordinal = 0;
   /** The uncompressed size of the record, in bytes. */
   sizeBytes = 0;

@@ -38,17 +38,21 @@ const PLAIN_RUN = 16;
 
 const MATCH_BYTES_MIN = 4;
 /**
- * The minimum length of a match away from the predicted offset. A shorter match does not pay for encoding its source.
+ * The minimum length of a match that is not at the predicted dictionary offset. A shorter match saves fewer bytes than
+ * it takes to encode the match's location.
  */
 const FOUND_BYTES_MIN = 6;
-/** A match of this length at the predicted offset is accepted without trying other candidates. */
+/**
+ * If the match at the predicted dictionary offset is at least this long, the compressor accepts it without trying other
+ * candidates.
+ */
 const GOOD_BYTES = 32;
 /** The number of bytes hashed to find match candidates. */
 const HASHED_BYTES = 8;
 const DICTIONARY_HASH_BITS = 16;
 /**
- * The initial hash table size in bits, used until the dictionary exceeds a quarter of the table size. It keeps the many
- * small, short-lived files cheap.
+ * The initial size of the dictionary's hash table, in bits, used until the dictionary exceeds a quarter of the table
+ * size. Starting small keeps the many small, short-lived files cheap.
  */
 const FIRST_DICTIONARY_HASH_BITS = 12;
 const RECORD_HASH_BITS = 13;
@@ -58,8 +62,9 @@ const NATIVE_BYTES_MIN = 64;
 const SLACK_BYTES = 8;
 
 /**
- * The dictionary is a sample of the records that compress badly. It may grow by {@link FIRST_CREDIT_BYTES} up front and
- * then by a sixteenth of the bytes stored, so each type of record gets a share proportional to its stored size.
+ * The compression dictionary is a sample of the records that compress badly. The dictionary may grow by this many bytes
+ * at first, and then by a sixteenth of the bytes stored. Each type of record thus gets a share of the dictionary
+ * proportional to its stored size.
  */
 const FIRST_CREDIT_BYTES = 8 * 1024;
 const STORED_BYTES_PER_CREDIT = 16;
@@ -84,7 +89,7 @@ class Words {
 export class Compressor {
   /** The output of the last {@link compress} call, starting at offset 0. */
   output: Buffer = Buffer.allocUnsafeSlow(0);
-  /** The dictionary, followed by the current record at offset DICTIONARY_BYTES_MAX. */
+  /** The compressor's search window: the dictionary, followed by the current record at offset DICTIONARY_BYTES_MAX. */
   #window: Words;
   #dictionaryBytes = 0;
   #creditBytes = 0;
@@ -140,8 +145,8 @@ export class Compressor {
   }
 
   /**
-   * Adds the current record to the dictionary if there is enough credit. The record then compresses to a single match,
-   * so it is not stored twice.
+   * Adds the current record to the compression dictionary, if the dictionary's growth allowance permits. The record
+   * then compresses to a single reference into the dictionary, so its bytes are not stored twice.
    */
   #sample(sizeBytes: number, storedBytes: number): boolean {
     this.#creditBytes += storedBytes / STORED_BYTES_PER_CREDIT;
@@ -254,12 +259,15 @@ function writeLiterals(from: Uint8Array, start: number, end: number, match: numb
 export class Decompressor {
   /** The offset of a decompressed record in the output buffer, equal to the dictionary's length. */
   readonly recordStart: number;
-  /** The dictionary followed by the last decompressed record, because copying within one buffer is fastest. */
+  /**
+   * A buffer that holds the dictionary followed by the last decompressed record. They share a buffer because copying
+   * within one buffer is fastest.
+   */
   #window: Words;
   /** The read offset in the compressed input. */
   #at = 0;
 
-  /** @param dictionary copied. */
+  /** @param dictionary the file's compression dictionary, which is copied. */
   constructor(dictionary: Uint8Array) {
     this.recordStart = dictionary.length;
     this.#window = new Words(dictionary.length);
@@ -305,7 +313,10 @@ export class Decompressor {
     return at === recordEnd && this.#at === end ? window.bytes : null;
   }
 
-  /** Allocates a larger window. One for a large record is not retained, because hundreds of files may be open. */
+  /**
+   * Allocates a larger decompression buffer. A buffer for a large record is not kept for reuse, because hundreds of
+   * files may be open.
+   */
   #largerWindow(sizeBytes: number): Words {
     const isKept = sizeBytes <= KEPT_RECORD_BYTES_MAX;
     const window = new Words(this.recordStart + (isKept ? Math.min(2 * sizeBytes, KEPT_RECORD_BYTES_MAX) : sizeBytes));

@@ -9,9 +9,9 @@ import { SectionWriter, Tables } from "./metadata-tables.ts";
 import { RecordReader } from "./record-reader.ts";
 
 /**
- * Returns a Fill for `buildDirectory` and `fillDirectory`. `read` must pass all records to the target in ascending
- * order, and the table rows in any order.
- * @param fileBytes the size at which a file is sealed.
+ * Returns the `Fill` callback with which `buildDirectory` or `fillDirectory` writes a new database's files. `read`
+ * supplies the contents: it must pass all records to the target in ascending order, and the table rows in any order.
+ * @param fileBytes the size at which a revision file is full and the next file is started.
  */
 export function fillFrom(
   disk: Disk,

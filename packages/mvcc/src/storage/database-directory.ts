@@ -62,8 +62,8 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
 }
 
 /**
- * Deletes or truncates all data written by a commit or rewrite that did not reach the manifest, given the manifest's
- * catalog.
+ * Deletes or truncates the data that an interrupted commit or file rewrite left behind: all data that the manifest's
+ * file catalog does not reference.
  */
 export function removeUncommitted(disk: Disk, directory: string, { files }: Catalog): void {
   const used = new Set(files.map((file) => file.name));
@@ -98,8 +98,8 @@ export function writeFormat(disk: Disk, directory: string): void {
 }
 
 /**
- * Writes and fsyncs revision files, adds them to the catalog, and returns the complete tables as a section
- * (metadata-tables.ts).
+ * A callback that supplies the contents of a new database. It writes and fsyncs the revision files, adds the files to
+ * `catalog`, and returns all metadata tables in their manifest encoding (metadata-tables.ts).
  */
 export type Fill = (catalog: Catalog) => Uint8Array;
 

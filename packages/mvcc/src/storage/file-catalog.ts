@@ -60,7 +60,10 @@ export class Catalog {
     return this.#apply(edit, false);
   }
 
-  /** Initializes an empty catalog from the output of {@link toEdit}. Throws a protobuf error for a malformed edit. */
+  /**
+   * Initializes an empty catalog from a manifest's first edit, which is the output of {@link toEdit}. Throws a protobuf
+   * error for a malformed edit.
+   */
   applyFirst(edit: Uint8Array): void {
     this.#apply(edit, true);
   }
@@ -71,7 +74,8 @@ export class Catalog {
   }
 
   /**
-   * Returns an edit with all file changes since the previous edit, and applies `section` to the tables.
+   * Returns a catalog edit (a manifest entry) with all file changes since the previous edit. Also applies `section`,
+   * the encoded row changes, to the metadata tables.
    * @param removed the files that the caller has removed from {@link files}.
    */
   takeEdit(removed: readonly RevisionFile[], section: Uint8Array = NO_BYTES): Uint8Array {
@@ -80,7 +84,10 @@ export class Catalog {
     return this.#edit(removed, changed, (file, writer) => file.writeChange(writer), section);
   }
 
-  /** Returns one edit that recreates this catalog from an empty one. `section` must contain the complete tables. */
+  /**
+   * Returns a single catalog edit that recreates this whole catalog when applied to an empty catalog. `section` must be
+   * the encoding of all metadata tables in full.
+   */
   toEdit(section: Uint8Array): Uint8Array {
     return this.#edit([], this.files, (file, writer) => file.writeFull(writer), section);
   }

@@ -13,10 +13,10 @@ import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 const DROPPED_SHARE_MAX = 1 / 7;
-/** Dropped space below this fraction of a full file is not worth reclaiming. */
+/** The space of compacted records is not worth reclaiming while it is below this fraction of a full revision file. */
 const WORTHWHILE_SHARE = 1 / 32;
 
-/** True if enough of the database is dropped that files should be rewritten. */
+/** True if compacted records take up enough of the database that files should be rewritten to reclaim the space. */
 export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
   const toleratedBytes = Math.max(catalog.total("sizeBytes") * DROPPED_SHARE_MAX, fileBytes * WORTHWHILE_SHARE);
   return catalog.total("droppedBytes") > toleratedBytes;
@@ -38,9 +38,9 @@ export function neededBytesOf(files: readonly RevisionFile[]): number {
 }
 
 /**
- * Returns `file` plus the adjacent files to merge with it, so that rewrites do not produce ever more, ever smaller
- * files. A neighbor may add at most twice the live bytes selected so far, so merging copies each record only a few
- * times in total.
+ * Returns `file` plus the adjacent files to merge with it, so that repeated rewrites do not leave many small files. A
+ * neighbor is included only if its live bytes are at most twice those of the files selected so far. This limit ensures
+ * that merging copies each record only a few times in total.
  */
 export function withNeighbors(
   files: readonly RevisionFile[],
@@ -65,8 +65,8 @@ export function withNeighbors(
 }
 
 /**
- * Incrementally copies the live records of adjacent files into a new file. Commits run between steps and may drop
- * records that were already copied.
+ * Incrementally copies the live records of adjacent files into a new file. Commits run between calls to `step`, and may
+ * drop records that were already copied.
  */
 export class Rewrite implements RecordVisitor {
   readonly sources: readonly RevisionFile[];
@@ -77,7 +77,7 @@ export class Rewrite implements RecordVisitor {
   #nextSource = 0;
   #nextMain = 0;
   #nextSub = 0;
-  /** The size of the new file at which the current step stops. */
+  /** The current call to `step` stops copying when the new file reaches this size. */
   #untilBytes = 0;
 
   constructor(disk: Disk, directory: string, reader: RecordReader, sources: readonly RevisionFile[], to: RevisionFile) {
@@ -97,8 +97,8 @@ export class Rewrite implements RecordVisitor {
   }
 
   /**
-   * Copies about `budgetBytes`. Returns false once everything is copied and fsynced, except for the new file's
-   * directory entry.
+   * Copies about `budgetBytes` of records to the new file. Returns false once all live records are copied and the new
+   * file is fsynced. The file's directory entry is not fsynced.
    */
   step(budgetBytes: number): boolean {
     this.#untilBytes = this.file.sizeBytes + budgetBytes;

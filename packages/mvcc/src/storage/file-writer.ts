@@ -8,12 +8,15 @@ import type { Catalog } from "./file-catalog.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 /**
- * Data is written and fsynced in portions of this size, because WAL writes queue behind these on the disk, and clients
- * wait for the WAL.
+ * Data is written and fsynced in portions of this size. Larger portions would delay WAL writes to the same disk, which
+ * clients wait for.
  */
 const SYNC_INTERVAL_BYTES = 512 * 1024;
 
-/** Appends to one file and keeps its {@link RevisionFile} up to date. After an error, both must be discarded. */
+/**
+ * Appends records to one file and keeps the file's metadata ({@link RevisionFile}) up to date. After an error, both the
+ * writer and the metadata must be discarded.
+ */
 export class FileWriter {
   readonly file: RevisionFile;
   readonly #handle: DiskFile;
@@ -91,8 +94,9 @@ export class FileWriter {
 export const FILE_BYTES: number = 128 * 1024 * 1024;
 
 /**
- * Returns the size at which a file is sealed: a quarter of the database's live bytes, clamped to [fileBytes / 16,
- * fileBytes]. Rewriting a file needs that much free space, so a small database on a small disk uses small files.
+ * Returns the size at which a revision file is full: a quarter of the database's live bytes, clamped to [fileBytes /
+ * 16, fileBytes]. Rewriting a file needs as much free space as the file's size, so a small database on a small disk
+ * uses small files.
  */
 export function sealedBytesOf(catalog: Catalog, fileBytes: number): number {
   const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");

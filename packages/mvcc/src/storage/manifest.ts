@@ -23,7 +23,10 @@ import { Catalog } from "./file-catalog.ts";
 import { unlessFull } from "./thread-protocol.ts";
 
 export const MANIFEST = "manifest";
-/** The name of a manifest that is being written. If it is the only manifest, the database is incomplete. */
+/**
+ * The file name of a new manifest while it is being written. If this file exists but `manifest` does not, the database
+ * is incomplete.
+ */
 export const NEW_MANIFEST = "manifest.new";
 
 export const HEAD_BYTES = 4096;
@@ -35,7 +38,7 @@ const CHECKSUM_BYTES = 4;
 export interface ManifestContents {
   readonly catalog: Catalog;
   readonly sizeBytes: number;
-  /** The offset at which the first edit ends. */
+  /** The byte offset in the manifest at which its first edit, the complete catalog, ends. */
   readonly firstEnd: number;
 }
 
@@ -71,8 +74,8 @@ export function readManifest(disk: Disk, directory: string, sizeBytes: number): 
 }
 
 /**
- * Durably appends an edit at offset `end` and returns the new end. After OutOfSpace, a torn edit may remain after
- * `end`.
+ * Durably appends a catalog edit to the manifest at offset `end`, and returns the new end offset. If this throws
+ * OutOfSpace, a partly written edit may remain after `end`.
  */
 export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): number {
   const newEnd = unlessFull(() => writeEdit(file, end, edit));
@@ -137,9 +140,10 @@ function confirm(file: DiskFile, end: number): void {
 }
 
 /**
- * Writes the confirmed end, ignoring a full volume: on a copy-on-write file system, even an overwrite needs space. This
- * is safe because the edits up to `end` are already durable, and a crash can leave a stale confirmed end too. The next
- * commit or startup updates it.
+ * Writes `end` into the manifest's header as the confirmed end: the offset up to which edits are known to be durable.
+ * On a copy-on-write file system even this overwrite can fail on a full volume, and that error is ignored. Ignoring it
+ * is safe because the edits are already durable, and a crash can leave a stale offset too. The next commit or startup
+ * updates the offset.
  */
 function confirmUnlessFull(file: DiskFile, end: number): void {
   try {

@@ -18,7 +18,7 @@ type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;
 export class Tables {
   readonly #tables = new Map<string, Table>();
 
-  /** @param section a manifest's first section, retained without copying. Default: no rows. */
+  /** @param section the encoded tables from a manifest's first edit, retained without copying. Default: no rows. */
   constructor(section: Uint8Array = NO_BYTES) {
     eachTable(section, (name, rows) => this.#tables.set(name, new Table(rows)));
   }
@@ -33,7 +33,7 @@ export class Tables {
     return total;
   }
 
-  /** Applies a later section, which is retained without copying. */
+  /** Applies the encoded row changes of a later manifest edit. `section` is retained without copying. */
   apply(section: Uint8Array): void {
     eachTable(section, (name, rows) => {
       if (!this.#tables.has(name)) this.#tables.set(name, new Table(NO_BYTES));
@@ -56,7 +56,7 @@ export class Tables {
     return [...this.#tables.keys()];
   }
 
-  /** Encodes all rows as a manifest's first section. */
+  /** Encodes all rows of all tables, for the first edit of a new manifest. */
   toSection(): Uint8Array {
     const section = new SectionWriter();
     for (const [name, table] of this.#tables) table.scan((key, value) => section.add(name, key, value));

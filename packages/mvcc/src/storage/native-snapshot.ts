@@ -62,8 +62,8 @@ export function packFiles(catalog: Catalog, reader: RecordReader, into: DiskFile
 }
 
 /**
- * Returns a Fill for `buildDirectory` that unpacks a native snapshot. The Fill throws SnapshotCorruptError, and errors
- * from the disk and from `check`.
+ * Returns the `Fill` callback with which `buildDirectory` unpacks a native snapshot into a new database. The callback
+ * throws SnapshotCorruptError, and errors from the disk and from `check`.
  */
 export function unpackFiles(disk: Disk, directory: string, snapshot: DiskFile, check: ProgressCheck): Fill {
   return (catalog) => {

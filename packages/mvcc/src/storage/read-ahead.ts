@@ -12,7 +12,10 @@ type Fill = (file: RevisionFile, into: Uint8Array, block: number) => void;
 
 export class ReadAhead {
   readonly #fill: Fill;
-  /** Holds the blocks [#start, #end) of `#file`. They stay buffered between the steps of a scan. */
+  /**
+   * The read-ahead buffer, which holds the blocks [#start, #end) of `#file`. The blocks stay buffered while a scan is
+   * paused.
+   */
   #buffer: Buffer = NO_BYTES;
   #file: RevisionFile | null = null;
   #start = 0;

@@ -29,7 +29,7 @@ export interface RecordReaderOptions {
   readonly clock?: Pick<Clock, "monotonicMs">;
 }
 
-/** After this many consecutive blocks, point reads are treated as a sequential scan. */
+/** After point reads have loaded this many consecutive blocks, further point reads are treated as a sequential scan. */
 const RUN_BLOCKS = 4;
 /** A block larger than this fraction of the cache is not cached. */
 const CACHED_SHARE_MAX = 1 / 16;
@@ -40,7 +40,8 @@ interface OpenFile {
   readonly handle: DiskFile;
   decompressor: Decompressor | null;
   /**
-   * For each block, its end offset in the total stream of bytes written to the ring cache; 0 if it was never cached.
+   * Locates each of the file's blocks in the ring-buffer cache: the total number of bytes ever written to the cache at
+   * the moment the block had been added. 0 if the block was never cached.
    */
   cachedUntil: Float64Array;
 }
@@ -60,7 +61,10 @@ export class RecordReader {
 
   #cache: Buffer = NO_BYTES;
   #cacheEnd = 0;
-  /** The block and cursor position of the last point read, kept because the next read often follows it. */
+  /**
+   * The location of the record found by the last point read. It is remembered because the next read is often for the
+   * following record.
+   */
   #foundFile: RevisionFile | null = null;
   #foundBlock = 0;
   readonly #found = new BlockCursor();
@@ -203,7 +207,7 @@ export class RecordReader {
       open.cachedUntil.set(known);
     }
     if (this.isCached(file, block)) return (open.cachedUntil[block]! - sizeBytes) % cacheBytes;
-    // The OS commits this memory only as it is written.
+    // Allocating the whole cache at once is cheap, because the OS commits the memory only as it is written.
     if (this.#cache.length === 0) this.#cache = Buffer.allocUnsafeSlow(cacheBytes);
     const capacityBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
     if (sizeBytes > capacityBytes) this.#cacheEnd += capacityBytes;

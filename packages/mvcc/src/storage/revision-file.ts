@@ -34,7 +34,10 @@ export class RevisionFile {
   blockCount = 0;
   lastMain = 0;
   lastSub = 0;
-  /** The uncompressed size of all records, including per-record overhead, and the part of that size that is dropped. */
+  /**
+   * The uncompressed size of all the file's records, including per-record overhead, and the part of that size that
+   * belongs to records dropped by compaction.
+   */
   sizeBytes = 0;
   droppedBytes = 0;
   /** The revision of each block's first record. */
@@ -46,7 +49,10 @@ export class RevisionFile {
    */
   #offsets = new Uint32Array(FIRST_CAPACITY + 1).fill(DICTIONARY_BYTES_MAX, 0, 1);
   #ordinals = new Uint32Array(FIRST_CAPACITY + 1);
-  /** A bitmap of dropped records, indexed by ordinal. Bytes beyond its length count as zero. */
+  /**
+   * A bitmap of the records that compaction has dropped, indexed by each record's position in the file. Records beyond
+   * the end of the bitmap are not dropped.
+   */
   #dropped = new Uint8Array(0);
   /**
    * Tracks unpersisted changes: the number of blocks already in the manifest, and the dirty byte range of `#dropped`.
@@ -146,7 +152,10 @@ export class RevisionFile {
     return { from: startOf(block ?? 0), until };
   }
 
-  /** Accounts for a record of the block that {@link addBlock} will add next. */
+  /**
+   * Updates the file's metadata for one appended record. The record belongs to the block that the next {@link addBlock}
+   * call registers.
+   */
   addRecord(main: number, sub: number, sizeBytes: number): void {
     this.lastMain = main;
     this.lastSub = sub;
@@ -173,8 +182,8 @@ export class RevisionFile {
   }
 
   /**
-   * Drops all records in the blocks that start in the range. Their sizes are unreadable, so only their per-record
-   * overhead counts as dropped until the file is rewritten.
+   * Drops all records in the corrupt blocks that start in the range `records`. The sizes of those records cannot be
+   * read, so only the fixed per-record overhead counts as reclaimable space until the file is rewritten.
    */
   dropBlocksIn(records: RecordRange): void {
     let isAnyLeft = false;

@@ -59,7 +59,10 @@ export interface RevisionStorageOptions {
   readonly directory: string;
   /** The size of the block cache, allocated on demand. Default 16 MiB. Misses fall back to the OS page cache. */
   readonly cacheBytes?: number;
-  /** The uncompressed size at which a file of a large database is sealed. Default 128 MiB. */
+  /**
+   * The uncompressed size at which a revision file is full and the next file is started. Small databases use smaller
+   * files. Default 128 MiB.
+   */
   readonly fileBytes?: number;
   /**
    * The disk space that snapshots leave free for commits and the WAL. Default 256 MiB, or an eighth of a volume below 2
@@ -79,7 +82,8 @@ const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
 /** The size of an empty etcd database. */
 const EMPTY_BYTES = 20_480;
 /**
- * The maximum number of times that a corrupt manifest is rewritten. A disk that keeps corrupting it cannot be trusted.
+ * The maximum number of times that a corrupt manifest is rewritten. A disk that keeps corrupting the manifest cannot be
+ * trusted.
  */
 const MANIFEST_REWRITES_MAX = 3;
 const CANCELLED: SerializedError = { detail: "the storage is being closed", code: "ECANCELED" };
@@ -115,15 +119,18 @@ export class RevisionStorage implements Storage {
   /** True while the writer is handling a request or shutting down. */
   #isBusy = false;
   #needsReclaim = false;
-  /** True if a reclamation step runs before the next commit, so that back-to-back commits cannot starve reclamation. */
+  /**
+   * True if one step of disk space reclamation must run before the next commit, so that back-to-back commits cannot
+   * starve reclamation.
+   */
   #isReclaimNext = false;
   #commit: { readonly batch: StorageBatch; readonly done: Done } | null = null;
   /** Pending snapshots and defragmentations in FIFO order. The first is running or about to start. */
   readonly #maintenanceQueue: (Defragmentation | Snapshot)[] = [];
   #failure: StorageFailedError | null = null;
   /**
-   * True if a worker thread found the manifest corrupt. Its work waits until the manifest is rewritten from the
-   * in-memory catalog.
+   * True if a worker thread found the manifest corrupt. That worker's task is postponed until the manifest has been
+   * rewritten from the in-memory file catalog.
    */
   #isManifestCorrupt = false;
   #manifestRewritesLeft = MANIFEST_REWRITES_MAX;
@@ -350,8 +357,8 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Sends a request to the writer, starting it if necessary. `onResponse` receives null if the request failed, which
-   * fails the storage.
+   * Sends a request to the writer thread, starting the thread if necessary. If the request fails, `onResponse` receives
+   * null and the storage accepts no further commits.
    */
   #send(request: WriterRequest, onResponse: (report: WriterReport | null) => void): void {
     const { platform, directory, fileBytes = FILE_BYTES } = this.#options;
@@ -374,7 +381,10 @@ export class RevisionStorage implements Storage {
     });
   }
 
-  /** Runs `then` asynchronously in the queue position of a request, without involving the writer. */
+  /**
+   * Runs `then` asynchronously without involving the writer thread. As with a real writer request, no other operation
+   * starts until `then` has run.
+   */
   #runWithoutWriter(then: () => void): void {
     this.#isBusy = true;
     this.#options.platform.later(() => this.#resume(then));
@@ -411,8 +421,8 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Returns true, and schedules {@link #rewriteManifest}, if the error is repairable manifest corruption. Retrying is
-   * safe, because a worker reads the manifest before it changes anything.
+   * Returns true, and schedules {@link #rewriteManifest}, if the error is repairable manifest corruption. The failed
+   * operation can then be retried safely, because a worker thread reads the manifest before it changes any file.
    */
   #detectCorruptManifest({ damage, detail }: SerializedError): boolean {
     if (damage?.[0] !== `${this.#options.directory}/${MANIFEST}` || this.#failure !== null) return false;
@@ -423,8 +433,8 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Rewrites the manifest from the in-memory catalog. If the volume is full, returns the error without failing the
-   * storage, because this catalog is the only intact copy.
+   * Rewrites the manifest from the in-memory file catalog. If the volume is full, returns the error but does not mark
+   * the storage as failed, because the in-memory catalog is the only intact copy.
    */
   #rewriteManifest(): SerializedError | null {
     const { platform, directory } = this.#options;
@@ -446,8 +456,8 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Rejects the pending commit, or else the first snapshot or defragmentation, while there is no space for a new
-   * manifest.
+   * Fails one pending operation, because the volume has no space to rewrite the corrupt manifest. Picks the pending
+   * commit if there is one, and otherwise the first queued snapshot or defragmentation.
    */
   #rejectNext(shortage: SerializedError): void {
     const commit = this.#commit;

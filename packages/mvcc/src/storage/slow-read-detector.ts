@@ -15,7 +15,10 @@ const SLOW_MS = 0.15;
 const COPIED_BYTES_PER_MS = 500_000;
 const FETCHES_MIN = 4;
 const FETCHES_MAX = 1024;
-/** A slow read within this many reads after a burst starts a longer burst. */
+/**
+ * If a slow read occurs within this many reads after a burst of prefetched reads, the next burst of prefetching is
+ * longer.
+ */
 const RECENT_READS = 32;
 
 export class SlowReadDetector {
@@ -36,7 +39,8 @@ export class SlowReadDetector {
       this.#quickReads++;
       return;
     }
-    // Allow for the reads of the last burst, which were fast because they were prefetched.
+    // Decide whether this slow read came soon after the previous slow read. The prefetched reads in between do not
+    // count, because prefetching made them fast.
     const isRecent = this.#quickReads <= this.#burstLength + RECENT_READS;
     this.#burstLength = isRecent ? Math.min(Math.max(2 * this.#burstLength, FETCHES_MIN), FETCHES_MAX) : 0;
     this.#fetchesLeft = this.#burstLength;

@@ -25,8 +25,8 @@ import { checkSpace, type StorageDisk, serializeError, type Task, type TaskOutco
 type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
 
 /**
- * The number of bytes between free-space checks, and between the fsyncs of a durable snapshot, which keep the disk
- * queue short.
+ * The number of bytes written between two checks of the free disk space. A durable snapshot is also fsynced at this
+ * interval, which keeps the disk queue short.
  */
 const CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
 /**
@@ -135,7 +135,10 @@ function readSnapshot(platform: StorageDisk, task: TaskOf<"read">, checkCancelle
   });
 }
 
-/** Returns the factor, at most 1, by which space reserves are scaled for this directory's volume. */
+/**
+ * Returns the factor, at most 1, that scales down the amount of disk space to leave free if the directory is on a small
+ * volume.
+ */
 function shareOf({ disk }: StorageDisk, directory: string): number {
   return Math.min(1, disk.spaceOf(directory).totalBytes / LARGE_VOLUME_BYTES);
 }

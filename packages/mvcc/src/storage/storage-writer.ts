@@ -52,24 +52,25 @@ import {
 } from "./thread-protocol.ts";
 
 /**
- * The reclamation step size, the tolerated manifest growth and the space reserve, as fractions of a full file: by
- * default 2 MiB, 256 KiB and 4 MiB.
+ * Sizes as fractions of a full revision file: the bytes copied per step of space reclamation (2 MiB by default), the
+ * manifest growth tolerated before the manifest is rewritten (256 KiB), and the disk space to leave free (4 MiB).
  */
 const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
 /**
- * The space that reclamation leaves free for commits and the WAL. It is small, because only reclamation can free a disk
- * that is filling up.
+ * The disk space that space reclamation leaves free for commits and the WAL, as a fraction of a full revision file. The
+ * reserve is small, because only reclamation can free a disk that is filling up.
  */
 const RESERVE_SHARE = 1 / 32;
 /**
- * A commit larger than this (1 MiB by default) leaves the same amount free for the WAL, and rechecks the free space
- * each time it has used half of the spare space.
+ * The size limit of a small commit, as a fraction of a full revision file: 1 MiB by default. A larger commit must leave
+ * this much disk space free for the WAL, and rechecks the free space each time it has used half of the space available
+ * to it.
  */
 const SMALL_COMMIT_SHARE = 1 / 128;
 /**
- * A commit that did not fit is retried when it has shrunk or space was freed, and also after this many requests,
- * because disk quotas do not show in the free space.
+ * A commit that was rejected for lack of disk space is attempted again when its batch has shrunk or space was freed. It
+ * is also attempted again after this many commit requests, because disk quotas do not show in the free space.
  */
 const BLIND_RETRY_REQUESTS = 30;
 /** The error codes for resource exhaustion, after which a retry may succeed. */
@@ -119,8 +120,8 @@ export class StorageWriter {
   }
 
   /**
-   * True if retrying a rejected commit is pointless for now. Retrying a large batch nearly fills the volume, which
-   * should not happen every second.
+   * True if a commit that was rejected for lack of disk space should not be attempted again yet, because it would still
+   * not fit. Each attempt to write a large batch nearly fills the volume, which should not happen every second.
    */
   #shouldSkipRetry(batch: StorageBatch, rejected: Rejection): boolean {
     const smallBytes = this.#setup.fileBytes * SMALL_COMMIT_SHARE;
@@ -150,7 +151,7 @@ interface Rejection {
   /** The size of the rejected batch's records, and the volume's free space at the time. */
   readonly sizeBytes: number;
   readonly freeBytes: number;
-  /** The number of commits rejected since then without being attempted. */
+  /** The number of commit requests that were rejected without a write attempt since the volume was last found full. */
   count: number;
 }
 
@@ -170,23 +171,23 @@ class WritableDatabase {
   readonly #appender: Appender;
   #manifest: DiskFile;
   #manifestBytes: number;
-  /** The size of the manifest when it had only its first edit. */
+  /** The size of the manifest when it was last written from scratch, before any further edits were appended. */
   #baseManifestBytes: number;
   #rewrite: Rewrite | null = null;
   /** Files that were removed from the manifest and are waiting to be deleted. */
   readonly #obsolete: RevisionFile[] = [];
-  /** Files that could not be read. Reclamation leaves them untouched. */
+  /** The revision files that could not be read. Space reclamation leaves these files untouched. */
   readonly #corruptFiles = new Set<RevisionFile>();
   /**
-   * A defragmentation rewrites only files with IDs below this, so it terminates even while more records are dropped. 0
-   * if none is running.
+   * The running defragmentation rewrites only files with IDs below this, so that it terminates even while compactions
+   * keep dropping records. 0 if no defragmentation is running.
    */
   #defragmentedId = 0;
   /** True if reclamation ran out of disk space or another resource, and is paused until the next commit. */
   #isOutOfResources = false;
   /**
-   * The size of the last commit's records. The next reclamation step copies at least as much, so reclamation keeps up
-   * with any write load.
+   * The size of the last commit's records, in bytes. The next step of space reclamation copies at least as many bytes,
+   * so that reclamation keeps up with any write load.
    */
   #committedBytes = 0;
 
@@ -212,11 +213,12 @@ class WritableDatabase {
   }
 
   /**
-   * Recovers from {@link OutOfSpace}: closes this instance and reopens the database from its manifest. Reclamation
-   * continues unless it caused the error.
+   * Recovers from {@link OutOfSpace}: closes this instance and reopens the database from its manifest. Space
+   * reclamation continues afterwards, unless reclamation itself ran out of space.
    */
   rollBack(isCommit: boolean): WritableDatabase {
-    // Durably truncate the torn edit first, because it references files that are deleted below.
+    // First durably cut the partly written edit off the manifest, because that edit references files that are deleted
+    // below.
     this.#manifest.truncate(this.#manifestBytes);
     this.close();
     const setup = { directory: this.#directory, manifestBytes: this.#manifestBytes, fileBytes: this.#fileBytes };
@@ -247,7 +249,7 @@ class WritableDatabase {
     this.#appender.close();
     this.#reader.close();
     try {
-      // Make the confirmed end of the last commit durable.
+      // Fsync the manifest's header, which records the offset up to which commits are known to be durable.
       this.#manifest.sync();
     } finally {
       this.#manifest.close();
@@ -291,7 +293,8 @@ class WritableDatabase {
     try {
       this.#appender.resume(this.#reader.dictionaryOf(last));
     } catch (error) {
-      // Write new records to a new file instead. The corruption is reported when this file is next read.
+      // If the last file is corrupt, new records go to a new file instead. The corruption is reported when the corrupt
+      // file is next read.
       if (!(error instanceof StorageCorruptError)) throw error;
     }
   }
@@ -306,8 +309,8 @@ class WritableDatabase {
   #dropUnreadable({ path, records }: UnreadableDrop): void {
     const file = this.#catalog.files.find(({ name }) => path === `${this.#directory}/${name}`);
     if (file === undefined) {
-      // The file is gone: a rewrite copied the records before they became corrupt. They share their new blocks with
-      // other records, so drop them individually.
+      // The corrupt file is no longer in the catalog: its records were copied to a new file before they became corrupt.
+      // In the new file they share blocks with other records, so drop them one by one instead of dropping whole blocks.
       const drops: number[] = [];
       this.#reader.scan(records.from.main, records.from.sub, {
         visit: (main, sub, isTombstone) =>
@@ -315,8 +318,8 @@ class WritableDatabase {
       });
       return this.#drop(drops);
     }
-    // Abandon a rewrite that may have copied these records, and stop appending to the file, whose dictionary may be
-    // corrupt.
+    // Abandon any running file rewrite that may have copied the corrupt records. Also stop appending to the corrupt
+    // file, because its compression dictionary may be corrupt too.
     if (this.#rewrite?.sources.includes(file)) this.#abandonRewrite();
     if (this.#appender.file === file) this.#appender.close();
     file.dropBlocksIn(records);
@@ -341,7 +344,8 @@ class WritableDatabase {
   }
 
   #reclaim(): Change {
-    // Deletion time is proportional to file size, so one step deletes about one full file's worth.
+    // Deleting a file takes time proportional to its size, so each call deletes only about as many bytes as one full
+    // revision file holds.
     for (let leftBytes = this.#fileBytes; this.#obsolete.length > 0; ) {
       if (leftBytes <= 0) return {};
       const file = this.#obsolete.pop()!;
@@ -381,7 +385,8 @@ class WritableDatabase {
   }
 
   /**
-   * Starts rewriting the emptiest file and its neighbors or, if space is short, the file that needs the least space.
+   * Starts rewriting the file with the least live data, together with its neighbors. If disk space is short, picks the
+   * file whose rewrite needs the least space instead.
    */
   #beginRewrite(): Rewrite | null {
     const files = this.#toRewrite();
@@ -461,8 +466,8 @@ class WritableDatabase {
 
   #checkSpace(purpose: string, neededBytes: number): void {
     const reserveBytes = Math.min(neededBytes, this.#fileBytes * RESERVE_SHARE);
-    // When running as root, also count the file system's reserved blocks, since this work frees more space than it
-    // uses.
+    // When running as root, count the file system's reserved blocks as free space too, since space reclamation frees
+    // more space than it uses.
     const { disk, freeBytes } = this.#platform;
     const space = disk.spaceOf(this.#directory);
     const reservedBlockBytes = space.writableBytes > space.freeBytes ? space.writableBytes - space.freeBytes : 0;
@@ -477,8 +482,8 @@ class WritableDatabase {
 }
 
 /**
- * Visits a batch's records, except those that the same batch drops. Skipping them lets a compaction shrink a batch that
- * does not fit on the volume.
+ * Visits a batch's new records, skipping those that a compaction in the same batch drops. A compaction can thus shrink
+ * a batch that is too large for the free disk space.
  */
 function forKeptRecords({ regions, drops }: StorageBatch, visit: (frames: FrameView, at: number) => void): void {
   let dropped: CompactedRevisionList | null = null;

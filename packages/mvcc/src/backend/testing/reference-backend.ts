@@ -21,7 +21,7 @@ export interface HistoryPoint {
   readonly length: number;
   readonly index: number;
   readonly term: number;
-  /** The newest revision at this point. */
+  /** The newest main revision at this point in the model's history. */
   readonly main: number;
   readonly sub: number;
 }

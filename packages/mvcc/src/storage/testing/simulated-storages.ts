@@ -56,7 +56,7 @@ export class SimulatedStorages {
     return names.map((name) => `${directory}/${name}`);
   }
 
-  /** Flips one bit of a file. A second call restores it. */
+  /** Flips one bit of a file. A second call with the same arguments flips the bit back. */
   flip(path: string, position: number): void {
     const byte = new Uint8Array(1);
     this.disk.open(path, "read").read(byte, 1, position);
