@@ -16,7 +16,7 @@ export interface PendingCondition {
 
 /** A participant in a run. To receive cluster events, an actor passes itself to `cluster.listen`. */
 export interface Actor extends ClusterHooks {
-  /** True if the actor must finish something before the fault phase may end, although the phase's time is over. */
+  /** True if this actor has unfinished work that must extend the fault phase beyond its planned duration. */
   delaysHealing?(): boolean;
   /** Called when the fault phase ends. The actor undoes all faults that it has injected. */
   heal?(): void;
@@ -29,8 +29,8 @@ export interface Actor extends ClusterHooks {
 }
 
 /**
- * The run state and the actors that the simulation loop drives. A disaster recovery replaces them with those of the new
- * cluster (recovery/disaster.ts).
+ * The run state and the actors that the simulation loop drives. A disaster recovery replaces both with the new
+ * cluster's run state and actors (recovery/disaster.ts).
  */
 export interface ActiveCluster {
   sim: SimRun;

@@ -1,6 +1,6 @@
 /**
- * Creates all clients, fault injectors and oracles of a cluster. Each decides from the fault profile and the seed
- * whether it is active, and how often.
+ * Creates all clients, fault injectors and oracles of a cluster. Each of these actors decides from the run's fault
+ * profile and seed whether it is active, and how often it acts.
  */
 import type { ActiveCluster, Actor } from "./actor.ts";
 import { AuthWorkload } from "./clients/auth-workload.ts";
@@ -35,8 +35,8 @@ import { JoinTokens } from "./recovery/join-tokens.ts";
 import { RaftCoverage } from "./search/raft-coverage.ts";
 
 /**
- * Creates the actors of a cluster. Also called for a restored or rescued cluster, which has a ledger era above 0 and
- * already has keys, leases and users.
+ * Creates the actors of a cluster. Also called for a restored or rescued cluster (`ledger.era` above 0), which already
+ * has keys, leases and users.
  */
 export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
   const equalState = new EqualState(cluster, cluster.ledger);
@@ -44,7 +44,7 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
   new JoinTokens(cluster);
   const nemesis = new Nemesis(cluster);
   return [
-    // Oracles
+    // Oracles, which check the cluster's guarantees
     equalState,
     new RevisionMetadataRules(cluster),
     new Liveness(cluster),
@@ -53,14 +53,14 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     new LeaderRules(cluster),
     new RaftCoverage(cluster),
 
-    // Faults
+    // Fault injectors
     nemesis,
     new FlakyMachine(cluster),
     new CrashPoints(cluster),
     new DiskFaultTriggers(cluster),
     new RepairRules(cluster),
 
-    // Keys and watches
+    // Clients that read, write and watch keys
     new KvWorkload(cluster),
     new ResourceLeaks(cluster),
     new CorruptionAlarms(cluster),
@@ -70,14 +70,14 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster, nemesis) : [new InheritedLeases(cluster)]),
     new AuthWorkload(cluster),
 
-    // The operator
+    // The simulated operator, and the oracle for membership changes
     new MembershipRules(cluster),
     new MachineProvisioning(cluster),
     new MemberChanges(cluster),
     new VersionUpgrades(cluster),
     cluster.operator,
 
-    // Observers
+    // Actors for observers (non-voting replicas), in runs that have observers
     ...(cluster.sim.hasObservers ? [new ObserverRules(cluster), new ObserverProvisioning(cluster)] : []),
 
     // Backups and disaster recovery

@@ -37,7 +37,7 @@ const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
 The exit code is 1 if a guarantee was violated.`;
 
 const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
-/** The CPU time limit for shrinking. */
+/** The CPU time limit for shrinking a failing run to a minimal reproduction. */
 const SHRINK_SECONDS = 30;
 /** The trace of a shrunk run is limited to this many final lines. */
 const TRACE_LINES = 150;
@@ -45,7 +45,7 @@ const TRACE_LINES = 150;
 const OBSERVED_EVERY = 4;
 /** One in this many seeds also gets a life-cycle run. With --theme lifecycle every seed does. */
 const LIFECYCLE_EVERY = 2;
-/** The modes in which each option is allowed. In other modes it would have no effect. */
+/** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
   counts: ["--seeds"],

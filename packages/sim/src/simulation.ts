@@ -31,7 +31,7 @@ export interface Outcome {
   readonly servedAfterMs: number | null;
   readonly steps: readonly Step[];
   readonly counts: Readonly<Record<string, number>>;
-  /** The situations that the run reached; see Coverage. */
+  /** The situations (coverage points) that the run reached; see Coverage. */
   readonly reached: ReadonlyMap<number, number>;
 }
 
@@ -40,8 +40,8 @@ const QUIESCES_WITHIN_MS = 60_000;
 /** The interval at which the actors are polled for pending conditions. */
 const POLL_EVERY_MS = 50;
 /**
- * The number of microtask rounds to run after an event. It exceeds what opening a member needs before it waits for
- * another event.
+ * The number of microtask rounds to run after a simulated event. This is more than the opening of a member needs to
+ * reach its next wait for an event.
  */
 const OPENING_MICROTASKS = 50;
 /** This many events within one simulated millisecond are reported as an infinite loop. */

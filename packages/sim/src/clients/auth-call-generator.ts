@@ -37,7 +37,7 @@ const KEYS = ["a", "b", "c"].map((name) => USER_PREFIX + name);
 /** A lease ID that no other client grants. */
 const LEASE = 7n;
 
-/** Returns a random call. With `hasLeases`, calls also use one lease, which is never renewed. */
+/** Returns a random call for a non-root user. With `hasLeases`, calls also use one lease, which is never renewed. */
 export function userCallOf(rng: Prng, hasLeases: boolean): UserCall {
   if (rng.oneIn(8)) return administrationOf(rng);
   if (hasLeases && rng.oneIn(4)) return leaseCallOf(rng);

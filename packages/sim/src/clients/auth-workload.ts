@@ -51,7 +51,7 @@ export class AuthWorkload implements Actor {
     if (cluster.ledger.era > 0) return;
     const permissions = new Permissions(cluster, new AppliedRequests(cluster));
     new Administrator(cluster, permissions);
-    // Users use leases only under the fault profiles whose oracles wait for leases to expire.
+    // The non-root users use leases only under the fault profiles whose oracles wait for leases to expire.
     for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
   }
 
@@ -72,8 +72,8 @@ function rejectsRoot(cluster: Cluster, node: SimNode): boolean {
 }
 
 /**
- * True if both the member and its leader know the token. A member forwards a promotion to the leader with the caller's
- * token.
+ * True if both the member `at` and its leader know the auth token. The leader matters because a member forwards a
+ * learner promotion to the leader with the caller's token.
  */
 function isTokenKnown(cluster: Cluster, token: string, at: SimNode): boolean {
   const asked = cluster.runningNodes().filter((node) => node === at || node.id === at.member.consensus.leader);
@@ -119,8 +119,8 @@ class RootLogins {
 }
 
 /**
- * Changes users and roles. It consults the oracle's model to choose changes that usually succeed, and does not wait for
- * one change before it sends the next.
+ * A simulated administrator that changes users and roles. It consults the permission oracle's model to choose changes
+ * that usually succeed, and does not wait for one change before it sends the next.
  */
 class Administrator {
   readonly #cluster: Cluster;
@@ -151,7 +151,7 @@ class Administrator {
     const grant = (): void =>
       call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: { ...keys, permType } });
     if (!isEnabled) {
-      // Each of these requests depends on the previous one, which is usually proposed first.
+      // Each of these auth setup requests depends on the request before it, which usually reaches the Raft log first.
       call("UserAdd", AuthUserAddRequest, { name: ROOT, password: ROOT });
       call("UserGrantRole", AuthUserGrantRoleRequest, { user: ROOT, role: ROOT });
       call("AuthEnable", AuthEnableRequest, {});
@@ -217,8 +217,8 @@ class LimitedUser {
   }
 
   /**
-   * Performs one action. Returns false, which stops this user, once the cluster has been restored: a restore may bring
-   * back any earlier users.
+   * Performs this user's next random action. Returns false, which stops the user, once the cluster has been restored
+   * from a backup, because the backup may have any earlier set of users.
    */
   #step(rng: Prng): boolean {
     const served = this.#cluster.runningNodes();

@@ -30,9 +30,15 @@ const OTHER_REJECTIONS: readonly ErrorKind[] = [
 
 const REQUIRE_LEADER: Metadata = { hasleader: "true" };
 
-/** The tolerance for a late response. Members check for timed-out calls twice a second. */
+/**
+ * How much later than its deadline a member's response may arrive. Members check for timed-out calls only twice a
+ * second.
+ */
 const MARGIN_MS = 1500;
-/** The margin is counted down in ticks of this length, so that a pause of the member uses up only one tick. */
+/**
+ * MARGIN_MS is counted down in timer ticks of this length, so that a long pause of the member's process uses up only
+ * one tick of the margin.
+ */
 const TICK_MS = 100;
 /** A timeout that is longer than any run. */
 const NO_TIMEOUT_MS = 3_600_000;
@@ -43,7 +49,7 @@ export class KvClient {
   inFlight = 0;
   readonly #cluster: Cluster;
   readonly #history: History;
-  /** Counts the calls without a staleness bound. Every third one is sent with the require-leader header. */
+  /** Counts the calls without a staleness bound. Every third such call is sent with the require-leader header. */
   #unboundedCount = 0;
 
   constructor(name: string, cluster: Cluster, history: History) {
@@ -107,13 +113,13 @@ export class KvClient {
   }
 
   /**
-   * Returns the oldest revision that satisfies the staleness bound. Writes are applied before they are acknowledged, so
-   * this is at least as strict as the guarantee to clients.
+   * Returns the oldest revision that a read with this staleness bound may return. Writes are applied before they are
+   * acknowledged, so this limit is at least as strict as the guarantee to clients.
    */
   #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
     const { sim, ledger } = this.#cluster;
-    // A wall clock that was set back can hide a pause during which the monotonic clock stopped, so the age is not
-    // checked.
+    // Skip the maximum-age check if the member's wall clock was changed: a wall clock that was set back can hide a
+    // pause during which the monotonic clock stopped.
     if (at.clock.wallAheadMs !== 0 || maxAgeMs === Number.POSITIVE_INFINITY) return minRevision;
     let revision = ledger.revision;
     while ((ledger.change(revision)?.atMs ?? Number.NEGATIVE_INFINITY) >= sim.time.nowMs - maxAgeMs) revision--;
@@ -135,9 +141,12 @@ export class KvClient {
   }
 
   /**
-   * Fails the run if the member does not respond in time, and returns a function that cancels the check. Uses the
-   * member's own timers, so that pauses do not count. A read may wait for the previous ReadIndex batch, so it gets two
-   * request timeouts. No call times out while an entry takes many event-loop turns to apply.
+   * Fails the simulation run if the member does not respond to the call in time. Returns a function that cancels the
+   * check.
+   *
+   * The deadline uses the member's own timers, so that process pauses do not count. A read may wait for the previous
+   * ReadIndex batch, so a read gets two request timeouts. No call times out while the member spends many event-loop
+   * turns applying one entry.
    */
   #enforceDeadline(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;

@@ -18,11 +18,14 @@ export interface KeySpace {
   readonly keysPerGroup: number;
   /** Values are padded to this length. */
   readonly valueBytes: number;
-  /** One in this many writes is a bulk write of more keys than an index page holds. 0 disables bulk writes. */
+  /**
+   * On average, one write in `bulkOneIn` is a bulk write, which puts more keys than an index page holds. 0 disables
+   * bulk writes.
+   */
   readonly bulkOneIn: number;
 }
 
-/** The number of keys that a bulk write puts in each of three groups. */
+/** The number of keys that a bulk write puts in each of three key groups (keys with a common prefix). */
 const BULK_KEYS = 90;
 
 export class KvOperationGenerator {

@@ -66,7 +66,10 @@ function call<Request extends object, Response extends object>(
   return { path: `${SERVICE}/${method}`, type: type as MessageType<object>, request, read };
 }
 
-/** Merges the chunks of a RangeStream response. The last chunk has all fields except the earlier keys. */
+/**
+ * Merges the chunks of a RangeStream response into one response. Earlier chunks carry only keys; the last chunk also
+ * has all other fields.
+ */
 function readChunks(messages: readonly Buffer[]): KvResponse {
   const chunks = messages.map((bytes) => RangeStreamResponse.decode(bytes, 0, bytes.length).rangeResponse!);
   return fromRangeResponse({ ...chunks.at(-1)!, kvs: chunks.flatMap(({ kvs }) => kvs) });

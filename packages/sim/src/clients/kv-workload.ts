@@ -26,7 +26,10 @@ export class KvWorkload implements Actor {
   readonly #cluster: Cluster;
   readonly #history: History;
   readonly #space: KeySpace;
-  /** The client that reads at the members and times where a stale response is most likely. */
+  /**
+   * The client that probes for stale reads: it reads from the members, and at the moments, most likely to give a stale
+   * response.
+   */
   readonly #prober: KvClient;
   readonly #clients: KvClient[];
   readonly #watchClients: WatchClient[] = [];
@@ -106,7 +109,8 @@ export class KvWorkload implements Actor {
     this.#clients.push(client);
     cluster.sim.every(name, config.heartbeatMs * prngs.parameter("think", [0.5, 1, 3]), (rng) => {
       if (client.inFlight >= inFlightMax) return;
-      // A client that follows leaders stays with a member for as long as that member believes it is the leader.
+      // A client with the habit "follows leaders" keeps calling the same member for as long as that member believes it
+      // is the leader.
       const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
       if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? rng.pickIfAny(cluster.runningNodes());
       if (at === null) return;
@@ -149,8 +153,8 @@ export class KvWorkload implements Actor {
   }
 
   /**
-   * Adds a client that periodically deletes all keys except those of leases and locks. The hash of an empty store is a
-   * special case.
+   * Adds a client that periodically deletes all keys except those of leases and locks, to test the special case of
+   * hashing an empty store.
    */
   #addWiper(maintenance: MaintenanceClient): void {
     const cluster = this.#cluster;

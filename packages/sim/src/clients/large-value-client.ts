@@ -16,14 +16,17 @@ const ALL = { key: Buffer.from(PREFIX), rangeEnd: Buffer.from("d0") };
 const KEY_COUNT = 6;
 const TIMEOUT_MS = 3000;
 /**
- * After this time the client only reads and deletes. Otherwise hashing and restarts would dominate the CPU time of a
- * long run.
+ * After this time the client stops writing large values, and only reads and deletes. Otherwise hashing and restarts
+ * would dominate the CPU time of a long run.
  */
 const WRITES_FOR_MS = 15_000;
 /** The quotas to choose from; 0 keeps the default. An empty database counts as 20 kB. */
 const QUOTAS_BYTES = [0, 0, 0, 45_000];
 const HISTORY_LIMIT_BYTES = 20_000;
-/** A history limit so small that the leader usually compacts before the maintenance client does. */
+/**
+ * A size limit for the revision history, so small that the leader usually compacts automatically before the maintenance
+ * client requests a compaction.
+ */
 const SHORT_HISTORY_BYTES = 2000;
 const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
 

@@ -172,8 +172,8 @@ export class LeaseCalls {
       const { id, sentMs, ended } = waiting.shift()!;
       keepAlive.silentSinceMs = NEVER;
       ended();
-      // Handle the response in a later event: the member may be in the middle of applying an entry, and a real one
-      // responds afterwards.
+      // Handle the response in a later simulated event: the member may be in the middle of applying an entry, and a
+      // real member responds only after applying it.
       sim.time.after(0, () => {
         sim.trace.line(
           this.#name,

@@ -22,13 +22,13 @@ const LEASES_MAX = 4;
 /** All lease clients share these keys, so that keys move between leases. */
 const KEYS = ["a", "b", "c", "d"].map((name) => LEASED_PREFIX + name);
 /**
- * Three batches of this size exceed the keys that a member deletes in one event-loop turn of a revocation. A
- * transaction branch is limited to 128 operations.
+ * The number of keys in one batch of a bulk write. Three batches exceed the number of keys that a lease revocation
+ * deletes in one event-loop turn. A transaction branch is limited to 128 operations.
  */
 const BULK_KEYS = 90;
 /**
- * TTLs below the minimum are raised to it. The last three overflow a 32-bit timer, equal etcd's maximum, and exceed
- * that maximum.
+ * The lease TTLs to choose from. Members raise TTLs below the minimum to that minimum. Of the last three values, the
+ * first overflows a 32-bit timer, the second is etcd's maximum TTL, and the third exceeds that maximum.
  */
 const TTLS_SECONDS = [-1, 0, 1, 1, 2, 2, 2, 3, 3, 5, 5, AWAITED_TTL_SECONDS, 30, 30, 2_200_000, 9e9, 9e9 + 1];
 const LARGEST_ID = 2n ** 63n - 1n;
@@ -72,8 +72,8 @@ export class LeaseClient {
   }
 
   /**
-   * Renews all leases just after the leader has proposed checkpoints, so that the renewals arrive before the
-   * checkpoints are applied.
+   * Renews all of this client's leases just after the leader has proposed lease checkpoints, so that the renewals
+   * arrive before the checkpoints are applied.
    */
   #renewAll(node: SimNode): void {
     const { sim } = this.#cluster;

@@ -53,8 +53,8 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
 }
 
 /**
- * Revokes the long leases after the clients have stopped. Their checkpoints would keep the cluster from becoming
- * quiescent.
+ * Revokes the leases with long TTLs after the clients have stopped. Otherwise their periodic lease checkpoints would
+ * keep the cluster from becoming idle.
  */
 class LongLeaseRevoker implements Actor {
   readonly #cluster: Cluster;
@@ -81,7 +81,7 @@ class LongLeaseRevoker implements Actor {
   }
 }
 
-/** In some runs, grants many leases at the same time, once, and never renews them. */
+/** In some runs, grants a single burst of many leases, which are never renewed. */
 function addLeaseBurst(cluster: Cluster, oracles: LeaseOracles): void {
   const { sim } = cluster;
   const { prngs, config } = sim;

@@ -36,8 +36,8 @@ export interface LockClientOptions {
   readonly queue: typeof LOCK | typeof ELECTION;
   readonly everyMs: number;
   /**
-   * If true, the client resigns quickly, campaigns again with the same session, and then repeats the old resignation
-   * like a delayed retry.
+   * If true, the client resigns its election leadership quickly, campaigns again with the same session, and then
+   * resends the old Resign request, like a delayed retry.
    */
   readonly resignsEarly?: boolean;
 }
@@ -63,7 +63,7 @@ export class LockClient implements Actor {
   #lease: bigint | null = null;
   #isGranting = false;
   #isWaiting = false;
-  /** The lock or leadership that the client believes it holds. `#former` is the previous one. */
+  /** The lock or election leadership that the client believes it holds. `#former` is what the client held before. */
   #holding: Holding | null = null;
   #former: Holding | null = null;
   #keepsUntilMs = 0;
@@ -126,8 +126,8 @@ export class LockClient implements Actor {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
       if (bytes === null) {
-        // A paused member may grant the lock before it notices the client's cancellation, so that case counts as
-        // failed.
+        // A call to a paused member counts as "failed", not "gave up": the member may still grant the lock before it
+        // notices the client's cancellation.
         wait.outcome = error === null && !process.isEnded && !process.isSuspended ? "gave up" : "failed";
         if (wait.outcome === "gave up") this.#cluster.sim.count("waitersGaveUp");
         if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onNotFound(lease);

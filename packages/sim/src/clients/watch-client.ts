@@ -233,7 +233,8 @@ export class WatchClient {
       connection.created.set(watchId, watcher);
       if (!this.#watchers.includes(watcher)) this.#cancel(watcher);
     } else if (watcher.next < 0) this.#cancel(watcher);
-    // Authentication was enabled, or the stream's token is invalid. Reconnect, which uses a new token.
+    // Authentication was enabled, or the stream's auth token is invalid. Reconnect, so that the new stream uses a new
+    // token.
     else this.#onDisconnect(connection);
   }
 
@@ -251,7 +252,7 @@ export class WatchClient {
     const { sim } = this.#cluster;
     connection.created.delete(watchId);
     if (!this.#watchers.includes(watcher)) return;
-    // Only cancellations for authentication reasons have a cancel reason.
+    // Only a watcher that was canceled because of authentication has a cancel reason, so reconnect in that case.
     if (cancelReason !== "") return this.#onDisconnect(connection);
     sim.trace.line(this.#name, () => `response from ${connection.at.name} that ${compactRevision} is compacted`);
     sim.count("watchersCompacted");

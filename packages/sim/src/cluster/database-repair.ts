@@ -13,7 +13,10 @@ import type { Durability } from "../oracles/durability.ts";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
 
-/** A donor's response. It includes the snapshot if one was requested. */
+/**
+ * The response of a donor, the member that is asked for an intact database. Includes the database snapshot if one was
+ * requested.
+ */
 type DonorResponse = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
 
 interface RepairedCluster {
@@ -86,7 +89,10 @@ export class SimRepairs implements Repairs {
     };
   }
 
-  /** Sends a request to a donor. `done` is called once, in an event of the requesting process. */
+  /**
+   * Sends a database request to a donor (a member with an intact database). `done` is called once, in an event of the
+   * requesting process.
+   */
   #ask(from: SimNode, to: SimNode, request: DatabaseRequest, done: (answer: DonorResponse) => void): void {
     const { network, sim } = this.#cluster;
     const { process } = from;

@@ -1,7 +1,7 @@
 /**
- * Infers from a member's disk calls what its WAL and storage engine are doing. The results serve as triggers for faults
- * and as coverage for the search. Tests check the counters to confirm that runs reach rare cases such as rewritten
- * files and torn manifests.
+ * Infers from a member's disk calls what its WAL and storage engine are doing. The inferred activities trigger faults,
+ * and count as coverage for the coverage-guided search. Tests check the counters to confirm that runs reach rare cases
+ * such as rewritten files and torn manifests.
  */
 import { SECTOR_BYTES, type SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";

@@ -65,8 +65,8 @@ export class DiskInterceptor {
   }
 
   /**
-   * Simulates a crash in the middle of an event: all further disk calls in this event fail with ProcessEnded. Returns
-   * such an error.
+   * Simulates a process crash in the middle of a simulated event: all further disk calls in that event fail with
+   * ProcessEnded. Returns a ProcessEnded error.
    */
   abortProcess(): ProcessEnded {
     this.#isAborted = true;

@@ -15,11 +15,11 @@ export interface ClusterHooks {
   started?(node: SimNode): void;
   /** Called after each simulated event of a started member. */
   afterEvent?(node: SimNode): void;
-  /** Called when a member sends a Raft message. The message is borrowed. */
+  /** Called when a member sends a Raft message. The message is valid only during this call. */
   sent?(node: SimNode, message: Message): void;
   /**
    * Called when the member receives a committed entry to apply in this or a later event-loop turn. `isFirst` is true if
-   * no other member has received it yet.
+   * no other member has received the entry yet.
    */
   applying?(node: SimNode, entry: Entry, isFirst: boolean): void;
   /** Called at a point where a fault is likely to expose a bug; see {@link ClusterView.trigger}. */
@@ -47,7 +47,7 @@ export function addListeners(on: Listeners, hooks: ClusterHooks): () => void {
   };
 }
 
-/** The view of a cluster that its own components depend on. */
+/** The part of a simulated cluster's interface that the cluster's own components depend on. */
 export interface ClusterView {
   readonly sim: SimRun;
   /** All member machines, including retired ones, in creation order. */

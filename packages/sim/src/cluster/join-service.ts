@@ -13,8 +13,8 @@ export const TOKEN_SECRET: Buffer = Buffer.from("the secret of the cluster's vot
 export const NOT_STARTED = { kind: "unreachable", message: "has not started", isOtherService: true } as const;
 
 /**
- * Creates a join service for one request; the service is stateless. Without `client`, every new machine responds that
- * it has not started.
+ * Creates a join service for one request; the service is stateless. If `client` is omitted, the service's probe of a
+ * joining machine always gets the response "has not started".
  */
 export function joinServiceAt(
   { member, process }: SimNode,

@@ -23,13 +23,19 @@ import { ProcessEnded } from "./process.ts";
 /** The state of the one-way link from one member to another. */
 interface Link {
   readonly rng: Prng;
-  /** The number of active faults that cut this link. `stalls` counts those that stall it. */
+  /**
+   * The number of active faults that cut this link. `stalls` is the number of active faults that hold back the link's
+   * messages.
+   */
   cuts: number;
-  /** The numbers of active faults that silently drop all messages, and all messages with entries. */
+  /**
+   * The number of active faults that silently drop all messages on this link. `dropsEntries` counts the faults that
+   * drop only messages with Raft entries.
+   */
   dropsAll: number;
   dropsEntries: number;
   stalls: number;
-  /** The deliveries that a stall is holding back. */
+  /** The message deliveries that are held back while the link is stalled. */
   held: (() => void)[];
   lastArrivalMs: number;
   /** For each message kind, a function that resends the last message of that kind. */
@@ -133,8 +139,8 @@ export class SimNetwork implements MessageCarrier {
   }
 
   /**
-   * Called when a member's process has exited. Each connected member notices immediately or not at all. Occasionally
-   * the members are instead notified about a different member, which is still running.
+   * Called when a member's process has exited. Each connected member notices the broken connection either immediately
+   * or not at all. Occasionally the members are falsely told that a different, still running member has disconnected.
    */
   ended({ id, isObserver }: SimNode): void {
     if (isObserver) return;
@@ -201,7 +207,7 @@ export class SimNetwork implements MessageCarrier {
     const tookMs = this.conditions.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
     const bytes = encodeMessage(snapshot.message);
     time.after(tookMs, () => {
-      // Read the file as late as possible, to detect a sender that deletes it too early.
+      // Read the snapshot file as late as possible, to detect a sender that deletes the file too early.
       const target = this.#listening(to);
       if (from.process.isEnded) return;
       const file = from.node.disk.contents(snapshot.path);
@@ -257,7 +263,7 @@ export class SimNetwork implements MessageCarrier {
       arrivalMs = Math.max(arrivalMs, link.lastArrivalMs);
       link.lastArrivalMs = arrivalMs;
     }
-    // A message that is in transit when the link is cut may already have passed the cut.
+    // A message that is already in transit when a partition begins may still be delivered.
     const isPastCuts = rng.oneIn(2);
     const arrive = (): void => {
       const target = this.#listening(to);

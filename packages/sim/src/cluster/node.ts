@@ -35,7 +35,9 @@ const HAND_OVER_MS = 1000;
 
 /** Executes the supervisor's actions for one process (supervisor-host.ts). */
 export interface NodeHost {
-  /** True if the supervisor has been notified of an interruption, and has not acted on it yet. */
+  /**
+   * True if an interruption of the member was reported to the supervisor, and the supervisor has not acted on it yet.
+   */
   readonly isInterrupted: boolean;
   run(): void;
   /** Asks the supervisor to stop; see Supervisor.stop. */
@@ -46,7 +48,7 @@ export interface NodeHost {
   interrupt(interruption: Interruption): boolean;
 }
 
-/** The operations with which a node replaces its corrupt database by another member's. */
+/** The operations with which a node replaces its corrupt database with a copy of another member's database. */
 export interface Repairs {
   offer(node: SimNode, from: bigint, leastIndex: number): Promise<DatabaseOffer>;
   /**
@@ -59,8 +61,8 @@ export interface Repairs {
 export interface SimNodeListener {
   readonly sim: SimRun;
   /**
-   * If set, the listener starts each member itself, some time after {@link started}. By default the node starts it in
-   * the next event.
+   * If set, the listener is responsible for starting each member, some time after {@link started}. By default the node
+   * starts its member in the next simulated event.
    */
   readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
@@ -95,16 +97,22 @@ export class SimNode {
   process: SimProcess;
   /** The server version that the next start runs. */
   serverVersion: string = VERSIONS.etcd;
-  /** Discovers the member's identity while its WAL is empty. If null, the identity given to the constructor is used. */
+  /**
+   * Discovers the member's cluster and IDs while the member's WAL is empty. If null, the identity given to the
+   * constructor is used.
+   */
   discover: NonNullable<ProcessPlatform["discover"]> | null = null;
   /**
-   * Called when the supervisor has staged a member of a new cluster with this ID. If null, this node itself continues
-   * as that member.
+   * Called with the new member ID when the supervisor has staged a data directory for joining a recovered cluster. If
+   * null, this same node continues as the new member.
    */
   follow: ((memberId: bigint) => void) | null = null;
-  /** The history ID of the node's data. Null until the member is first opened. */
+  /**
+   * The history ID of the node's data, which changes with each restore, rescue or forced start. Null until the member
+   * is first opened.
+   */
   historyId: bigint | null = null;
-  /** The supervisor host of the latest start. */
+  /** The object that executes the supervisor's actions for the node's most recent start. */
   host: NodeHost;
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
@@ -139,7 +147,7 @@ export class SimNode {
     return this.machine.disk;
   }
 
-  /** The member of the latest process that opened one. */
+  /** The Member instance that was most recently opened on this node. */
   get member(): Member {
     return this.machine.member;
   }
@@ -155,8 +163,8 @@ export class SimNode {
   }
 
   /**
-   * Drops the member's timers, connections and open files, as closing it does. The supervisor continues with a new
-   * SimProcess.
+   * Drops the member's timers, connections and open files, to simulate closing the member. The supervisor continues in
+   * a new SimProcess.
    */
   release(): void {
     this.kill();
@@ -174,8 +182,8 @@ export class SimNode {
   }
 
   /**
-   * Recreates the snapshot directory if it is missing. A crash loses it if it was not fsynced, and a quarantine moves
-   * it away.
+   * Recreates the snapshot directory if it is missing. A crash loses the directory if it was not fsynced, and
+   * quarantining the member's files moves the directory away.
    */
   #makeSnapshotDirectory(): void {
     if (this.disk.exists(SNAPSHOT_DIRECTORY) || !this.disk.exists(MEMBER_DIRECTORY)) return;

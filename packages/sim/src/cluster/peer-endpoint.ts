@@ -45,7 +45,8 @@ export interface Routing {
   /** True if the process at this member's address has accepted a stream that is still open. */
   hasStream(memberId: NodeId): boolean;
   /**
-   * Called when a follower's log turns out to be ahead of the leader's, like the real transport's option of this name.
+   * Called when a follower's log turns out to be ahead of the leader's log. Mirrors the real peer transport's
+   * `followerAhead` option.
    */
   followerAhead(memberId: NodeId): void;
 }
@@ -128,7 +129,8 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   /**
-   * True if the server's check of the peer request headers admits the sender. The check is skipped within one cluster.
+   * True if the server's check of the peer request headers accepts the sender. The check is skipped if sender and
+   * receiver belong to the same cluster.
    */
   accepts(from: SimEndpoint): boolean {
     if (from.#clusterId === this.#clusterId) return this.#routing?.admits(from.#routing!) ?? true;
@@ -188,8 +190,8 @@ export class SimEndpoint implements PeerNetwork {
     this.#deliver(() => {
       if (this.#listener.isRemoved(from.memberId))
         from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
-      // The file is already on disk, as when the sender is removed during a transfer. The member rejects and deletes
-      // the file.
+      // Deliver the snapshot even from a removed sender: the file is already on disk, as when the sender is removed
+      // during a transfer. The receiving member rejects and deletes the file.
       this.#listener.receiveSnapshot(message, path, done);
     });
   }
@@ -260,7 +262,7 @@ function lowerCased(headers: Record<string, string>): Record<string, string> {
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
 }
 
-/** True if the error is one of those with which a member may reject a peer message. */
+/** True if the error is one of the expected errors with which a member rejects a peer message. */
 function isRejection(error: unknown): boolean {
   return (
     error instanceof MalformedMessage ||

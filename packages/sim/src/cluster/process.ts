@@ -17,8 +17,8 @@ export interface MachineClock {
 }
 
 /**
- * Unwinds the stack of a process that crashed between two disk calls. It extends BrokenInvariant because members never
- * catch that.
+ * Thrown to unwind the stack of a simulated process that crashed between two disk calls. Extends BrokenInvariant
+ * because member code never catches that error class.
  */
 export class ProcessEnded extends BrokenInvariant {
   constructor() {
@@ -117,15 +117,15 @@ export class SimProcess implements Clock, Timers, Suspendable {
   }
 
   /**
-   * Calls `run` after the simulated latency of a storage engine step. Steps of different storage threads may complete
-   * in any order.
+   * Calls `run` after the simulated latency of one storage engine operation. Operations of different storage threads
+   * may complete in any order.
    */
   storageDone(run: () => void): void {
     if (this.#hungSteps !== null) this.#hungSteps.push(run);
     else this.#time.after(this.#drawDurationMs(this.#timing.storageMs), run, this);
   }
 
-  /** Like {@link hangDisk}, but blocks the steps of the storage engine. */
+  /** Like {@link hangDisk}, but blocks the storage engine's operations instead of durable writes. */
   hangStorage(): () => void {
     const steps = this.#hungSteps ?? [];
     this.#hungSteps = steps;
@@ -163,7 +163,8 @@ export class SimProcess implements Clock, Timers, Suspendable {
     const held = this.#held.sort((a, b) => ranks.get(a.source)! - ranks.get(b.source)!);
     this.#held = [];
     for (const event of held) {
-      // Check the flag again, because a timer may be canceled before its held event runs.
+      // Check for cancellation again when the event runs: the timer may have been canceled while the suspended process
+      // held its event.
       this.#time.after(
         0,
         () => {

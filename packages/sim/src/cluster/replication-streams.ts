@@ -43,11 +43,14 @@ interface Connection {
   readonly memberSide: MemoryReplicationStream;
 }
 
-/** A link that passes only small packets blocks a stream with more than this many bytes to send. */
+/**
+ * Under the fault that passes only small packets, a replication stream is blocked if it has more than this many bytes
+ * to send.
+ */
 const SMALL_BYTES = 100;
 /**
- * A blocked connection retries every half heartbeat, and breaks on one in this many retries. Each run picks one of
- * these values.
+ * The odds that a blocked connection breaks: it retries every half heartbeat, and breaks on one in N retries. Each run
+ * picks one of these values for N.
  */
 const BREAKS_ONE_IN = [20, 200, 2000];
 /** The timeout of a database transfer. The server's real timeout is minutes, which is longer than a run. */
@@ -88,8 +91,8 @@ export class SimReplicationStreams {
   }
 
   /**
-   * True if the running observer knows no address of any current member. Members never dial observers, so it then needs
-   * new flags.
+   * True if the running observer knows no address of any current member. Members never dial observers, so such an
+   * observer must be restarted with updated flags.
    */
   isStranded(node: SimNode): boolean {
     const known = [...this.#seeds.get(node)!, ...node.member.upstream!.connections.flatMap(({ urls }) => urls)];
@@ -137,8 +140,8 @@ export class SimReplicationStreams {
   }
 
   /**
-   * Simulates a failed dial. A machine without the process refuses the connection, and a machine without power never
-   * responds.
+   * Simulates a failed dial. If the target process is not running, its machine refuses the connection. A machine
+   * without power never responds.
    */
   #refused({ process }: End, owner: ReplicationStreamListener): ReplicationStream {
     if (this.#rng.oneIn(4)) return UNKNOWN_HOST;
@@ -158,7 +161,7 @@ export class SimReplicationStreams {
       time.after(delayMs, () => this.#pass(connection, direction));
   }
 
-  /** Called when the oldest delivery in this direction is due. */
+  /** Called when the oldest pending delivery in this direction of the connection is due to arrive. */
   #pass(connection: Connection, direction: Direction): void {
     if (!this.#connections.has(connection)) return;
     const { time, config } = this.#cluster.sim;
@@ -238,7 +241,7 @@ export class SimReplicationStreams {
           return network.carryRequest(donor.node.id, node.id, () => fail(outcome.kind), broken);
         const snapshot = outcome.snapshot!;
         donor.process.after(snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS, () => {
-          // Read the file as late as possible, to detect a donor that deletes it too early.
+          // Read the snapshot file as late as possible, to detect a sending member that deletes the file too early.
           const bytes = donor.node.disk.contents(snapshot.path);
           snapshot.release();
           const save = (): FetchedDatabase | Error => {

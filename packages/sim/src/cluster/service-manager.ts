@@ -62,7 +62,8 @@ export class ServiceManager implements Actor {
   }
 
   heal(): void {
-    // Start the members in the next event, because other actors undo their machine faults in this one.
+    // Restart the stopped members in the next simulated event, because other actors are still undoing their machine
+    // faults in the current event.
     this.#cluster.sim.time.after(0, () => {
       for (const node of this.#cluster.machines) this.#start(node);
     });

@@ -2,8 +2,9 @@
  * Executes the actions of the production Supervisor for one simulated process, from start to exit, as
  * server/src/process/supervised-server.ts does for a real process.
  *
- * A SimProcess lasts for one opening of the member, so a host has several if its supervisor reopens the member. Once a
- * fault has terminated the current SimProcess, no action's promise settles, and the supervisor never runs again.
+ * A SimProcess lasts for one opening of the member, so a host uses several SimProcess objects if its supervisor reopens
+ * the member. Once a fault has terminated the current SimProcess, no action's promise settles, and the supervisor never
+ * runs again.
  */
 import {
   type Action,
@@ -50,8 +51,8 @@ export interface HostEnvironment {
   /** The operations through which the machine obtains a join token. */
   readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
   /**
-   * Consumes the request to switch clusters. Returns null if the request is rejected, or else a function to call once
-   * the files are quarantined.
+   * Consumes the operator's request to switch to another cluster. Returns null if the request is rejected. Otherwise
+   * returns a function to call once the member's files are quarantined.
    */
   switchCluster(): (() => void) | null;
   /**
@@ -80,8 +81,8 @@ export class SimHost implements Host, NodeHost {
   /** Completes the "close" action immediately. Null unless that action is in progress. */
   #abortClose: (() => void) | null = null;
   /**
-   * True if the member has failed or could not be opened. It writes nothing more, so only its files remain to be
-   * released.
+   * True if the member has failed or could not be opened. Such a member writes nothing more, so closing it only has to
+   * release its files.
    */
   #hasFailed = false;
 
@@ -136,7 +137,8 @@ export class SimHost implements Host, NodeHost {
       return;
     }
     const serving = this.#serving;
-    // Start the check timer only for a corrupt member. A timer for every member would slow down all runs.
+    // Start the periodic repair check only for a member with a corrupt database. A timer for every member would slow
+    // down all runs.
     if (serving === null || serving.isChecking || node.member.state.corruption.text === null) return;
     serving.isChecking = true;
     this.#process.after(CHECK_EVERY_MS, () => {

@@ -1,7 +1,7 @@
 /**
- * All randomness of a run. Each PRNG has a name, and is seeded only from the run's seed and that name, so draws in one
- * part of the simulation do not affect another part. That is why steps can be removed from a failing run while it still
- * fails.
+ * The source of all randomness in a simulation run. Each PRNG has a name, and is seeded only from the run's seed and
+ * that name, so draws in one part of the simulation do not affect another part. That independence lets the shrinker
+ * remove actions from a failing run without losing the failure.
  */
 import type { Random } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
@@ -73,12 +73,15 @@ export class PrngRegistry {
     return get;
   }
 
-  /** Returns a new PRNG for the choices of one step. */
+  /** Returns a new PRNG for the random choices of one step (one numbered action of an actor). */
   forStep(actor: string, number: number): Prng {
     return new Prng(mix(hashOf(this.#seed, actor), number));
   }
 
-  /** Chooses a fixed parameter of the run. The same name always gives the same choice, even after a branch. */
+  /**
+   * Chooses a fixed parameter of the run from `choices`. The same name always gives the same choice, even after
+   * {@link branch} has reseeded the PRNGs.
+   */
   parameter<T>(name: string, choices: readonly T[]): T {
     return new Prng(hashOf(this.#runSeed, name)).pick(choices);
   }

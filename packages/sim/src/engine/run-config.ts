@@ -23,7 +23,7 @@ export interface NetworkConditions {
   jitter: number;
   lostOneIn: number;
   duplicatedOneIn: number;
-  /** One in this many messages may arrive before earlier ones of its link. */
+  /** One in this many messages may overtake earlier messages on the same link. */
   reorderedOneIn: number;
   /** One in this many messages is delayed by up to an additional `lateMs`. */
   lateOneIn: number;
@@ -35,9 +35,14 @@ export interface NetworkConditions {
 export interface MachineTiming {
   /** The maximum delay until the next event-loop turn. On a busy machine, many inputs accumulate in that time. */
   turnMs: number;
-  /** A durable write takes between a third of this and three times as long. */
+  /**
+   * The typical latency of a durable write. Each write takes between a third of this value and three times this value.
+   */
   diskMs: number;
-  /** The typical duration of a storage engine step. A commit has two steps: the work and its completion. */
+  /**
+   * The typical duration of one step of the storage engine. A database commit takes two steps: the work, and the report
+   * of its completion.
+   */
   storageMs: number;
   /** One in this many disk or storage operations takes a hundred times as long. 0 means never. */
   stallOneIn: number;
@@ -45,7 +50,10 @@ export interface MachineTiming {
 
 export interface RunConfig {
   readonly profile: FaultProfile;
-  /** True in a third of the "storage" runs, which have extreme settings, their own faults and an additional client. */
+  /**
+   * True if the run uses extreme storage settings, with dedicated faults and an additional client. A third of the runs
+   * with the "storage" fault profile do.
+   */
   readonly isExtreme: boolean;
   readonly memberCount: number;
   readonly heartbeatMs: number;
@@ -55,7 +63,7 @@ export interface RunConfig {
   readonly segmentBytes: number;
   /** The size at which the storage engine seals a file. A record takes 30 to 100 bytes. */
   readonly fileBytes: number;
-  /** The work that a member applies in one event-loop turn, counted in entries and keys. */
+  /** The work budget for applying Raft entries: how many entries and keys a member applies in one event-loop turn. */
   readonly applyBudget: number;
   /**
    * How long a leader retains the entries that follow a snapshot. With the production value, a follower needs at most
@@ -71,7 +79,7 @@ export interface RunConfig {
   readonly clockDrift: number;
 }
 
-/** Replication stream limits under which a window holds only eight frames. */
+/** Tiny flow control limits for replication streams: the flow control window holds only eight frames. */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
 export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {
@@ -83,7 +91,8 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
   const electionMs = heartbeatMs * electionTicks;
   // Bursts of hundreds of leases need members that replicate and apply many entries at a time.
   const hasLargeBatches = profile === "leases" && parameter("roomy", [true, false, false]);
-  // Members with identical clocks, disks and links act simultaneously, for example when they campaign.
+  // In a lockstep run all members have identical clocks, disks and links, so they act simultaneously, for example when
+  // they campaign.
   const isLockstep = isAboutRaft && parameter("lockstep", [true, false, false, false, false, false]);
   const isUnreliable = !isLockstep && parameter("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? parameter(name, choices) : 0);
@@ -197,7 +206,7 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
 }
 
 /**
- * Returns an interval between the writes of each of several clients that the cluster can sustain without a growing
+ * Returns how long each of several clients should wait between writes, so that the cluster keeps up without a growing
  * backlog.
  */
 export function writeIntervalMsOf({ heartbeatMs, raftLimits, network, machine }: RunConfig): number {

@@ -16,7 +16,7 @@ export interface Branch {
   readonly seed: number;
 }
 
-/** The step numbers of each actor, in ascending order. */
+/** For each actor, the numbers of its steps (the actions that it initiates), in ascending order. */
 export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 
 export interface RunSpec {
@@ -28,7 +28,7 @@ export interface RunSpec {
   readonly seconds: number;
   /** The points at which the PRNGs are reseeded, in time order. */
   readonly branches: readonly Branch[];
-  /** The steps to execute, or null for all steps. */
+  /** The actor steps (client calls, faults and operator actions) to execute, or null to execute all of them. */
   readonly only: StepNumbers | null;
 }
 

@@ -9,8 +9,8 @@ export interface SimEvent {
   readonly number: number;
   readonly run: () => void;
   /**
-   * The process that the event belongs to, or null. The event is held while the process is suspended, and dropped after
-   * it exits.
+   * The process that the event belongs to, or null. The event is held back while that process is suspended, and dropped
+   * if the process has exited.
    */
   readonly process: Suspendable | null;
   isCancelled: boolean;

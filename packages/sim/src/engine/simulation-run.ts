@@ -24,13 +24,13 @@ import { Trace, type TraceListener } from "./trace.ts";
  */
 export type Phase = "faults" | "healing" | "stopped";
 
-/** A step that was executed. */
+/** One executed step: a numbered action of a client, the operator or a fault injector. */
 export interface Step {
   readonly actor: string;
   readonly number: number;
 }
 
-/** Steps are this many times further apart under low load than under high load. */
+/** The actors' actions are this many times further apart under low load than under high load. */
 const LOW_LOAD_FACTOR = 12;
 
 export class SimRun {
@@ -55,7 +55,10 @@ export class SimRun {
   readonly #numbers: Map<string, number>;
   readonly #spec: RunSpec;
 
-  /** `before` is the previous cluster's run state; see {@link forNextCluster}. */
+  /**
+   * `before` is the run state of the cluster that this run's cluster replaces after a disaster; see
+   * {@link forNextCluster}.
+   */
   constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
     this.#spec = spec;
     this.time = before?.time ?? new SimTime();
@@ -90,7 +93,10 @@ export class SimRun {
     return new SimRun(this.#spec, null, this);
   }
 
-  /** Keeps the actors from taking periodic steps in the fault phase, until the returned function is called. */
+  /**
+   * Keeps the actors from starting their periodic actions during the fault phase, until the returned function is
+   * called.
+   */
   pauseActors(): () => void {
     this.#areActorsPaused = true;
     return () => {
@@ -103,9 +109,9 @@ export class SimRun {
   }
 
   /**
-   * Calls `act` for each step of the actor, until the run has stopped or `act` returns false. Under high load, steps
-   * are `meanMs` apart on average, whether or not the previous step has completed. The actor's name must consist of
-   * letters and digits.
+   * Calls `act` periodically, once for each step (action) of the actor, until the run has stopped or `act` returns
+   * false. Under high load, steps are `meanMs` apart on average, whether or not the previous step has completed. The
+   * actor's name must consist of letters and digits.
    */
   every(actor: string, meanMs: number, act: (rng: Prng) => unknown): void {
     const timing = this.prngs.get(`timing of ${actor}`);
@@ -118,7 +124,10 @@ export class SimRun {
     this.time.after(timing.between(0, 2 * meanMs), tick);
   }
 
-  /** Begins the actor's next step, and returns the PRNG for its choices, or null if the run spec omits the step. */
+  /**
+   * Begins the actor's next step (action). Returns the PRNG for the step's random choices, or null if the run spec
+   * omits the step.
+   */
   step(actor: string): Prng | null {
     const number = (this.#numbers.get(actor) ?? 0) + 1;
     this.#numbers.set(actor, number);

@@ -22,8 +22,8 @@ interface CrashPoint {
 }
 
 /**
- * The disk calls to crash at. Most calls are WAL writes, so the rare calls have patterns of their own. A crash just
- * before an fsync loses the most data.
+ * Patterns for the disk calls at which a process may be crashed. Most disk calls are WAL writes, so the rare calls have
+ * separate patterns. A crash just before an fsync loses the most data.
  */
 const PATTERNS: readonly RegExp[] = [
   /./,
@@ -40,8 +40,8 @@ const PATTERNS: readonly RegExp[] = [
 ];
 
 /**
- * Triggers for short operations. Each is hit `rarity` times less often than a startup, within the next `calls` disk
- * calls.
+ * The short operations during which a crash may be injected, by trigger name. A crash is `rarity` times less likely
+ * than during a startup, and happens within the next `calls` disk calls.
  */
 const BRIEF_TRIGGERS = new Map([
   ["long save begins", { rarity: 10, calls: 1 }],
@@ -84,8 +84,8 @@ export const CRASH_POINT_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * Cuts the power of the victim's next process, either during startup or before a later fsync could cover for one that
- * the startup omitted.
+ * Cuts the victim's power after its next start: during startup, or soon enough that no later fsync can hide an fsync
+ * that the startup omitted.
  */
 export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLater }: FaultContext): void {
   const [when, pattern, later] = rng.pick<["opening" | "started", RegExp, number]>([
@@ -110,7 +110,10 @@ export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLat
 
 export class CrashPoints implements Actor {
   readonly #cluster: Cluster;
-  /** One in this many first starts, restarts and snapshot installations (respectively) is crashed. 0 means never. */
+  /**
+   * One in this many first starts of a member is interrupted by a crash. The next two fields do the same for restarts
+   * and snapshot installations. 0 means never.
+   */
   readonly #firstStartsOneIn: number;
   readonly #startsOneIn: number;
   readonly #installationsOneIn: number;

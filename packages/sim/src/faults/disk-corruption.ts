@@ -1,8 +1,8 @@
 /**
  * Corrupts bytes on the disk of a running or stopped member. A cluster must survive corruption on a minority, so the
  * victim is first counted as lost (Operator.writeOff). A corrupt database is repaired (cluster/database-repair.ts), and
- * a member with a corrupt WAL is replaced. This file also has the faults that show unexpected files to a starting
- * member.
+ * a member with a corrupt WAL is replaced. This file also has the faults that alter a member's files for a single
+ * start.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { TxnRequest } from "@quorate/api/messages";
@@ -22,7 +22,8 @@ interface Flip {
 const REVISION_FILE = /^db[^/]*\/\w+\.rev$/;
 const MANIFEST = /^db[^/]*\/manifest$/;
 /**
- * The offset of a manifest's first edit, without which the database cannot be opened (mvcc/src/storage/manifest.ts).
+ * The file offset of the first edit record in the storage manifest. The database cannot be opened without that record
+ * (mvcc/src/storage/manifest.ts).
  */
 const FIRST_EDIT_AT = 4100;
 const TRAILER_BYTES = 12;
@@ -69,7 +70,8 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
     inject: (context) => corruptFiles(context, /^index$/),
   },
   {
-    // Either the start fails or the WAL has lost nothing. oracles/durability.ts checks that.
+    // Changes one WAL byte for the next start. Either that start must fail, or the WAL must have lost nothing, which
+    // oracles/durability.ts checks.
     name: "misreadLog",
     profiles: ["storage"],
     inject(context) {
@@ -112,8 +114,8 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * Counts the victim as lost for as long as its WAL or database is corrupt. Returns false if the cluster cannot tolerate
- * losing it.
+ * Tells the operator to count the victim member as lost for as long as its WAL or database is corrupt. Returns false if
+ * the cluster cannot tolerate losing the victim.
  */
 function writeOff({ cluster, victim }: FaultContext): boolean {
   const { sim, operator } = cluster;
@@ -130,8 +132,8 @@ function writeOff({ cluster, victim }: FaultContext): boolean {
 }
 
 /**
- * Corrupts files whose paths match, and may also crash the member so that its restart reads them. Returns false if no
- * file matches.
+ * Corrupts the victim's files whose paths match `pattern`, and may also crash the victim so that its restart reads
+ * those files. Returns false if no file matches.
  */
 function corruptFiles(context: FaultContext, pattern: RegExp): boolean {
   const { cluster, victim, rng, lastsMs } = context;
@@ -197,9 +199,9 @@ export function destroyDatabase(context: FaultContext): boolean {
 }
 
 /**
- * Kills the victim, and changes one byte for its next start only, like a transient read error. That start may fail with
- * an error of one of these `kinds`; if it succeeds, `accepted` is called. The byte is then restored, so the following
- * start shows that the failed start did no harm.
+ * Kills the victim, and changes one byte on its disk for its next start only, like a transient read error. That start
+ * may fail with an error of one of these `kinds`. If the start succeeds, `accepted` is called. The byte is then
+ * restored, so the following start shows that the failed start did no harm.
  */
 function forNextStart(
   context: FaultContext,
@@ -225,7 +227,8 @@ function forNextStart(
       if (node !== victim || hasOpened) return;
       hasOpened = true;
       flip = disk.paths("damaged").length === 0 && node.disk === disk ? flipOf() : null;
-      // Skip files with unsynced writes: restoring the byte would persist it ahead of the write that it belongs to.
+      // Skip files with unsynced writes: restoring the corrupted byte later would make that byte durable before the
+      // rest of its write.
       if (flip !== null && !disk.isSynced(flip.path)) flip = null;
       if (flip === null) return;
       change(context, flip);

@@ -8,8 +8,8 @@ import { CORRUPTION_FAULTS } from "./disk-corruption.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * Patterns for the first disk call that fails. Without them it would nearly always be a WAL write, by far the most
- * frequent call.
+ * Patterns that select the disk call at which a failing disk starts to fail. Without the patterns, that call would
+ * nearly always be a WAL write, by far the most frequent call.
  */
 const FIRST_FAILURES: readonly RegExp[] = [
   /./,
@@ -107,7 +107,8 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // A member can work without each of these files, so it is not allowed to exit because of this fault.
+    // Fails one disk call with ENOSPC, on a file that matches COPIES. A member can work without those files, so this
+    // fault must not make the member exit.
     name: "noRoomForCopy",
     profiles: ["storage"],
     inject({ cluster, victim, undoLater }) {

@@ -9,13 +9,13 @@ import type { FaultProfile } from "../engine/run-config.ts";
 
 export interface Fault {
   /**
-   * A single word that names the fault's counter. It also seeds the fault's weight, so changing it changes what seeds
-   * do.
+   * The fault's name, a single word, which is also the name of its counter. The name seeds the fault's random weight,
+   * so renaming a fault changes the run that each seed produces.
    */
   readonly name: string;
   /** The fault profiles under which this fault is frequent. Under other profiles it is rare or absent. */
   readonly profiles: readonly FaultProfile[];
-  /** If set, the fault is enabled in every run of those profiles. */
+  /** If set, the fault is enabled in every run whose fault profile is in `profiles`, instead of only in some. */
   readonly isAlwaysEnabled?: true;
   /** Injects the fault. Returns false if the fault is not applicable in the current state. */
   inject(inject: FaultContext): unknown;

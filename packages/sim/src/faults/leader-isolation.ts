@@ -32,9 +32,10 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
   const { cluster, rng, later } = context;
   const { network, electionMs } = cluster.sim.config;
   const ending = rng.pick(["livenessCheck", "next", "return", "return"] as const);
-  // Usually block other faults, which would disrupt the scenario.
+  // Usually block new faults for a while, because they would disrupt this leader isolation scenario.
   if (!rng.oneIn(4)) context.blockNewFaults((ending === "livenessCheck" ? 8 : 4) * electionMs);
-  // Before a majority liveness check, the leader must step down on its own, without seeing a later term.
+  // If the scenario ends with a majority liveness check, the isolated leader must step down on its own, without seeing
+  // a later term. So send no read in that case.
   const hasRead = ending !== "livenessCheck" && rng.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
   const links = new Undos(context);

@@ -35,7 +35,10 @@ interface LeaseScenario extends FaultContext {
 
 /** A scenario is abandoned after waiting this many election timeouts for a leader, or for members to catch up. */
 const DEADLINE_TIMEOUTS = 8;
-/** The minimum time between two handover scenarios, in election timeouts, which leaves time for other faults. */
+/**
+ * The minimum time between two leadership transfer scenarios, in election timeouts. The gap leaves time for other
+ * faults.
+ */
 const GAP_TIMEOUTS = 4;
 /** A leader notices within this time that a lease has expired or that a checkpoint is due. */
 const NOTICED_WITHIN_MS = 600;
@@ -71,8 +74,8 @@ export class LeaseScenarios implements Actor {
   }
 
   /**
-   * The first call signals that the fault phase's time is over, and starts the "lastFault" scenario. That scenario then
-   * delays the healing by suspending faults.
+   * The simulation loop first calls this when the fault phase's planned time is over. That call starts the "lastFault"
+   * scenario, which postpones the healing phase by suspending faults.
    */
   delaysHealing(): boolean {
     if (this.#lastRng === null) return false;
@@ -121,7 +124,8 @@ export class LeaseScenarios implements Actor {
     withLeader((leader) =>
       this.#calls.grant(leader, 0n, 5, (id) => {
         if (id === null) return end();
-        // Pause the clients, because a lagging member would apply the checkpoint only after its restart.
+        // Pause the clients so that no member lags: a lagging member would apply the lease checkpoint only after its
+        // restart.
         ends.push(cluster.sim.pauseActors());
         later(settings.leaseCheckpointMs! + NOTICED_WITHIN_MS, () => restart(id));
       }),
@@ -145,7 +149,7 @@ export class LeaseScenarios implements Actor {
     const grant = (): void => {
       const [leader, others] = leaderOf(context);
       if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
-      // Hang the leader's disk, so that the follower responds to the grant before the leader has applied it.
+      // Hang the leader's disk, so that a follower responds to the lease grant before the leader has applied the grant.
       const follower = context.rng.pick(others);
       sim.trace.line(leader.name, () => `DISK HANGS for ${electionMs / 2} ms`);
       context.undoLater(leader.process.hangDisk(), electionMs / 2);
@@ -218,7 +222,8 @@ export class LeaseScenarios implements Actor {
 function dropRevocation(scenario: LeaseScenario): void {
   const { cluster, later, undoLater, leader, follower, leaseId, end } = scenario;
   const { electionMs, heartbeatMs } = cluster.sim.config;
-  // The leader started the lease's countdown at some point during its disk hang, so cover that whole interval.
+  // The leader started the lease's countdown at some point while its disk hung, so keep requesting the leadership
+  // transfer for that whole interval.
   const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
   const lastsMs = asksMs + 1.2 * electionMs;
   const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;

@@ -40,7 +40,8 @@ export const MAJORITY_LIVENESS: Fault = {
     if (voters === null) return false;
     const running = voters.filter((node) => node.state === "up");
     const majority = new Set<SimNode>();
-    // The victim and the leader are the least likely to be chosen for the majority.
+    // Order the members randomly, so that the fault's victim and the leader are the least likely to end up in the
+    // connected majority.
     const ranks = new Map(
       running.map((node) => [node, rng.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
     );
@@ -77,8 +78,8 @@ class MajorityLivenessCheck {
     this.#config = configOf(majority[0]!);
     this.#sinceMs = cluster.sim.time.nowMs;
     this.#ends = [suspendFaults(), cluster.listen(this)];
-    // Usually pause all actors: new entries would even out the logs that the faults left uneven, and the operator would
-    // interfere.
+    // Usually pause all actors: client writes would even out the Raft logs that earlier faults left uneven, and the
+    // operator would interfere with the check.
     if (!rng.oneIn(4)) this.#ends.push(cluster.sim.pauseActors());
   }
 
@@ -173,7 +174,7 @@ class MajorityLivenessCheck {
   #settle(): boolean {
     const { network, sim } = this.#cluster;
     if (!this.#passed(3) || network.lastLateArrivalMs + 3 * sim.config.electionMs > sim.time.nowMs) return false;
-    // Ignore members with a different configuration: such a member may be the only voter that it knows of.
+    // Ignore a leader with a different Raft configuration: such a member may believe that it is the only voter.
     const leads = (node: SimNode): boolean =>
       node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
     if (this.#isFullyPartitioned && this.#minority.some(leads))
@@ -223,8 +224,8 @@ class MajorityLivenessCheck {
   }
 
   /**
-   * True if all disk writes from before the check must have completed, and this many election timeouts have passed
-   * since.
+   * True if `timeouts` election timeouts have passed since the time by which all disk writes from before the check must
+   * have completed.
    */
   #passed(timeouts: number): boolean {
     const { time, config } = this.#cluster.sim;

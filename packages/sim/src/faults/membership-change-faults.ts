@@ -7,8 +7,8 @@ import { votersOf } from "../oracles/member-history.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * The strict reconfiguration check ignores connections younger than this, so it rejects nearly every change before
- * then.
+ * The strict reconfiguration check ignores peer connections younger than this, so it rejects nearly every membership
+ * change until the members have been connected this long.
  */
 const HEALTHY_AFTER_MS = 5000;
 
@@ -16,8 +16,8 @@ export const CHANGE_FAULTS: readonly Fault[] = [
   { name: "changeInDoubt", profiles: ["members"], isAlwaysEnabled: true, inject: changeInDoubt },
   { name: "changeWhileDown", profiles: ["members", "elections", "storage"], inject: changeWhileDown },
   {
-    // A leadership transfer to a member that lacks the leader's last entries. It is retried until the partitioned
-    // leader notices that it has no quorum.
+    // Requests a leadership transfer to a member that lacks the leader's last entries. The request is retried until the
+    // partitioned leader notices that it has no quorum.
     name: "moveInDoubt",
     profiles: ["members", "elections"],
     inject(context) {
@@ -53,8 +53,8 @@ function changeInDoubt(context: FaultContext): boolean {
     operator.requests.remove(leader, rng.oneIn(2) ? leader.id : rng.pick(members).id);
     if (rng.oneIn(3)) return partition(context, leader);
   }
-  // Crash or partition the first member that learns of the commit (the leader), so that it may remain the only one that
-  // knows.
+  // Crash or partition the first member that learns that the membership change is committed (the leader), so that no
+  // other member may learn of the commit.
   const stopListening = cluster.listen({
     trigger: (node, name) => {
       if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;

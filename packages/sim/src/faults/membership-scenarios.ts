@@ -26,7 +26,10 @@ const STEADY_AFTER_MS = 6200;
  */
 const MISHAP_TIMEOUTS = 3;
 const MISHAP_MS_MIN = 1500;
-/** This many rounds take the smallest cluster through every variant of growing and shrinking. */
+/**
+ * The number of grow-and-shrink rounds that takes a cluster of one or two voters through every variant of adding and
+ * removing a voter.
+ */
 const ROUNDS = 13;
 
 /** The ways to grow to two voters: promote the learner, or add a voter while the learner lags or has an empty log. */
@@ -121,8 +124,8 @@ function* smallest(context: FaultContext): MembershipScenario {
 function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): MembershipScenario {
   const { operator } = cluster;
   const { history, requests } = operator;
-  // A joining member queries the others in URL order. These names sort the newest member first, which has the oldest
-  // state.
+  // A joining member queries its peers in URL order. These machine names make the newest member, whose state is the
+  // most stale, sort first.
   const newName = (): string => `l${100 - ++operator.nameCount}`;
   const isLeftEmpty = growth === "empty";
   const undos: (() => void)[] = [];

@@ -1,9 +1,11 @@
 /**
  * The fault injector. In each run a few fault types are frequent, a few are rare, and the rest are disabled. Faults
- * last for a while, so several overlap. Some are injected immediately. Others wait for a trigger, such as an election
- * or the arrival of a snapshot, and hit the member at which it fires: random timing would seldom hit those few
- * milliseconds. A triggered fault may repeat at the same trigger several times, so that, for example, successive
- * leaders fail before they have replicated anything.
+ * last for a while, so several overlap.
+ *
+ * Some faults are injected immediately. Others wait for a trigger, such as an election or the arrival of a snapshot,
+ * and hit the member at which the trigger fires: random timing would seldom hit those few milliseconds. A triggered
+ * fault may repeat at the same trigger several times, so that, for example, successive leaders fail before they have
+ * replicated anything.
  */
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -39,7 +41,7 @@ export const FAULTS: readonly Fault[] = [
 interface TriggeredFault {
   readonly rng: Prng;
   untilMs: number;
-  /** The number of injections that remain. */
+  /** How many more times this fault will be injected. */
   left: number;
   /**
    * The trigger at which the fault first fired, and the earliest time at which it may fire again. Null before the first
@@ -57,8 +59,8 @@ export class Nemesis implements Actor {
   readonly #undos = new Set<() => void>();
   #triggeredFaults: TriggeredFault[] = [];
   /**
-   * True if random message loss, message delay and disk stalls also occur between faults. This noise is one step, which
-   * a run spec may omit.
+   * True if random message loss, message delay and disk stalls also occur between faults. All of this background noise
+   * counts as a single step, so a run spec can turn it off.
    */
   readonly #isNoisy: boolean;
   #areFaultsSuspended = false;
@@ -152,7 +154,7 @@ export class Nemesis implements Actor {
     if (phase !== "faults") return;
     const left = rng.pick([0, 0, 0, 0, 1, 1, 1, 4]);
     if (left === 0) {
-      // Inject fewer faults while there is no leader: they would only keep the cluster down.
+      // Inject fewer faults while there is no leader, because further faults would only keep the cluster unavailable.
       if (this.#cluster.leader() !== null || rng.oneIn(4)) this.#injectRandom(this.#anyVictim(rng), rng, "any time");
     } else {
       this.#triggeredFaults.push({
@@ -165,8 +167,8 @@ export class Nemesis implements Actor {
   }
 
   /**
-   * Injects one random fault, and sometimes a second, because combinations such as a partitioned and paused leader
-   * reach cases of their own.
+   * Injects one random fault, and sometimes a second, because combinations (such as a leader that is both partitioned
+   * and paused) reach code paths that single faults do not.
    */
   #injectRandom(victim: SimNode | null, rng: Prng, triggerName: string): void {
     for (let left = rng.oneIn(3) ? 2 : 1; left > 0; left--) {

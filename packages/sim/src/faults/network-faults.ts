@@ -79,8 +79,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Delayed responses may convince a deposed leader that it still leads. They must not confirm its linearizable
-    // reads.
+    // Holds back messages for a while. The delayed responses may convince a deposed leader that it still leads, but
+    // must not let it confirm linearizable reads.
     name: "stall",
     profiles: ["reads", "leases"],
     inject(context) {

@@ -24,8 +24,8 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Delays the observer's proposals across a leader change. It repeats them in the next term, and then the originals
-    // arrive too.
+    // Delays the observer's proposals until after a leader change. The observer resends the proposals in the next term,
+    // and then the delayed originals arrive too.
     name: "lateProposals",
     profiles: [],
     inject({ cluster, victim, rng, undoLater }) {

@@ -1,7 +1,7 @@
 /**
- * Checks that an observer works around one lasting fault. All other faults are undone, and the fault stays until the
- * observer has served a write and a linearizable read. Healing all faults would never expose an observer that keeps
- * waiting for the one member that cannot help it.
+ * Checks that an observer keeps serving despite one persistent fault. All other faults are undone, and the persistent
+ * fault stays until the observer has served a write and a linearizable read. A check after all faults have healed would
+ * miss an observer that keeps waiting for the one faulty member.
  */
 import { systemError } from "@quorate/wal/testing";
 import { probe, probeRead } from "../clients/liveness-probe.ts";
@@ -10,15 +10,16 @@ import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * The observer's deadline in election timeouts, counted only while a member that it reaches accepts writes. Detecting a
- * silently broken stream takes ten, and the backoff between two database fetches up to 30.
+ * The time within which the observer must serve, in election timeouts. Time counts only while a member that the
+ * observer can reach accepts writes. Detecting a silently broken stream takes ten timeouts, and the backoff between two
+ * database fetches takes up to 30.
  */
 const SERVES_WITHIN_TIMEOUTS = 45;
 /** Extra time for a database request that never gets a response. */
 const SLACK_MS = 20_000;
 /**
- * The observer is first partitioned for one of these numbers of election timeouts. After ten, its upstream member stops
- * retaining entries for it, so it may need a whole database.
+ * The possible durations of the observer's initial partition, in election timeouts. After ten timeouts, the upstream
+ * member stops retaining Raft entries for the observer, which may then need a full database transfer.
  */
 const PARTITIONED_TIMEOUTS = [0, 3, 14, 14];
 
@@ -72,7 +73,8 @@ export const OBSERVER_LIVENESS: Fault = {
     const member = source === undefined || rng.oneIn(3) ? rng.pick(members) : source;
     const voterCount = members.filter((node) => !node.member.isLearner).length;
     const fault = rng.pick(LASTING_FAULTS.filter(({ costsVote }) => !costsVote || voterCount >= 3));
-    // Skip the check if the observer does not know all members, as when one was added while it was disconnected.
+    // Skip the check if the observer does not know all members, for example because a member was added while the
+    // observer was disconnected.
     const known = victim.member.upstream!.connections.map(({ memberId }) => memberId);
     if (!members.every(({ id }) => known.includes(id))) return false;
     checkObserverLiveness(context, member, fault);

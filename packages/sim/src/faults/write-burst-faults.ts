@@ -11,8 +11,8 @@ const BURST_WRITES = 16;
 
 export const WRITE_BURST_FAULTS: readonly Fault[] = [
   {
-    // Raft is paused during the repair, so the member receives a database whose index lies among its own uncommitted
-    // entries.
+    // Corrupts a member's database during a burst of writes. Raft is paused during the repair, so the member receives a
+    // database whose applied index falls among the member's own uncommitted entries.
     name: "rotAmidWrites",
     profiles: ["storage"],
     inject(context) {
@@ -66,8 +66,8 @@ function burst({ cluster, rng, later }: FaultContext, withinMs: number): boolean
 }
 
 /**
- * Calls `victimAfter` after each event of any member, for two election timeouts. Passes the first victim that it
- * returns to `fire`, in a separate event.
+ * For two election timeouts, calls `victimAfter` after each simulated event of any member. The first time `victimAfter`
+ * returns a member, passes that member to `fire` in a separate event.
  */
 function whenTriggered(
   { cluster, later, undoLater }: FaultContext,

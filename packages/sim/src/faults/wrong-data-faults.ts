@@ -15,8 +15,8 @@ import type { Fault, FaultContext } from "./fault.ts";
 /** The minimum time for which a machine without its disk tries to start, before the operator replaces it. */
 const LOST_DISK_MS = 1500;
 /**
- * The time limit, in election timeouts, for restoring an old disk copy, and again for the member to detect the rollback
- * or catch up.
+ * A time limit in election timeouts. It applies once to the wait before an old disk copy is restored, and once more to
+ * the member detecting the rollback or catching up.
  */
 const OLD_COPY_TIMEOUTS = 10;
 
@@ -61,7 +61,8 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
     inject(context) {
       const { cluster, victim, lastsMs, later } = context;
       const list = cluster.operator.history.latest;
-      // Copy only a disk with the latest member list. A member with an older list might find a majority of that list.
+      // Copy a member's disk only if it has the latest member list. A member restarted with an older list might find a
+      // majority among that list's voters.
       if (victim.state !== "up" || victim.member.state.backend.flushedIndex < list.index) return false;
       if (victim.disk.paths("damaged").length > 0) return false;
       cluster.sim.trace.line(victim.name, () => "HAS ITS DISK COPIED");
@@ -78,9 +79,9 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * Replaces a member's disk with an old copy. Nothing in the copy shows that it is old, so the member participates
- * without its newer entries and votes, until it gets a heartbeat from a leader that remembers them. That is safe only
- * if all other voters have those entries and are past those terms, so the fault waits until they do.
+ * Replaces a member's disk with an old copy. Nothing in the copy shows that it is old, so the member takes part in Raft
+ * without its newer entries and votes, until it gets a heartbeat from a leader that knows of those entries. That is
+ * safe only if all other voters have those entries and are past those terms, so the fault waits for that condition.
  *
  *   down ── the others have caught up ──▶ runs with the copy ──┬─ detects the rollback, and exits ──▶ replaced
  *                                                              └─ a new leader brings it up to date ──▶ healthy again
@@ -206,8 +207,8 @@ function startForeignMember({ cluster, victim, lastsMs, undoLater }: FaultContex
 function withOldFlags(cluster: Cluster, node: SimNode, rng: Prng): NonNullable<SimNode["discover"]> {
   const { sim, operator } = cluster;
   const initialMembers = operator.history.lists[0]!.members;
-  // Use an initial member's flags only before any recovery: the IDs of a rescued or restored cluster may not derive
-  // from those flags.
+  // Use an initial member's flags only if no disaster recovery has happened: the IDs of a rescued or restored cluster
+  // may not derive from those flags.
   const isInitialMember = cluster.ledger.era === 0 && initialMembers.some(({ id }) => id === node.id) && rng.oneIn(2);
   return async (stored) => {
     const members = isInitialMember ? initialMembers : operator.history.latest.members;

@@ -160,7 +160,8 @@ export class Joiner {
       },
     };
     const run = `${name} ${randomId(sim.prngs.get("ids"))}`;
-    // The count may be lower than the number of machines, as when --join-count is left at its default.
+    // The expected machine count (--join-count) may be lower than the real number of machines, as when the flag is left
+    // at its default.
     const count = sim.prngs.parameter("join count", [all.length, 2, 1]);
     const options = { name, peerUrl: url, run, count, pod: null, knowsCluster, redeem: () => Promise.resolve() };
     const network = { addresses: () => Promise.resolve(all.map((each) => each.name)), handshake };

@@ -1,6 +1,6 @@
 /**
- * Simulates `quorate cluster status` with the members' own reports and the production diagnosis, and reads the data
- * directories that its findings point to.
+ * Simulates `quorate cluster status`, using the members' status reports and the production diagnosis. Also reads the
+ * data directories that the command's findings (reported problems) point to.
  */
 import { diagnose, type Finding, type ReportedMember } from "@quorate/health";
 import type { CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
@@ -18,13 +18,18 @@ export interface Copy extends CopyContents {
   readonly keys: ReadonlySet<string>;
 }
 
-/** A member directory on a machine that a finding names as holding unmerged writes. */
+/**
+ * A member directory on a machine that, according to `cluster status`, holds writes that were not merged into the
+ * surviving cluster.
+ */
 export interface UnmergedCopy extends Copy {
   readonly machine: Machine;
   readonly finding: Finding;
 }
 
-/** Returns the findings of `cluster status`. The member list comes from `asked`. */
+/**
+ * Returns the problems (findings) that `cluster status` would report. The member list comes from the member `asked`.
+ */
 export function status(deployment: Deployment, asked: Member): readonly Finding[] {
   const members = asked.state.membership
     .members()
@@ -52,7 +57,8 @@ export function status(deployment: Deployment, asked: Member): readonly Finding[
 }
 
 /**
- * Reads the member directories on the machines that the findings name, either by member ID or by peer URL in the title.
+ * Reads the member directories on the machines that these `cluster status` findings name, either by member ID or by a
+ * peer URL in the finding's title.
  */
 export async function unmergedCopiesOf(deployment: Deployment, findings: readonly Finding[]): Promise<UnmergedCopy[]> {
   const unmergedCopies: UnmergedCopy[] = [];

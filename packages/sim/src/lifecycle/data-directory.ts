@@ -12,7 +12,10 @@ import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile 
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
 const MEMBER_CACHE = `${MEMBER_DIRECTORY}/roster.json`;
 const UNMERGED = `${DATA}/unmerged.json`;
-/** This file replaces the real server's CA directory. It is empty on the machine that bootstrapped the cluster. */
+/**
+ * The path of the file that stands in for the real server's CA directory. The file holds the machine's join token, and
+ * is empty on the machine that bootstrapped the cluster.
+ */
 const JOIN_TOKEN = `${DATA}/join-token`;
 
 export class DataDirectory {
@@ -100,8 +103,9 @@ export class DataDirectory {
   }
 
   /**
-   * Enforces a mount point: the kernel neither removes one nor renames across one. Renaming a symbolic link, or a
-   * parent of either, is also rejected, because it would switch disks.
+   * Simulates the restrictions of a mount point: the kernel refuses to remove a mount point, or to rename a file across
+   * one. Renaming a symbolic link, or a parent directory of a link or mount point, is rejected too, because the data
+   * would end up on a different disk.
    */
   #mountAt(mountPoint: string): void {
     const { disk } = this.#node;

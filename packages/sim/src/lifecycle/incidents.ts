@@ -80,8 +80,8 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   if (await rescue(context, minority))
     await Promise.all([writers.writeUntilAcknowledged(minority), writers.writeUntilAcknowledged(majority)]);
   await pause(2);
-  // Restart some of the majority. After a power failure members have a lower commit index, and they may return one by
-  // one.
+  // Restart some machines of the majority. After a power failure their members have a lower commit index, and they may
+  // come back one by one.
   const off = majority.filter(({ running }) => running !== null && rng.oneIn(3));
   for (const machine of off) machine.powerOff();
   heal();
@@ -106,7 +106,8 @@ async function rescueOfMinority(context: IncidentContext): Promise<void> {
 async function forcedStart(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
   const [forced, ...others] = machines as [Machine, ...Machine[]];
-  // The flag takes effect only once, so a member that has used it must first restart without it.
+  // --force-new-cluster takes effect only once, so a member that has already used the flag must first restart without
+  // it.
   if (forced.node.disk.exists(`${MEMBER_DIRECTORY}/forced`)) {
     restart(context, forced);
     await writers.writeUntilAcknowledged([forced]);
@@ -173,8 +174,8 @@ async function twoOperators({ deployment, operator, rng, machines }: IncidentCon
 }
 
 /**
- * Runs two restores while all members are stopped, so neither can detect the other. The two new clusters may start in a
- * partition.
+ * Runs two restores on different machines while all members are stopped, so neither restore can detect the other. The
+ * two new clusters may start while partitioned from each other.
  */
 async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause }: IncidentContext): Promise<void> {
   const backup = await readCopy(deployment, rng.pick(machines));
@@ -207,8 +208,8 @@ async function movedMember(context: IncidentContext): Promise<void> {
   const isOff = rng.oneIn(2);
   if (isOff) original.powerOff();
   const healFirst = deployment.partition([original]);
-  // Wait, so that the copy has everything that the original has acknowledged. Otherwise the copy would also be a
-  // reverted VM.
+  // Wait before copying the disk, so that the copy has every entry that the original member has acknowledged. Otherwise
+  // the copy would behave like a VM reverted to an old snapshot.
   await deployment.sleep(2 * deployment.sim.config.network.delayMs + deployment.sim.config.heartbeatMs);
   const moved = deployment.copyOf(original);
   const heal = deployment.partition([original]);
@@ -237,7 +238,9 @@ async function movedCluster({ deployment, rng, machines }: IncidentContext): Pro
   }
 }
 
-/** Waits until a copy of a member has joined as a new member or is rejected. A rejected copy is decommissioned. */
+/**
+ * Waits until a cloned machine has either joined as a new member or been rejected. A rejected clone is decommissioned.
+ */
 async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Promise<void> {
   const { memberId } = copy.directory.memberCache!;
   copy.isCopy = true;
@@ -252,8 +255,8 @@ async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Pr
 }
 
 /**
- * Reverts a VM to an old snapshot. The VM stays off until the others have a leader and all of its entries. Otherwise
- * its vote could cause an undetectable loss of writes.
+ * Reverts a VM to an old disk snapshot. The VM stays off until the other members have a leader and all of the VM's Raft
+ * entries. Otherwise the reverted member's vote could cause an undetectable loss of writes.
  */
 async function revertedVm({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
@@ -271,8 +274,9 @@ async function revertedVm({ deployment, writers, machines, pause }: IncidentCont
 }
 
 /**
- * Loses acknowledged writes through a reverted VM. Writes commit while a minority lags. The members that hold them are
- * powered off, except one, which is reverted and elects a leader with the lagging members.
+ * Causes a loss of acknowledged writes by reverting a VM. Writes commit while a minority lags. Then all members that
+ * hold those writes are powered off. One of them is reverted to an old disk snapshot, and elects a leader together with
+ * the lagging members.
  */
 async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
@@ -281,10 +285,12 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   const snapshot = victim.directory.copy();
   const { term } = victim.node.raft;
   const heal = deployment.partition(lagging);
-  // A holder can prove the loss only if it knows that a lost write was committed, which it learns from a later entry.
+  // Write several times. A member that holds a lost write can prove the loss only if it knows that the write was
+  // committed, which it learns from a later entry.
   for (let count = 0; count < 3; count++) await writers.writeUntilAcknowledged(holders);
   await pause(2);
-  // A holder also cannot prove the loss if both histories have the same terms, so give up if the term has changed.
+  // Abandon the incident if the term has changed: the members that hold the lost writes cannot prove the loss if both
+  // Raft logs have the same terms.
   if (victim.node.raft.term !== term) return heal();
   for (const machine of [...holders, victim]) machine.powerOff();
   // Wait for heartbeats in transit, which would reveal the rollback to the victim.
@@ -300,8 +306,9 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
 }
 
 /**
- * Reinstalls a machine and starts it while the others are down. With a shared secret it waits for them. Otherwise it
- * bootstraps its own cluster: both sides must then report the split brain, and `cluster rejoin` must resolve it.
+ * Reinstalls a machine and starts it while the other machines are down. With a shared secret, the machine waits for the
+ * others. Without one, it bootstraps a separate cluster: both clusters must then report the split brain, and `cluster
+ * rejoin` must resolve it.
  */
 async function reinstalledMachine({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
@@ -332,7 +339,8 @@ async function corruptWal({ deployment, machines, rng, pause }: IncidentContext)
   const { walDirectory } = victim.directory.paths;
   for (const machine of machines) machine.powerOff();
   for (const name of disk.readDirectory(walDirectory).filter((each) => each.endsWith(".wal"))) {
-    // Skip the first bytes: they hold the format version, and an unknown version is not treated as corruption.
+    // Do not corrupt the first bytes of the WAL segment: they hold the format version, and an unknown version is not
+    // treated as corruption.
     const position = 16 + rng.below(16);
     disk.damage(
       `${walDirectory}/${name}`,
@@ -354,8 +362,8 @@ const ETCD_FILES = [
 ];
 
 /**
- * Starts a member on an etcd data directory. The etcd files are placeholders that contain their own names, and the
- * conversion yields the member's previous data.
+ * Starts a member on an etcd data directory. The etcd files are placeholders that contain only their file names, and
+ * the simulated conversion produces the data that the member had before.
  */
 async function etcdDirectory({ deployment, machines }: IncidentContext): Promise<void> {
   const { sim } = deployment;

@@ -19,8 +19,9 @@ import type { KeyState } from "../oracles/revision-ledger.ts";
 import { keysOf } from "../recovery/snapshot-file.ts";
 
 /**
- * Returns the keys of `copy` that `cluster merge` would put. `record` is null for a diverged member. If the fork point
- * is unknown, the operator passes --create-missing.
+ * Returns the keys that `cluster merge` would copy from the store `copy` into the cluster. `record` describes the
+ * unmerged writes, and is null for a diverged member. If the revision at which the two stores forked is unknown, the
+ * operator passes --create-missing.
  */
 export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
   const isSameCluster = record === null || record.cause === "force";

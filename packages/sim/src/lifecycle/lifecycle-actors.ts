@@ -51,7 +51,7 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
       sim.count(name);
       if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
       await runIncident(run, rng);
-      // Stay idle for a moment, so that the simulation can end the fault phase if its time is over.
+      // Pause between incidents, so that the simulation loop can end the fault phase if the phase's time is over.
       isBusy = writers.isBusy = false;
       await deployment.sleep(sim.config.heartbeatMs);
     }

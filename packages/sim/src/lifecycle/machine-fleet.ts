@@ -40,8 +40,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   readonly serviceManager: ServiceManager;
   readonly calls: Calls;
   /**
-   * With "secret" the machines discover each other through --join-secret. With "token" they start as one cluster, and
-   * rejoin with join tokens.
+   * How machines are admitted to the cluster. With "secret" they discover each other through --join-secret. With
+   * "token" they start as one cluster, and rejoin with join tokens.
    */
   readonly admission: "token" | "secret";
   /** The process that provides the clock and timers for operators and clients. It never exits. */
@@ -49,8 +49,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   /** The time at which a partition last healed. */
   healedMs = 0;
   /**
-   * For each --force-new-cluster start that has not yielded to the old cluster, the members that it removed. The
-   * oracles identify the forced cluster by them.
+   * For each --force-new-cluster start that has not given way to the old cluster, the IDs of the members that the start
+   * removed. The oracles use these IDs to identify the forced cluster.
    */
   forcedOut: readonly (readonly NodeId[])[] = [];
 
@@ -150,7 +150,9 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     });
   }
 
-  /** Lets asynchronous work continue after this event, and records a violation if the work fails. */
+  /**
+   * Lets the asynchronous `work` continue after the current simulated event, and records a violation if `work` rejects.
+   */
   watch(work: Promise<unknown>): void {
     const { time, verdict } = this.sim;
     time.wantMicrotasks();

@@ -172,8 +172,8 @@ export class Machine implements SimNodeListener, HostEnvironment {
   }
 
   opened(node: SimNode, parts: MemberResources): void {
-    // The real server fsyncs the data directory when it opens a member, because a kill may have come before the fsync
-    // of the rename to member/.
+    // Fsync the data directory, as the real server does when it opens a member. An earlier process may have been killed
+    // after it renamed a directory to member/ but before it fsynced that rename.
     node.disk.syncDirectory(DATA);
     this.server = new MemberServer(this.#fleet, this, parts);
   }

@@ -66,7 +66,7 @@ export interface ServerMachine extends Addressed {
   readonly directory: DataDirectory;
   /** The server if its peer port is open, otherwise null. */
   readonly running: MemberServer | null;
-  /** Like `running`, but also a server that is waiting to move to a new address. */
+  /** Like `running`, but also returns a server whose member is still waiting for its address change to be confirmed. */
   readonly openServer: MemberServer | null;
   readonly joiner: { readonly flag: string | null; untilVoter(server: MemberServer): Promise<void> };
   /** The peer URLs of --new-addresses. */
@@ -95,7 +95,10 @@ export class MemberServer implements Routing, Caller {
   servingSinceMs: number | null = null;
   /** False while the member waits to move to a new address. Until then it responds only to identity queries. */
   hasStarted = false;
-  /** The IDs of the clusters that this cluster has replaced. A joining member knows them only once it serves. */
+  /**
+   * The IDs of the clusters that this cluster has replaced. A joining member learns these IDs only when it starts
+   * serving.
+   */
   replaces: readonly string[] = [];
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
@@ -233,8 +236,8 @@ export class MemberServer implements Routing, Caller {
   }
 
   /**
-   * A message is admitted if it arrives on the stream that this member has dialed. Otherwise it is checked as a
-   * separate request.
+   * True if a Raft message from `sender` is accepted. A message on the stream that this member has dialed is always
+   * accepted. Any other message is checked like a separate peer request.
    */
   admits(sender: Routing): boolean {
     const server = sender as MemberServer;

@@ -76,9 +76,9 @@ export class Operator {
   }
 
   /**
-   * Call when all machines are on and connected. Waits until one cluster remains, runs the data loss oracle, and
-   * follows the advice of `cluster status`. Then readmits all machines, after which every acknowledged write must be in
-   * the cluster's history.
+   * Resolves an incident. Call when all machines are on and connected. Waits until one cluster remains, runs the data
+   * loss oracle, and follows the advice of `cluster status`. Then readmits all machines, after which every acknowledged
+   * write must be in the cluster's history.
    */
   async settle(): Promise<void> {
     const deployment = this.#deployment;
@@ -97,8 +97,8 @@ export class Operator {
       }
     }
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
-    // Merge again if needed: a power failure may have undone a quarantine, so an old member may have reconnected after
-    // its merge.
+    // Check again after a merge: a power failure may have undone a quarantine, so a member of the old cluster may have
+    // reconnected after its writes were merged.
     const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
     if (left.length > 0)
       throw sim.verdict.violate("no-silent-loss", "a merge resolves its finding", left[0]!.finding.title);
@@ -163,8 +163,8 @@ export class Operator {
   }
 
   /**
-   * Runs the data loss oracle, and merges the data that each finding points to. Resolves with whether there was any
-   * finding.
+   * Runs the data loss oracle, and merges into the cluster each data directory that `cluster status` reports as holding
+   * unmerged writes. Resolves with true if any such directory was reported.
    */
   async #mergeAll(survivors: readonly Machine[]): Promise<boolean> {
     const unmergedCopies = await this.#loss.validate(survivors);
@@ -178,8 +178,9 @@ export class Operator {
   }
 
   /**
-   * Follows one finding's advice, which is to merge the directory on the first machine that it names. `unmergedCopies`
-   * all belong to that finding.
+   * Simulates `cluster merge` as one `cluster status` finding advises: copies the unmerged writes from the data
+   * directory on the first machine that the finding names into the surviving cluster. `unmergedCopies` are the
+   * directories that this finding points to.
    */
   async #merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
@@ -193,8 +194,8 @@ export class Operator {
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
-    // Prefer recent members: a machine may also have quarantined an earlier member of the same cluster, which has the
-    // higher term if a forced start came in between.
+    // Prefer the directories of recent members. A machine may also hold a quarantined directory of an earlier member of
+    // the same cluster, and that directory has the higher term if --force-new-cluster was used in between.
     const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;

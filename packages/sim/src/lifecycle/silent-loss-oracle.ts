@@ -1,7 +1,7 @@
 /**
- * The oracle that no acknowledged write is lost silently. Each write must be in the surviving history, or in a data
- * directory on a machine that a finding of packages/health names. An operator who restores a backup accepts the loss of
- * the writes that the backup lacks.
+ * The oracle that no acknowledged write is lost silently. Each write must be either in the surviving cluster's history,
+ * or in a data directory on a machine that `cluster status` (packages/health) reports. An operator who restores a
+ * backup accepts the loss of the writes that the backup lacks.
  */
 import type { Finding } from "@quorate/health";
 import { keysOf } from "../recovery/snapshot-file.ts";
@@ -36,14 +36,15 @@ export class SilentLossOracle {
   }
 
   /**
-   * Call when these machines serve one cluster and all others are fenced. Resolves with the directories that the
-   * findings point to, or rejects with a Violation.
+   * Checks that no acknowledged write was lost silently. Call when `survivors` serve one cluster and all other machines
+   * are fenced. Resolves with the data directories that `cluster status` reports as holding unmerged writes, or rejects
+   * with a Violation.
    */
   async validate(survivors: readonly Machine[]): Promise<UnmergedCopy[]> {
     const deployment = this.#deployment;
     const { sim } = deployment;
     const due = this.#writers.acknowledged.filter((write) => !this.#discarded.has(write));
-    // A member that has just acknowledged a write has applied all earlier ones.
+    // Write once more, because a member that has just acknowledged a write has applied all earlier writes.
     const { node } = await this.#writers.writeUntilAcknowledged(survivors);
     const surviving = new Set(keysOf(node.member.state.store).map(({ key }) => key));
     const findings = status(deployment, node.member);

@@ -32,17 +32,19 @@ export interface Model<Op extends Timed, State> {
    */
   stepUnknown(state: State, op: Op): State | null;
   /**
-   * True only if `op`'s response is impossible in `state` and in every later state, so that the search may backtrack.
+   * Returns true only if `op`'s response is impossible in `state` and in every later state. The search then backtracks
+   * early.
    */
   isTooLate(state: State, op: Op): boolean;
   /**
-   * False if neither the effect nor the response of `op` depends on the previous state. They may depend on facts that
-   * remain true when an operation with an unknown outcome is omitted.
+   * Returns false if neither the effect nor the response of `op` depends on the previous state, as for a blind write.
+   * Effect and response may still depend on facts that remain true when an operation with an unknown outcome is
+   * omitted.
    */
   observes(op: Op): boolean;
   /**
-   * Returns a string that is equal for two operations with unknown outcomes if nothing in this history can distinguish
-   * their effects.
+   * Returns a key for the effect of `op`, whose outcome is unknown. Two such operations get the same key if nothing in
+   * this history can distinguish their effects.
    */
   effect(op: Op): string;
   /** Returns a string that is equal if and only if the states are equal. */
@@ -83,19 +85,25 @@ export function search<Op extends Timed, State>(
   return new Search(model, history, budget).run();
 }
 
-/** One configuration on the current search path, and the position in its list of candidates. */
+/**
+ * One node on the current search path: the operations linearized so far, the model's state, and the next candidate
+ * operation to try.
+ */
 interface Configuration<Op, State> {
   readonly first: number;
   readonly window: bigint;
   /** Bit i is set if `unknown[i]` has been linearized. */
   readonly used: bigint;
   readonly state: State;
-  /** The previous configuration; `by` is the operation that led from there to here. Both are null at the start. */
+  /**
+   * The previous configuration on the search path. `by` is the operation that led from that configuration to this one.
+   * Both are null at the start.
+   */
   readonly before: Configuration<Op, State> | null;
   readonly by: Op | null;
-  /** True if the next operation must observe the state. */
+  /** True if the next operation to linearize must be one that depends on the model's state, not a blind write. */
   readonly mustObserve: boolean;
-  /** Indexes into `known`, best guess first. */
+  /** The operations that may be linearized next, as indexes into `known`, most promising first. */
   readonly candidates: readonly number[];
   /** The earliest return time of the remaining operations. Only an operation called before this time may come next. */
   readonly bound: number;
@@ -113,7 +121,10 @@ class Search<Op extends Timed, State> {
   /** For each index into `unknown`, the index of the previous operation with the same effect, or -1. */
   readonly #twinBefore: readonly number[];
   readonly #budget: number;
-  /** The values of `used` with which a configuration was visited, keyed by the configuration's other fields. */
+  /**
+   * The search's cache of visited configurations: the sets of linearized unknown-outcome operations (`used`), keyed by
+   * the configuration's other fields.
+   */
   readonly #visited: Map<string, bigint[]> = new Map();
   #steps = 0;
 
@@ -200,8 +211,8 @@ class Search<Op extends Timed, State> {
   }
 
   /**
-   * True if the configuration needs exploring. It does not if it was already reached using the same unknown operations
-   * or a subset of them, because unused unknown operations only add options.
+   * True if the search must explore this configuration. False if the search already reached it using the same
+   * unknown-outcome operations or a subset of them, because leaving such operations unused only adds options.
    */
   #isNew(first: number, window: bigint, used: bigint, state: State, mustObserve: boolean): boolean {
     const key = `${first}/${window.toString(36)}/${mustObserve ? 1 : 0}/${this.#model.key(state)}`;

@@ -40,8 +40,9 @@ export function keyModel(operations: readonly Operation[]): Model<Operation, Key
   return {
     ...key,
     effect: ({ input }) => effect(input, observed),
-    // Follow the log order where responses reveal it: a read comes after the write whose revision it saw. Try unknown
-    // writes whose values were observed last, to keep them for the response that needs them.
+    // Rank operations in Raft log order where responses reveal that order: a read comes after the write whose revision
+    // it saw. Among writes with an unknown outcome, those whose values some client observed are tried last, to save
+    // them for the response that needs them.
     rank: (op) =>
       op.output !== null
         ? op.output.revision * 2 + (changedStore(op) ? 0 : 1)
@@ -97,8 +98,8 @@ const key: Omit<Model<Operation, KeyState>, "effect" | "rank"> = {
 };
 
 /**
- * Returns the values that appear in responses or comparisons. No response can distinguish the other values from each
- * other.
+ * Returns the values that appear in responses or comparisons. All other written values are interchangeable, because no
+ * response can tell them apart.
  */
 function observedValues(operations: readonly Operation[]): Set<string> {
   const observed = new Set<string>();
@@ -171,7 +172,10 @@ export type KvVerdict =
        */
       readonly explanation: string;
     }
-  /** The step budget ran out on this key before a verdict was reached, and no other key is illegal. */
+  /**
+   * The search reached its limit on model steps for this key before it had a verdict, and no other key's history is
+   * illegal.
+   */
   | { readonly kind: "unknown"; readonly steps: number; readonly key: string };
 
 export interface KvCheckOptions {

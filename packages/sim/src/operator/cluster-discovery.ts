@@ -20,8 +20,8 @@ export interface FirstFlags {
 }
 
 /**
- * Aborts a start that may have succeeded only because no member with newer information responded. Quorate guarantees
- * nothing in that case.
+ * Thrown to abort a member's start that may have succeeded only because no member with newer information responded.
+ * Quorate guarantees nothing in that case.
  */
 export class StartAborted extends Error {}
 
@@ -60,7 +60,8 @@ export async function discover(
   const deps = discoveryDepsOf(cluster, node, (url) => witnesses.delete(url));
   const found = await (stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps));
   for (const [url, { witness, process }] of witnesses) {
-    // The witness may have exited, or applied this member's removal, before the request arrived.
+    // The peer that was expected to know this member may have exited, or applied this member's removal, before the
+    // request arrived.
     if (process.isEnded || !knows(witness)) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
     throw cluster.sim.verdict.violate("membership", rule, `${node.name} starts, and ${url} knows`);

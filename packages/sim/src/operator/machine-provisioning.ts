@@ -100,8 +100,8 @@ export class MachineProvisioning implements Actor {
   }
 
   /**
-   * True if a majority of the other voters that the removed member knows are still members, and so can notify it of its
-   * removal.
+   * True if the removed member can learn of its removal: a majority of the other voters in its own member list are
+   * still members, and so can notify it.
    */
   #canLearn(node: SimNode): boolean {
     if (node.state !== "up") return false;

@@ -76,8 +76,8 @@ export class MembershipRequests {
 
   remove(at: SimNode, id: NodeId): void {
     const what = `remove ${this.#cluster.nameOf(id)}`;
-    // Check only self-removals: a member that is down may always be removed, and it is unknown here whether `at`
-    // considers another member down.
+    // Check only the case where `at` is asked to remove itself. A member that is down may always be removed, and this
+    // code cannot know whether `at` considers another member down.
     const isUnsafe = id === at.id && this.#leavesNoMajority(at, (voters) => voters.filter((each) => each !== id));
     this.#removals.set(id, (this.#removals.get(id) ?? 0) + 1);
     this.#call(at, what, "Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, ({ bytes, error }) => {
@@ -112,9 +112,9 @@ export class MembershipRequests {
   }
 
   /**
-   * True if the strict reconfiguration check at `at` must reject the change, because `at` is a voter that cannot reach
-   * a majority of the resulting voters. `after` maps the voters that `at` knows to the resulting voters, or to an empty
-   * list if the change is exempt from the check.
+   * True if the strict reconfiguration check on member `at` must reject the change, because `at` is a voter that cannot
+   * reach a majority of the resulting voters. `after` takes the voters that `at` knows and returns the voters after the
+   * change, or an empty list if the change is exempt from the check.
    */
   #leavesNoMajority(at: SimNode, after: (voters: NodeId[]) => NodeId[]): boolean {
     if (!at.machine.settings.strictReconfigCheck || at.process.isSuspended || at.member.isLearner) return false;

@@ -68,7 +68,7 @@ export class Operator implements Actor {
     if (this.history.member(node.id) === undefined || this.#writtenOff.has(node.id)) return false;
     const { index } = this.history.latest;
     // Count only voters that have persisted the latest member list. A voter that restarts with an older list may need
-    // that list's votes.
+    // votes from the members of that older list.
     const sound = this.#cluster.nodes.filter(
       (each) =>
         each !== node &&
@@ -138,7 +138,7 @@ export class Operator implements Actor {
     for (const { id, isLearner, peerUrls } of this.history.latest.members) {
       if (isLearner && !this.#toRemove.has(id)) this.#toAdd.add(peerUrls[0]!);
     }
-    // Do not add a learner again that was removed in the meantime and replaces no member.
+    // Skip a learner that was removed in the meantime and replaces no member: it must not be added again.
     const owed = [...this.#toAdd].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
     for (const url of this.#toAdd) if (!owed.includes(url)) this.#toAdd.delete(url);
     this.#isPlanning = this.#toAdd.size + this.#toRemove.size > 0;

@@ -25,8 +25,8 @@ export class VersionUpgrades implements Actor {
   /** The initial members that have never run the new version. */
   readonly #neverNew = new Set<SimNode>();
   /**
-   * The members that were stopped gracefully with the new storage version, and will restart with the old server by
-   * mistake.
+   * The members that were stopped gracefully with the new storage version, and that the operator will mistakenly
+   * restart with the old server version.
    */
   readonly #mistakes = new Set<SimNode>();
   #isCancelling = false;
@@ -48,7 +48,8 @@ export class VersionUpgrades implements Actor {
 
   opening(node: SimNode): void {
     const before = this.#mistakes.delete(node) ? imageOf(node.disk) : null;
-    // A rolled-back member may find a higher version in its database or WAL and exit. It is then upgraded again.
+    // A member that was rolled back to the old version may find a higher version in its database or WAL, and exit. The
+    // operator then upgrades that member again.
     if (node.serverVersion === NEW.server || this.#neverNew.has(node)) return;
     this.#cluster.serviceManager.allowFailure(node, (error) => {
       if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;

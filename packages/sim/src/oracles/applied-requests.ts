@@ -8,7 +8,7 @@ import { type Entry, EntryType } from "@quorate/raft";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** A request from the Raft log. It is borrowed until the listener returns. */
+/** A request from the Raft log. The object is valid only until the listener returns. */
 export interface AppliedRequest {
   readonly op: RaftOp;
   readonly index: number;
@@ -31,7 +31,7 @@ export class AppliedRequests {
   }
 
   /**
-   * False once the cluster has been restored from a backup, which voids the earlier guarantees about leases and users.
+   * True until the cluster is restored from a backup. A restore voids the earlier guarantees about leases and users.
    */
   get isFirstEra(): boolean {
     return this.#cluster.ledger.era === 0;

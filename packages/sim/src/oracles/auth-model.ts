@@ -142,8 +142,8 @@ export function mayAccess(state: AuthState, user: string, access: Access, range:
   const grants = (state.users.get(user)?.roles ?? [])
     .flatMap((role) => state.roles.get(role) ?? [])
     .filter(({ permType }) => permType === needed || permType === PermissionType.READWRITE);
-  // An uncovered gap can begin only at the range's first key or at the first key after a grant, so test only those
-  // keys.
+  // A gap between the permission grants can begin only at the range's first key or at the first key after a grant, so
+  // test only those keys.
   return [range.key, ...grants.map(({ key, end }) => (end === "" ? `${key}\0` : end))]
     .filter((key) => covers(range, key))
     .every((key) => grants.some((grant) => covers(grant, key)));

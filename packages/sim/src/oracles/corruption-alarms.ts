@@ -22,8 +22,8 @@ export class CorruptionAlarms implements Actor {
   readonly #check: "none" | "all keys" | "compactions";
   readonly #hasDiffering: boolean;
   /**
-   * The member whose hashes are altered. It is the first member that requests a hash, so that it is the leader for a
-   * while.
+   * The member whose hashes the simulated link alters. The first member that requests a hash is chosen, so that the
+   * altered member is the leader for a while.
    */
   #differing: SimNode | null = null;
 
@@ -41,7 +41,7 @@ export class CorruptionAlarms implements Actor {
     const { member } = node;
     const { id, options, state, consensus, counters, longReads } = member;
     const everyMs = this.#cluster.sim.config.electionMs / 2;
-    /** The revisions for which a hash was exchanged with the differing member. */
+    /** The revisions for which a hash was exchanged with the member whose hashes are altered. */
     const differingAt = new Set<number>();
     const askHash: FetchHash = (other, _clusterId, revision, done) => {
       if (this.#hasDiffering) this.#differing ??= node;
@@ -106,7 +106,8 @@ export class CorruptionAlarms implements Actor {
   #accused(leader: SimNode, id: bigint): void {
     const { sim } = this.#cluster;
     const name = this.#cluster.nameOf(id);
-    // Without a majority, the periodic check of all keys trusts the leader, as etcd's does.
+    // If no majority agrees on a hash, the periodic check of all keys trusts the leader's hash, as in etcd. So the
+    // check may accuse the wrong member.
     const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader === this.#differing);
     sim.count("corruptionsFound");
     if (id === this.#differing?.id || (mayErr && this.#differing !== null)) return;

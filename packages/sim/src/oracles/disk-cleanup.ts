@@ -23,8 +23,8 @@ interface Written {
   /** The index of the newest snapshot marker when the process started. */
   readonly firstMark: number;
   /**
-   * The highest index that the WAL has ever contained. A segment is retained for its entries even if they were
-   * overwritten later.
+   * The highest Raft index that the WAL has ever contained. The WAL retains a segment for its entries even if those
+   * entries were overwritten later.
    */
   highest: number;
   /** For each segment, the WAL's highest index when the segment was last written, or when the process started. */
@@ -37,8 +37,8 @@ export class DiskCleanup implements Actor {
   readonly #cluster: Cluster;
   readonly #written = new Map<SimNode, Written>();
   /**
-   * The flushed index of each database when it was first seen after the faults healed. Space is reclaimed only after a
-   * further commit.
+   * The flushed index of each database when this oracle first saw the database after the faults healed. Disk space is
+   * reclaimed only after a later commit.
    */
   readonly #healedAt = new WeakMap<Backend, number>();
 
@@ -102,7 +102,7 @@ export class DiskCleanup implements Actor {
     const { markerIndex: markedIndex } = logWriter;
     const segments = segmentsOf(node);
     const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
-    // Allow one more segment: the one that the WAL starts after a snapshot.
+    // Besides the spare WAL segments, allow for the new segment that the WAL starts after a snapshot.
     if (markedIndex > firstMark && needless.length > SPARE_SEGMENTS + 1) {
       return [
         "the WAL releases the segments that the database covers",

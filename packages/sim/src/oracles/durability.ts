@@ -69,7 +69,7 @@ export class Durability {
       const { backend } = node.member.state;
       const { databases } = node.machine;
       const isInUse = `${path}/`.startsWith(`${databases.directoryOf(backend.storage)}/`);
-      // Ignore a writer that is being closed: it fsyncs nothing that a commit relies on.
+      // Ignore failures of a storage writer that is being closed: that writer fsyncs nothing that a commit relies on.
       if (isInUse && databases.workAt(path) !== null && !this.#failedAt.has(backend)) {
         this.#failedAt.set(backend, backend.flushedIndex);
       }
@@ -126,8 +126,8 @@ export class Durability {
       throw this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
     }
     if (pending?.firstIndex === 0) return;
-    // If the repaired database conflicts with the old log, the entries after the conflict can never commit and may be
-    // dropped.
+    // If the database from a repair conflicts with the member's old Raft log, the entries after the conflict can never
+    // commit, and the WAL may drop them.
     const base = index(logStorage.firstIndex() - 1);
     if (isRepaired && base > log.base && log.termAt(base) !== logStorage.term(base)) return;
     for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
@@ -141,8 +141,8 @@ export class Durability {
   #checkDatabase({ id, state }: MemberResources, promised: DurableState): void {
     const { flushedIndex, storage } = state.backend;
     const rule = "the database survives a crash";
-    // Skip corrupt databases. Corruption in a manifest's last commit looks like a torn write, and the WAL still has
-    // those entries.
+    // Skip databases with injected corruption. Corruption in a manifest's last commit looks like a torn write, so the
+    // database may lose that commit, whose entries the WAL still has.
     if (this.#cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
     if (flushedIndex < promised.flushedIndex && !promised.isRepaired) {
       throw this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);

@@ -31,7 +31,10 @@ export class DurableLog {
     return index === this.#base ? this.#baseTerm : this.#terms[index - this.#base - 1];
   }
 
-  /** True if the log has this entry, or the machine's state at the base includes it. */
+  /**
+   * True if the log has the entry with this index and term, or the entry is already part of the state before the log's
+   * first entry.
+   */
   holds(index: number, term: number): boolean {
     return index <= this.#base || this.termAt(index) === term;
   }

@@ -37,12 +37,19 @@ type Tables = Pick<AppliedState, "store" | "lessor" | "auth" | "membership" | "a
 
 /** The oracle's state for one process of a member. */
 interface Watched {
-  /** The ledger era in which the process started. Processes from before a restore (an earlier era) are not checked. */
+  /**
+   * The number of disaster recoveries before this process started (the ledger era). Processes from before the latest
+   * restore are not checked.
+   */
   readonly era: number;
-  /** The store whose keys were last read back. A snapshot replaces it. */
+  /**
+   * The store whose keys this oracle last read back from the database. Installing a snapshot replaces the member's
+   * store.
+   */
   store: Store | null;
   /**
-   * True if the store was compacting when it was last read back. It is read back again when the compaction finishes.
+   * True if the store was compacting when this oracle last read its keys. The oracle reads the keys again when the
+   * compaction finishes.
    */
   wasCompacting: boolean;
   /** The index of the last non-KV entry after which the member's leases, users, members and alarms were compared. */
@@ -146,8 +153,8 @@ export class EqualState implements Actor {
   }
 
   /**
-   * Checks a snapshot that a client has saved from this member. Skipped after a restore, when its index may belong to
-   * the earlier cluster.
+   * Checks a snapshot that a client has saved from this member. The check is skipped after a restore, because the
+   * snapshot's Raft index may belong to the earlier cluster.
    */
   compareSnapshot(node: SimNode, saved: AppliedState): void {
     if (this.#ledger.era > 0) return;

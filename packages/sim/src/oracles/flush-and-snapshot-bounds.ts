@@ -9,7 +9,10 @@ import type { Actor } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** A commit may wait for one garbage collection step. Each rewrite of a corrupt manifest may repeat that step. */
+/**
+ * The maximum number of garbage collection steps that a database commit may wait for. Normally a commit waits for at
+ * most one step, but each rewrite of a corrupt manifest may repeat that step.
+ */
 const GC_STEPS_MAX = 4;
 /**
  * The maximum number of snapshots that a leader may start for one member in one term without receiving a message from
@@ -87,8 +90,8 @@ export class FlushAndSnapshotBounds implements Actor {
     const { member, name } = node;
     const { consensus, outgoingSnapshots } = member;
     /**
-     * For each member, Raft's snapshot requests since that member's last message. It is a set because a deferred
-     * request is submitted again.
+     * For each follower, the snapshots that Raft has asked to send since that follower's last message. A set avoids
+     * double counting, because a deferred request is submitted again.
      */
     const unanswered = new Map<NodeId, Set<Message>>();
     const step = consensus.step.bind(consensus);

@@ -104,7 +104,7 @@ export class Execution {
     this.response = { ...this.#execute(operation), revision: this.#revision };
   }
 
-  /** All changes of an operation share the next revision. */
+  /** The store's revision as the operation sees it. All changes of one operation share the next revision. */
   get #revision(): number {
     return this.#before + (this.events.length > 0 ? 1 : 0);
   }

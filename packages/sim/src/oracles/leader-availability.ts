@@ -14,8 +14,8 @@ export interface Leadership {
   readonly term: number;
   readonly beganMs: number;
   /**
-   * The simulated time since which the leader was available at every poll. If it was unavailable at the last poll, the
-   * time of that poll.
+   * The simulated time since which the leader has been available at every poll. If the leader was unavailable at the
+   * last poll, this is the time of that poll.
    */
   availableSinceMs: number;
   /** The leader's last log index at the previous poll. An available leader has applied that index by the next poll. */
@@ -63,7 +63,7 @@ export class LeaderAvailability {
       this.electedMs.set(term, this.#cluster.sim.time.nowMs);
       this.highestTerm = Math.max(this.highestTerm, term);
     }
-    // Use the member's view of its role, which follows Raft's one event-loop turn later.
+    // Use the member's own view of whether it leads, which lags the Raft node's state by one event-loop turn.
     if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
     else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.sim.time.nowMs);
   }

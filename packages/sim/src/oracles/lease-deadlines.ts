@@ -25,7 +25,10 @@ interface Deadline {
   readonly dueMs: number;
   /** The simulated time at which this deadline was set. */
   setMs: number;
-  /** The longest remaining TTL that the next leader may find recorded. */
+  /**
+   * The longest remaining TTL that the next leader may find in the lease's checkpoint, or in its grant if there is no
+   * checkpoint.
+   */
   recordedMs: number;
 }
 
@@ -35,7 +38,7 @@ export const AWAITED_TTL_SECONDS = 12;
 const SLACK_MS = 2000;
 /** Checkpoints are rounded up to seconds. */
 const ROUNDING_MS = 1000;
-/** A new leader with 1,000 or more leases spreads their expiries this far apart. */
+/** A new leader with 1,000 or more leases staggers their expiry times by this many milliseconds per lease. */
 const SPREAD_MS = 1000 / 750;
 
 export class LeaseDeadlines implements Actor {
@@ -48,8 +51,8 @@ export class LeaseDeadlines implements Actor {
   readonly #renewals = new Set<{ readonly id: bigint; readonly process: SimProcess }>();
   #leadership: Leadership | null = null;
   /**
-   * The end of the new leader's grace period, on its clock. A lease's deadline is at least this plus its TTL or
-   * checkpointed TTL.
+   * The end of the grace period that a new leader gives to leases, on the leader's clock. A lease's deadline is at
+   * least this time plus the lease's TTL or checkpointed TTL.
    */
   #graceEndsMs = 0;
 
@@ -63,7 +66,8 @@ export class LeaseDeadlines implements Actor {
     requests.onApplied(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;
       for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
-        // A renewal clears the checkpoint with an entry that may be applied even after the renewal has failed.
+        // A renewal clears the lease's checkpoint through a Raft entry, which may be applied even after the renewal
+        // call has failed.
         if (remainingTTL === 0) this.#forget(ID);
         else cluster.sim.count("leaseCheckpoints");
       }
@@ -93,8 +97,8 @@ export class LeaseDeadlines implements Actor {
     const { time, config } = this.#cluster.sim;
     const lifetime = this.#lifetimes.living.get(id);
     const deadline = lifetime === undefined ? undefined : this.#deadlines.get(lifetime);
-    // Skip the check if the response may come from an earlier or later leader than the one whose clock the deadline
-    // uses.
+    // The deadline is on one leader's clock, so skip the check if the response may come from an earlier or later
+    // leader.
     if (deadline === undefined || deadline.setMs > sentMs - config.electionMs) return false;
     const { node, term } = deadline.leadership;
     if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
@@ -150,8 +154,8 @@ export class LeaseDeadlines implements Actor {
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
     const renewing = new Set(Array.from(this.#renewals, ({ id }) => id));
     for (const lifetime of living.values()) {
-      // Skip leases that are being renewed or that the leader has not applied yet: with a slow disk it applies a grant
-      // after its followers.
+      // Skip leases that are being renewed, and leases whose grant the leader has not applied yet. A leader with a slow
+      // disk applies a grant later than its followers do.
       if (renewing.has(lifetime.id) || leadership.node.member.consensus.appliedIndex < lifetime.grantIndex) continue;
       const deadline = this.#deadlines.get(lifetime);
       if (deadline?.leadership === leadership) {

@@ -80,7 +80,7 @@ export class LeaseLifetimes implements Actor {
     return (this.#lifetimes.get(id) ?? []).filter((lifetime) => lifetime.endedMs >= sinceMs);
   }
 
-  /** Records that a grant or renewal sent at `sentMs` has just succeeded with this TTL. */
+  /** Records that a lease grant or renewal sent at `sentMs` has just succeeded with this TTL. */
   promised(id: bigint, sentMs: number, ttlSeconds: number): void {
     if (!this.#requests.isFirstEra) return;
     const { electionMs, clockDrift } = this.#cluster.sim.config;
@@ -88,7 +88,8 @@ export class LeaseLifetimes implements Actor {
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const actual = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
     if (lifetimes.length === 0) throw this.#violation("only an existing lease is renewed", actual);
-    // If the ID had several lifetimes in that interval, the response may refer to any of them.
+    // If the lease ID was granted more than once since the request was sent, the response may refer to any of those
+    // leases, so record nothing.
     if (lifetimes.length > 1) return;
     const lifetime = lifetimes[0]!;
     if (lifetime.ttlMs !== ttlSeconds * 1000) throw this.#violation("a lease has the TTL that it was granted", actual);
@@ -137,8 +138,8 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Checks the expiry rate limit: revoking more leases than one sweep allows takes two sweeps, both after the first of
-   * those leases is due.
+   * Checks the rate limit on lease expiries. If more leases expire than the leader may revoke in one periodic scan,
+   * revoking them must take two scans, both after the first of those leases is due.
    */
   verify(): void {
     const { config, verdict } = this.#cluster.sim;
@@ -208,8 +209,8 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Returns the earliest time at which this term's leader may expire the lease. It counts from the grant, or for an
-   * inherited lease from one election timeout after its election.
+   * Returns the earliest time at which this term's leader may expire the lease. The TTL counts from the grant or, for a
+   * lease granted under an earlier leader, from one election timeout after this leader's election.
    */
   #earliestDueMs({ grantedMs, leastMs }: Lifetime, term: number): number {
     const { electionMs, clockDrift } = this.#cluster.sim.config;
@@ -247,8 +248,8 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Checks that the leader's remaining TTL covers the guaranteed time. This detects a violation even if the client
-   * renews before the lease would expire.
+   * Checks that each lease's remaining TTL on the leader covers the time guaranteed to the client. This detects a
+   * too-early deadline even if the client renews the lease before it would expire.
    */
   #checkClocks({ node, term }: Leadership): void {
     const { sim } = this.#cluster;
@@ -268,8 +269,8 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Checks that each checkpoint covers the guaranteed time. A new leader may take over at any moment, and gives a lease
-   * its checkpointed TTL plus one election timeout.
+   * Checks that each lease checkpoint covers the time guaranteed to the client. A new leader may take over at any
+   * moment, and gives a lease its checkpointed TTL plus one election timeout.
    */
   #checkCheckpoints(): void {
     const { time, config } = this.#cluster.sim;

@@ -157,8 +157,8 @@ export class LockQueues implements Actor {
       if (wait.outcome === "waits" && Math.min(entry.firstMs, entry.endedMs) < longAgoMs) {
         throw this.#violation("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
       }
-      // The queue entry may belong to an earlier call that failed, and its deletion is rejected if the auth state
-      // changes in the meantime.
+      // The key in the lock's wait queue may be left over from an earlier call that failed. The member's deletion of
+      // that key is rejected if the auth state changes in the meantime.
       const isOwn = waits.every((each) => each === wait || each.outcome === "holds");
       const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= leadership.availableSinceMs;
       const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && entry.endIndex === 0;
@@ -169,8 +169,8 @@ export class LockQueues implements Actor {
   }
 
   /**
-   * Checks that each deleted queue key had a reason to go. A member deletes the key of a failed or abandoned call,
-   * possibly long after the client has called again.
+   * Checks that there was a valid reason for each deletion of a key from a lock's wait queue. A member deletes the key
+   * of a failed or abandoned call, possibly long after the client has called again.
    */
   #checkEnded(): void {
     for (const { key, token, lifetime, endIndex } of this.#ended) {

@@ -15,13 +15,13 @@ export class MembershipRules implements Actor {
   readonly #cluster: Cluster;
   readonly #history: MemberHistory;
   /**
-   * For each member, the position of the next member list in the history. The member is checked again when it has
-   * applied that list's entry.
+   * For each member, the position in the membership history of the next member list that the member has yet to apply.
+   * The member is checked again once it has applied that list's Raft entry.
    */
   readonly #dueIndexes = new Map<SimNode, number>();
   /**
-   * For each member that received a change request, its last log index at that time. It is checked once its log grows,
-   * because a mere proposal must change nothing.
+   * For each member that received a membership change request, its last log index at that time. The member is checked
+   * once its log grows, because an uncommitted proposal must not change the member list.
    */
   readonly #askedIndexes = new Map<SimNode, number>();
 
@@ -85,7 +85,8 @@ export class MembershipRules implements Actor {
     const expected = this.#configText({ voters: votersOf(list), learners });
     const rule = "raft's configuration is the list of members";
     compare(rule, this.#configText(confState), expected);
-    // Raft adopts a snapshot's configuration before the state is replaced, so skip it while a snapshot is pending.
+    // Skip the Raft configuration while a snapshot is pending: Raft adopts the snapshot's configuration before the
+    // member's state is replaced.
     if (node.raft.pendingSnapshotIndex === 0) compare(rule, this.#configText(node.raft.status().config), expected);
   }
 

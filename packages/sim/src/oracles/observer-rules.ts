@@ -96,8 +96,8 @@ export class ObserverRules implements Actor {
 
   #checkEntry({ name }: SimNode, { index, term, data }: Entry): void {
     const known = this.#committed.get(index);
-    // After --force-new-cluster, the first member applied its early entries in the previous cluster, so they are not
-    // recorded here.
+    // After --force-new-cluster, the surviving member has applied its early entries in the previous cluster, so this
+    // oracle has no record of those entries.
     if (known === undefined && index <= this.#cluster.ledger.inheritedIndex) return;
     if (known?.term === term && Buffer.compare(known.data, data) === 0) return;
     throw this.#violation("an observer gets only entries that a member has applied", `${name} gets ${term}/${index}`);

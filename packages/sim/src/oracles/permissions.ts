@@ -51,8 +51,8 @@ export interface Attempt extends AccessDemand {
 /** Only keys with this prefix are attached to the leases that the users' calls refer to. */
 export const USER_PREFIX = "user/";
 /**
- * Slightly below the member's real limits: it waits 5 s for a login that it has not applied, and expires a token after
- * 300 s without use.
+ * Time limits slightly below the member's real limits. A member waits 5 s for a login that it has not applied yet, and
+ * expires an auth token after 300 s without use.
  */
 const WAITS_FOR_LOGIN_MS = 4000;
 const TOKEN_LASTS_MS = 250_000;
@@ -61,8 +61,8 @@ export class Permissions {
   readonly #cluster: Cluster;
   readonly #states: AuthState[] = [{ index: 0, sinceMs: 0, isEnabled: false, users: new Map(), roles: new Map() }];
   /**
-   * For each login's log index, its time and the members' stores at that time. A restart or snapshot replaces the store
-   * and invalidates all tokens.
+   * By the log index of each login: the login's time, and the store object that each member had at that time. A restart
+   * or snapshot replaces a member's store object, and invalidates all tokens on that member.
    */
   readonly #logins = new Map<number, { readonly atMs: number; readonly stores: WeakSet<object> }>();
 
@@ -97,7 +97,7 @@ export class Permissions {
     const hasToken = (state: AuthState): boolean => login !== null && isValid(state, login);
     const verdicts = states.flatMap((state) => {
       if (!state.isEnabled) return true;
-      // A member may check the token long before the entry is applied.
+      // A member may check the auth token long before the request's Raft entry is applied.
       const isKnown = isLocal && error === null ? states.some(hasToken) : hasToken(state);
       return isKnown ? this.#revisionsOf(attempt).map((revision) => this.#meets(state, revision, attempt)) : false;
     });
@@ -105,8 +105,8 @@ export class Permissions {
     if (error === null && !verdicts.includes(true)) {
       throw this.#violation("nothing is allowed that no state between call and response allows", detail);
     }
-    // Skip a member that is in the middle of an entry: a role deletion takes effect in its first time slice, but is
-    // reported here only after its last.
+    // Skip a member that is in the middle of applying a Raft entry. A role deletion takes effect in the entry's first
+    // time slice, but this oracle is notified only after the last time slice.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
       throw this.#violation("nothing is denied that every state between call and response allows", detail);
@@ -117,8 +117,8 @@ export class Permissions {
   }
 
   /**
-   * Checks an event at this revision that was delivered to a watch which must be canceled when its user loses
-   * permission.
+   * Checks that the user was allowed to see the watch event at this revision. Applies to watches that must be canceled
+   * when their user loses permission.
    */
   shown(attempt: Attempt, revision: number): void {
     const { login, what, at } = attempt;
@@ -148,7 +148,10 @@ export class Permissions {
     });
   }
 
-  /** Returns one revision for each set of keys that the call's lease may have had when its permissions were checked. */
+  /**
+   * The keys attached to the call's lease may have changed while the call was in flight. Returns one revision for each
+   * set of keys that the permission check may have seen.
+   */
   #revisionsOf({ needs, revision: first }: Attempt): number[] {
     const { ledger } = this.#cluster;
     const revisions = [first];
@@ -203,8 +206,8 @@ export class Permissions {
   }
 
   /**
-   * Compares the first member to apply the entry with the model. equal-state.ts compares the other members, and
-   * restarted ones, with that member.
+   * Compares the users and roles of the first member that applied the entry with the reference model. equal-state.ts
+   * compares all other members, and restarted members, with that first member.
    */
   #compare({ member, name }: SimNode, { users, roles, index }: AuthState): void {
     const { auth } = member.state;
@@ -237,7 +240,7 @@ function isValid({ users }: AuthState, login: Login): boolean {
   return user !== undefined && user.passwordIndex < indexOf(login);
 }
 
-/** Returns the log index of a login. Its token's suffix is the index of the preceding entry. */
+/** Returns the log index of a login. The auth token's suffix is the index of the entry before the login. */
 function indexOf({ token }: Login): number {
   return Number(token.split(".")[1]) + 1;
 }

@@ -42,7 +42,8 @@ interface Watched {
   applied: number;
   role: Role;
   /**
-   * A new leader's last log index. Its log is checked for completeness once that entry is durable. 0 after the check.
+   * A new leader's last log index. Leader completeness is checked once the entry at this index is durable, and this
+   * field is then reset to 0.
    */
   unprovenIndex: number;
   /** The index of the last entry that was passed to the `applying` hooks. */
@@ -71,7 +72,7 @@ export class RaftInvariants implements Actor {
   readonly #operations: Map<string, number> = new Map();
   /** By index, the entry that was applied. */
   readonly #applied: Entry[] = [];
-  /** By index, the term in which the entry was committed, or a later one. */
+  /** For each log index, an upper bound for the term in which the entry was committed. */
   readonly #committedBy: number[] = [];
   readonly #revisions: number[] = [];
   /** The current and the previous configuration, as of the newest entry that any member has applied. */
@@ -117,15 +118,16 @@ export class RaftInvariants implements Actor {
     const { state } = member;
     const apply = state.apply.bind(state);
     state.apply = (entries, first) => {
-      // Entries that do not fit into one turn come again in the next.
+      // Entries that the member cannot apply in one event-loop turn are passed again in the next turn, so check only
+      // the new entries.
       this.#checkApplied(watched, entries.slice(first));
       return apply(entries, first);
     };
   }
 
   /**
-   * Call when the member's disk was replaced with an old copy, so that it may vote again in terms that are already
-   * decided.
+   * Forgets the member's recorded votes. Call when the member's disk was replaced with an old copy, because the member
+   * may then vote again in terms that are already decided.
    */
   forgetVotesOf(id: NodeId): void {
     for (const key of this.#votes.keys()) if (key.startsWith(`${id} `)) this.#votes.delete(key);
@@ -171,8 +173,8 @@ export class RaftInvariants implements Actor {
         );
       }
     } else if (message.type === MessageType.AppResp) {
-      // If an entry of a later term overwrites another entry in the same WAL write, both may be acknowledged, as if
-      // there had been two writes.
+      // If an entry of a later term overwrites another entry within one WAL write, the member may acknowledge both
+      // entries, as if there had been two writes.
       if (log.term < message.term || (log.term === message.term && message.index > log.lastIndex)) {
         throw this.#verdict.violate(
           "durable-before-said",
@@ -378,8 +380,9 @@ export class RaftInvariants implements Actor {
     const isQuorum = (voters: readonly NodeId[]): boolean => holders(voters) > Math.floor(voters.length / 2);
     const isCommittedIn = ({ voters, votersOutgoing }: ConfState): boolean =>
       isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));
-    // Each member writes the bootstrap entries (term 1) locally, before there is a configuration. For all other entries
-    // the leader's configuration applies, which may be newer than this member's.
+    // The bootstrap entries (term 1) need no quorum: each member writes them locally, before there is a configuration.
+    // For all other entries the leader's configuration defines the quorum, and may be newer than this member's
+    // configuration.
     const isCommitted =
       entry.term === 1 ||
       entry.index <= this.#cluster.ledger.inheritedIndex ||
@@ -395,8 +398,8 @@ export class RaftInvariants implements Actor {
   }
 
   /**
-   * Checks that no operation is applied twice. A member may repeat a proposal only if its log shows that the first one
-   * was lost.
+   * Checks that no operation is applied twice. A member may repeat a proposal only if its Raft log shows that the first
+   * proposal was lost.
    */
   #checkOnce({ type, index: at, data }: Entry): void {
     if (type !== EntryType.Normal || data.length === 0) return;

@@ -40,7 +40,8 @@ export class RepairRules implements Actor {
     };
     const { databases } = node.machine;
     node.diskCalls.watch((call, path) => {
-      // Outside its writer, the storage engine replaces its manifest only if the manifest is unreadable.
+      // Apart from the storage writer's own rewrites, the storage engine replaces its manifest only if the manifest is
+      // unreadable.
       if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
       if (databases.workAt(path) !== null) return;
       this.#expectCorruption(node, "rewrites its manifest");

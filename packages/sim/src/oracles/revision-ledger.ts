@@ -34,7 +34,8 @@ export interface Change {
 }
 
 /**
- * Called while the member is applying the entry, so it must neither terminate the member's process nor call the member.
+ * A listener for new revisions. It is called while the member is applying the entry, so it must neither terminate the
+ * member's process nor call into the member.
  */
 export type ChangeListener = (change: Change, node: SimNode) => void;
 
@@ -48,8 +49,8 @@ export class Ledger {
   /** The highest revision at which any member has compacted. */
   compactRevision: number = NEVER_COMPACTED;
   /**
-   * The number of disaster recoveries so far (calls of {@link continueFrom}). Revisions and indexes of different eras
-   * are unrelated.
+   * The number of disaster recoveries so far (calls of {@link continueFrom}). Revisions and Raft indexes from before
+   * and after a recovery cannot be compared.
    */
   era = 0;
   /**
@@ -113,8 +114,8 @@ export class Ledger {
   }
 
   /**
-   * Starts the history of a restored cluster: the history of `source`, which may be this ledger, up to the backup's
-   * revision. `raisedTo` is the restored cluster's first revision. Listeners stay registered, and are not notified.
+   * Resets this ledger for a restored cluster, to the history of `source` up to the backup's revision. `source` may be
+   * this ledger. `raisedTo` is the restored cluster's first revision. Listeners stay registered, and are not notified.
    */
   continueFrom(source: Ledger, backup: { revision: number; compactRevision: number; raisedTo?: number }): void {
     const kept = [...source.changes()].filter((change) => change.revision <= backup.revision);

@@ -32,12 +32,13 @@ export interface KvRequest {
   readonly client: string;
   readonly operation: KvOperation;
   /**
-   * The ledger era when the call was sent. A restore truncates the history, so calls from earlier eras are not checked.
+   * The number of disaster recoveries before the call was sent (the ledger era). A restore truncates the history, so
+   * calls from before the latest restore are not checked.
    */
   readonly era: number;
   /**
-   * The oldest state that the response may reflect: the cluster's newest applied state when the call was sent, or for a
-   * serializable read that of its member.
+   * The oldest state that the response may reflect: the cluster's newest applied state when the call was sent. For a
+   * serializable read, it is the applied state of the member that was called.
    */
   readonly floor: { readonly revision: number; readonly compactRevision: number };
 }
@@ -45,7 +46,7 @@ export interface KvRequest {
 export class History {
   readonly #ledger: Ledger;
   readonly #verdict: Verdict;
-  /** The changes to the clients' keys that no response has claimed yet, by revision. */
+  /** The changes to the clients' keys that have not been matched to a write response yet, by revision. */
   readonly #unclaimed = new Map<number, { change: Change; era: number }>();
   /** The calls with an unknown outcome: neither succeeded nor definitively rejected. */
   readonly #undecided = new Set<KvRequest>();
@@ -109,8 +110,8 @@ export class History {
   }
 
   /**
-   * Assigns each unclaimed revision to a distinct call with an unknown outcome. Identical deletes could explain each
-   * other's revisions, so this is a bipartite matching.
+   * Checks that each revision without a matching write response can be attributed to a distinct call with an unknown
+   * outcome. Identical deletes could explain each other's revisions, so this is a bipartite matching.
    */
   verify(): void {
     const explained = new Map<KvRequest, Change>();

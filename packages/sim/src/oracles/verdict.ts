@@ -34,7 +34,10 @@ export type Oracle = (typeof ORACLES)[number];
 export class Violation extends Error {
   readonly kind = "Violation";
   readonly oracle: Oracle;
-  /** A constant sentence that states the rule. Shrinking treats two violations of the same rule as the same failure. */
+  /**
+   * A constant sentence that states the violated rule. When a failing run is shrunk, two violations of the same rule
+   * count as the same failure.
+   */
   readonly rule: string;
 
   constructor(oracle: Oracle, rule: string, detail: string, options?: ErrorOptions) {

@@ -85,7 +85,8 @@ export class WatchHistory {
   }
 
   /**
-   * Checks a progress notification: the watcher must have all events up to this revision, and would resume after it.
+   * Checks a progress notification. The watcher must have received all events up to this revision, and would resume
+   * after this revision.
    */
   progressed(revision: number): void {
     const missing = this.expectedUpTo(revision);

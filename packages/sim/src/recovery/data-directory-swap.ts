@@ -39,7 +39,7 @@ export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDis
   const files = filesOn(disk);
   let isOffered = false;
   const proceed = async (): Promise<void> => {
-    // The operator reruns the command until it reports success.
+    // The operator reruns the rescue command until the command reports success.
     if (!isOffered && disk.exists(BUILT)) {
       stage(BUILT, DATA, "rescued", files);
       isOffered = true;

@@ -111,7 +111,8 @@ export class Disaster implements Actor {
     ]);
     if (method === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
-    // The server rejects the flag if the WAL contains the member's own removal, and advises a rescue instead.
+    // The server rejects --force-new-cluster if the WAL contains the member's own removal, and advises a rescue
+    // instead.
     if (method === "force" && !cluster.operator.requests.mayBeRemoved(survivor.id))
       return (recovery) => forceNewCluster(recovery, survivor);
     const survivorsMax = Math.floor(survivor.member.state.membership.voters().length / 2);

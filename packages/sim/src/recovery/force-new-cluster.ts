@@ -13,7 +13,7 @@ import type { Prng } from "../engine/prng.ts";
 import { copyDirectory } from "./file-operations.ts";
 import { lose, type Recovered, type Recovery } from "./recovery.ts";
 
-/** The marker file that records that the flag has already taken effect. */
+/** The marker file that records that --force-new-cluster has already taken effect. */
 const MARKER = `${MEMBER_DIRECTORY}/forced`;
 
 export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Promise<Recovered> {
@@ -24,7 +24,8 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   const next = new Cluster(sim, new Map([[survivor.name, identity]]));
   const node = next.nodes[0]!;
   copyDirectory(survivor.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
-  // After an earlier forced start, the operator must start once without the flag. That start only removes the marker.
+  // After an earlier --force-new-cluster start, the operator must start the member once without the flag. Simulate that
+  // start, which only removes the marker file.
   if (node.disk.exists(MARKER)) node.disk.remove(MARKER);
   node.disk.syncDirectory(MEMBER_DIRECTORY);
   setFlag(node, true);
@@ -65,8 +66,8 @@ class ForcedCluster implements Actor {
     const { serviceManager } = this.#next;
     if (node !== this.#node) return;
     if (this.#lastIndex !== null) {
-      // The operator may leave the flag set, unless the member could not write its marker and asked for the flag to be
-      // removed.
+      // The operator may leave --force-new-cluster set, unless the member could not write its marker file and asked for
+      // the flag to be removed.
       setFlag(node, this.#isFlagForgotten && node.disk.exists(MARKER));
       if (node.machine.settings.forceNewCluster) sim.count("startsWithForgottenFlag");
     } else if (sim.phase === "faults" && rng.oneIn(2)) {
@@ -112,8 +113,8 @@ class ForcedCluster implements Actor {
         detail,
       );
     }
-    // Take the peer URLs and removed IDs from the member, because they depend on entries that the old cluster may never
-    // have committed.
+    // Take the peer URLs and removed member IDs from the member's own state, because those values depend on entries
+    // that the old cluster may never have committed.
     const { history } = next.operator;
     const members = [{ id: node.id, peerUrls: membership.member(node.id)?.peerUrls ?? [], isLearner: false }];
     history.lists[0] = { ...history.latest, members, removed: membership.removedIds() };
@@ -140,7 +141,7 @@ class ForcedCluster implements Actor {
  */
 export class MistakenForce implements Actor {
   readonly #cluster: Cluster;
-  /** The member that has the flag, or will have it at its next start. */
+  /** The member that was started with --force-new-cluster, or will be at its next start. */
   #node: SimNode | null = null;
 
   constructor(cluster: Cluster) {
@@ -156,7 +157,7 @@ export class MistakenForce implements Actor {
   opening(node: SimNode): void {
     if (node !== this.#node) return;
     const { sim, serviceManager } = this.#cluster;
-    // Set the flag only if another member is reachable. Otherwise the flag would legitimately take effect.
+    // Set --force-new-cluster only if another member is reachable. Otherwise the flag would legitimately take effect.
     const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARKER);
     setFlag(node, hasFlag);
     if (!hasFlag) {
@@ -171,7 +172,7 @@ export class MistakenForce implements Actor {
   }
 
   started(node: SimNode): void {
-    // A member with an empty WAL has no other members to remove, so it may start.
+    // A member with an empty WAL has no other members to remove, so it may start despite --force-new-cluster.
     if (node !== this.#node || !node.machine.resources.isInitialized) return;
     const rule = "--force-new-cluster is rejected while another member runs";
     throw this.#cluster.sim.verdict.violate("one-cluster", rule, `${node.name} has started`);

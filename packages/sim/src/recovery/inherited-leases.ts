@@ -1,6 +1,6 @@
 /**
- * Revokes the leases that a recovered cluster has inherited, after the faults heal. Their checkpoints would keep the
- * cluster from becoming quiescent.
+ * Revokes the leases that a recovered cluster has inherited, after the faults heal. Otherwise their periodic lease
+ * checkpoints would keep the cluster from becoming idle.
  */
 import { LeaseRevokeRequest } from "@quorate/api/messages";
 import type { Actor, PendingCondition } from "../actor.ts";

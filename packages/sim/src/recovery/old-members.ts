@@ -59,7 +59,7 @@ export class OldMembers implements Actor {
     this.#first = first;
     this.#away = new Set(lost);
     old.listen(this);
-    // The survivors were never stopped, so they are already open to clients.
+    // The members that survived the disaster were never stopped, so they are already open to clients.
     for (const node of old.runningMembers()) this.#watch(node).isReady = true;
     next.sim.every("returns", 2 * next.sim.config.electionMs, (rng) => this.#restart(rng));
   }
@@ -132,7 +132,10 @@ export class OldMembers implements Actor {
     return running;
   }
 
-  /** Requests a peer stream. The request has no timeout, and its rejection reports that the cluster was replaced. */
+  /**
+   * Requests a Raft stream from a peer, without a timeout. If the peer belongs to the new cluster, its rejection tells
+   * the old member that its cluster was replaced.
+   */
   #dial(node: SimNode, inquiry: LineageInquiry, { id, peerUrls }: Member): void {
     const { time, config } = this.#next.sim;
     const { process, member } = node;
@@ -193,8 +196,8 @@ export class OldMembers implements Actor {
   }
 
   /**
-   * Moves an old member into the new cluster. The machine is a different SimNode there, which receives the staged
-   * directory and adopts it.
+   * Moves an old member into the new cluster. In the new cluster the same machine is represented by a different
+   * SimNode, which receives the staged data directory and starts from it.
    */
   #follow(node: SimNode, memberId: string): void {
     const { sim, nodes, operator } = this.#next;

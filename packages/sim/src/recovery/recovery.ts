@@ -48,8 +48,8 @@ export class InitialStateOracle implements Actor {
   readonly #unchecked: Set<SimNode>;
 
   /**
-   * The ledger of `next` must have the history up to the source's revision. All its machines that are not retired were
-   * built from the source.
+   * The revision ledger of the new cluster `next` must already have the history up to the revision of `source`. Every
+   * machine of `next` that is not retired must have been built from `source`.
    */
   constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
     const { revision } = source;

@@ -64,7 +64,8 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
     initialMembers.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
   const next = new Cluster(sim, initialMembers);
   const first = next.nodes[0]!;
-  // The other machines join the new cluster only after their old members have learned of it.
+  // Keep the new cluster's other machines off for now. Each joins only after its old member has learned of the new
+  // cluster.
   for (const node of next.nodes.slice(1)) node.retire();
   const { history } = next.operator;
   history.lists[0] = { ...history.latest, removed: [...new Set(contents.removedIds)] };
@@ -82,9 +83,9 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
 }
 
 /**
- * Checks the rescued data, and starts the new revision ledger from it. The data may extend beyond `heldRevision`,
- * through entries that were never committed or not yet applied. Their effects become a single change in the new ledger,
- * whose history is compacted anyway.
+ * Checks the rescued data, and starts the new cluster's revision ledger from that data. The data may extend beyond
+ * `heldRevision`, through entries that were never committed or not yet applied. The effects of those entries become a
+ * single change in the new ledger, whose history is compacted anyway.
  */
 function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision: number, survivor: SimNode): Source {
   const { sim, ledger } = next;

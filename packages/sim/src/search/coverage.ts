@@ -7,7 +7,7 @@ import { hashOf } from "../engine/prng.ts";
 import type { SimTime } from "../engine/simulated-time.ts";
 
 export class Coverage {
-  /** The time at which each situation was first reached, by the situation's hash. */
+  /** The time at which the run first reached each situation (coverage point), by the situation's hash. */
   readonly reached: Map<number, number> = new Map();
   readonly #time: SimTime;
 
@@ -15,7 +15,10 @@ export class Coverage {
     this.#time = time;
   }
 
-  /** Records a situation. The text must name a kind of situation, so it must contain no index, time or key. */
+  /**
+   * Records that the run has reached a situation (coverage point). The text must name a kind of situation, so it must
+   * contain no index, time or key.
+   */
   reach(situation: string): void {
     this.reachHash(hashOf(0, situation));
   }

@@ -60,7 +60,8 @@ export class RaftCoverage implements Actor {
       ];
       return claims.reduce((bits, claim) => 2 * bits + Number(claim), Math.min(2, term - raft.term));
     });
-    // Members in the same state count once. Otherwise large clusters would account for all the rare situations.
+    // Count members in the same Raft state only once. Otherwise large clusters would account for all the rare coverage
+    // points.
     return [...new Set(outlines)].sort((a, b) => a - b).reduce(mix, 0);
   }
 }

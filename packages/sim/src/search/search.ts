@@ -13,10 +13,13 @@ import { lifecycleRunSpecOf, type RunSpec, runSpecOf } from "../engine/run-spec.
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
-  /** The run that reached the situation earliest. `atMs` is the time at which it did. */
+  /** The run that reached this situation (coverage point) at the earliest simulated time. `atMs` is that time. */
   spec: RunSpec;
   atMs: number;
-  /** The number of runs that reached the situation, plus the number of branches started from it. */
+  /**
+   * The number of runs that reached this situation (coverage point), plus the number of reseeded runs that were
+   * branched from it.
+   */
   visits: number;
 }
 
@@ -32,13 +35,19 @@ const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
 const LIFECYCLE_SECONDS = 1;
 const BRANCH_TIMEOUTS = [4, 8, 12];
 /**
- * The search branches only from situations reached within this many election timeouts. Later ones are too expensive to
- * replay.
+ * The search branches new runs only from situations (coverage points) that were reached within this many election
+ * timeouts. Later situations are too expensive to replay.
  */
 const BRANCH_UNTIL_TIMEOUTS = 20;
-/** The fraction of the work that is spent on branches from rare situations. */
+/**
+ * The fraction of the search's work that is spent on replaying a run up to a rare situation (coverage point) and
+ * continuing with a new seed.
+ */
 const BRANCH_SHARE = 1 / 3;
-/** A branch starts from the rarest of this many randomly drawn situations. */
+/**
+ * To choose where a reseeded run branches off, the search draws this many situations (coverage points) at random and
+ * takes the rarest.
+ */
 const TOURNAMENT = 12;
 
 export class Search {
@@ -59,7 +68,7 @@ export class Search {
       );
   }
 
-  /** The number of distinct situations that the runs have reached so far. */
+  /** The number of distinct situations (coverage points) that the runs have reached so far. */
   get situations(): number {
     return new Set(this.#profiles.flatMap((profile) => [...profile.known.keys()])).size;
   }

@@ -9,8 +9,9 @@ import type { Violation } from "../oracles/verdict.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 /**
- * Returns the outcome of the smallest failing run found. No single step can be removed from it, unless `hasTime`, which
- * is called before each attempt, has returned false.
+ * Returns the outcome of the smallest failing run found. Removing any single step (actor action) from that run makes
+ * the failure disappear, unless shrinking ran out of time. `hasTime` is called before each attempt, and ends the
+ * shrinking by returning false.
  */
 export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<Outcome> {
   const symptom = symptomOf(failure.violation);
@@ -37,7 +38,8 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
       await attemptWith(best.steps.filter((step) => step.actor !== actor));
     }
     for (let size = Math.ceil(best.steps.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      // Remove late steps first, because that cannot change anything that happened earlier.
+      // Remove the run's late steps (actor actions) first, because removing a late step cannot change anything that
+      // happened earlier.
       for (let end = best.steps.length; end > 0; end = Math.min(end - size, best.steps.length)) {
         await attemptWith(best.steps.filter((_step, at) => at < end - size || at >= end));
       }
