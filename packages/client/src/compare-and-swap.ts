@@ -58,7 +58,10 @@ export async function updateKey<Value>(
   }
 }
 
-/** The number of attempts between backoffs. With fewer, clients that back off are starved by those that do not. */
+/**
+ * The number of compare-and-swap attempts between backoffs. With fewer attempts, clients that back off are starved by
+ * clients that do not.
+ */
 const ATTEMPTS = 4;
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 100 });
 

@@ -102,8 +102,8 @@ export function connect(...given: readonly unknown[]): Store {
 }
 
 /**
- * True for an object with known options only. Other clients accept endpoints as an option, which must not be silently
- * ignored here.
+ * True if `given` is an object that has only known options. Other etcd clients accept the endpoints as an option, and
+ * such an option must not be silently ignored here.
  */
 function isOptions(given: unknown): boolean {
   const isRecord = Object.prototype.toString.call(given) === "[object Object]";

@@ -44,18 +44,18 @@ export class Store {
     this.#space = space;
   }
 
-  /** For the recipes. @internal */
+  /** The state that all namespaces of this client share, exposed for the recipes. @internal */
   get core(): ClientCore {
     return this.#core;
   }
 
-  /** For the recipes. @internal */
+  /** This store's namespace, exposed for the recipes. @internal */
   get space(): KeySpace {
     return this.#space;
   }
 
-  // These methods reject on an invalid key, as on any other error. `async` would do the same, but cost an extra promise
-  // per call.
+  // The single-key methods below return a rejected promise for an invalid key, as for any other error. Declaring them
+  // `async` would do the same, but cost an extra promise per call.
 
   /** Writes a string, or a value encoded with `codec`. */
   put<Value>(

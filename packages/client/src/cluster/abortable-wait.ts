@@ -12,8 +12,8 @@ export interface Abortable {
 }
 
 /**
- * Calls `aborted` when the signal aborts, unless {@link stopListening} is called first. Does nothing if it is already
- * aborted.
+ * Calls `waiting.aborted` when the signal aborts, unless {@link stopListening} is called first. Does nothing if the
+ * signal is already aborted.
  */
 export function listen(signal: AbortSignal, waiting: Abortable): void {
   let listener = LISTENERS.get(signal);
@@ -28,7 +28,10 @@ export function stopListening(signal: AbortSignal | undefined, waiting: Abortabl
   if (signal !== undefined) LISTENERS.get(signal)?.remove(waiting);
 }
 
-/** One map for the process, since programs share signals between clients. A listener is garbage-collected with its signal. */
+/**
+ * The abort listener of each signal. The map is process-wide, since programs share signals between clients. A listener
+ * is garbage-collected with its signal.
+ */
 const LISTENERS: WeakMap<AbortSignal, Listener> = new WeakMap();
 
 class Listener {

@@ -1,6 +1,6 @@
 /**
- * The client's access to time, randomness and the network. machine/node-platform.ts is the real one; tests and the
- * simulator pass their own.
+ * The client's interface to time, randomness and the network. machine/node-platform.ts is the real implementation;
+ * tests and the simulator pass their own.
  */
 import type { Duplex } from "node:stream";
 import type { Clock, Random, Timers } from "@quorate/platform";

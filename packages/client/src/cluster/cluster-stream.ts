@@ -119,20 +119,21 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
   }
 
   /**
-   * Records that the member rejected the stream's token in a message. This stream stays open; the next one gets a new
-   * token.
+   * Records that a message on this stream reported a rejected auth token. This stream stays open; the next stream gets
+   * a new token.
    */
   tokenRefused(): void {
     this.#members.tokenRefused(this.#metadata);
   }
 
-  // Called by Members.
+  // Callbacks for `Members` (member-failover.ts), which selects the member that serves this stream.
 
   memberFound(member: Member): void {
     if (this.#isEnded) return;
     this.#member = member;
     const { age, follows } = this.#options;
-    // With a staleness bound, the bound decides how long a member may be without a leader.
+    // A stream with a staleness bound does not require a leader: the bound already limits how long its member may be
+    // without one.
     this.#metadata =
       this.#method.isLocal || age !== undefined ? this.#credentials.withoutLeader : this.#credentials.withLeader;
     member.liveness.streamCount++;
@@ -162,7 +163,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     return (this.#options.age?.maxAgeMs ?? PINGED_MS) < PINGED_MS;
   }
 
-  // Called by the RPC client.
+  // Callbacks for the RPC client, which reports this stream's headers, messages and end.
 
   headers(_call: ClientCall, metadata: ReadonlyMap<string, string>): void {
     const { age } = this.#options;
@@ -220,7 +221,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     if (decision.needsToken) this.#members.tokenRefused(this.#metadata);
     if (decision.leaves) this.#members.leave(this.#member!, error);
     if (decision.needsToken && this.#credentials.canRetryWithNewToken(error, this.#metadata)) {
-      // Retryable, because the next stream will have a new token.
+      // The error is retryable, because the next stream will have a new auth token.
       const details = { code: "UNAUTHENTICATED", endpoint: this.endpoint, retryable: true, cause: error } as const;
       this.#handler.ended(new AccessError(error.message, details));
     } else this.#handler.ended(toStoreError(error, this.endpoint, false));

@@ -71,7 +71,10 @@ export class Cluster {
     return this.#members.isSearching ? this.#members.problem(null).message : null;
   }
 
-  /** The highest revision seen, below which reads never go. Always 0 without latency-aware routing. */
+  /**
+   * The highest store revision that this client has seen; reads never return older data. Always 0 without latency-aware
+   * routing.
+   */
   get seenRevision(): number {
     return this.#members.seenRevision;
   }

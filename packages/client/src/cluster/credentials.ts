@@ -39,7 +39,7 @@ export class Credentials {
     if (!this.#isStale) return;
     const user = this.#user;
     const token = user === null ? "" : "token" in user ? user.token : await this.#logIn(member, user);
-    // A concurrent login on another member may have finished first.
+    // Store the new token only if it is still needed: a concurrent login on another member may have finished first.
     if (this.#isStale) this.#setToken(token);
   }
 
@@ -59,7 +59,8 @@ export class Credentials {
         const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
         return await member.ask(method, request, { metadata: withLeader, deadlineMs });
       } catch (error) {
-        // Members lose simple tokens on restart, and expire those that they have not seen in use.
+        // A rejected token may only need renewing: members forget simple tokens on restart, and expire tokens that they
+        // have not seen in use.
         const rejection = error as RpcError;
         if (!isFirst || !retryDecisionFor(rejection).needsToken || !this.canRetryWithNewToken(rejection, withLeader))
           throw rejection;

@@ -1,7 +1,8 @@
 /**
- * The known endpoints, and the member expected at each. Some are configured; the others are discovered from the member
- * list. A discovered address may lead to a different server from the client's network, so the server there gets no
- * calls unless it has the expected IDs and knows this client's {@link MarkerLease}.
+ * The client's known endpoints, and the member expected at each endpoint. Some endpoints are configured; the others are
+ * discovered from the member list. From the client's network, a discovered address may lead to an unrelated server. So
+ * a discovered server gets no calls unless it has the expected cluster and member IDs and knows this client's
+ * {@link MarkerLease}.
  */
 import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
@@ -28,7 +29,8 @@ export class EndpointDirectory {
   /** The discovered endpoints, by URL. */
   #learned: ReadonlyMap<string, Learned> = new Map();
   /**
-   * The configured endpoints that are known to belong to this cluster: a member responded there, or advertises them.
+   * The configured endpoints that are known to belong to this cluster, because a member responded at the endpoint or
+   * advertises it.
    */
   readonly #own: Set<string> = new Set();
   #clusterId = 0n;
@@ -57,9 +59,9 @@ export class EndpointDirectory {
   }
 
   /**
-   * Throws if the server is not the expected member or cluster. A cluster recreated at the same endpoints has a new ID.
-   * It is accepted only if all other endpoints have failed (`isLastCandidate`), since one member that moved to another
-   * cluster looks the same.
+   * Throws if the server at `endpoint` is not the expected member, or belongs to an unexpected cluster. A cluster that
+   * was recreated at the same endpoints has a new ID. A new cluster ID is accepted only if all other endpoints have
+   * failed (`isLastCandidate`), because it could also mean that a single member has moved to another cluster.
    */
   check({ endpoint, clusterId, memberId }: Identity, isLastCandidate: boolean): void {
     const isSameCluster = this.#clusterId === 0n || clusterId === this.#clusterId;
@@ -72,22 +74,22 @@ export class EndpointDirectory {
     }
   }
 
-  /** Records that this member has become the current one. */
+  /** Records that the member at `endpoint` has become the current member, which receives the client's calls. */
   found({ endpoint, clusterId }: Identity): void {
     if (clusterId !== this.#clusterId) {
       this.#own.clear();
       this.#clusterId = clusterId;
     }
     if (!this.isGiven(endpoint)) return;
-    // A configured endpoint is trusted even if it leads to a different store than before, so endpoints discovered
-    // earlier are dropped.
+    // A configured endpoint is always trusted, and may now lead to a different store. So drop the endpoints that were
+    // discovered earlier, which may belong to the previous store.
     this.#learned = new Map();
     this.#own.add(endpoint.url);
   }
 
   /**
-   * Returns the usable endpoints that are not already configured. `members` is the member list by ID, as reported by
-   * `source`.
+   * Returns the client URLs from the member list that are usable and not already configured. `members` maps member IDs
+   * to their advertised endpoints, as reported by the member `source`.
    */
   filterAdvertised(members: ReadonlyMap<bigint, readonly Endpoint[]>, source: Identity): Learned[] {
     const isSourceGiven = this.isGiven(source.endpoint);
@@ -97,7 +99,8 @@ export class EndpointDirectory {
         this.#own.add(endpoint.url);
         return false;
       }
-      // Skip the source's own advertised URL: a configured endpoint already leads to it.
+      // Skip the advertised URL of the member that reported the list, since a configured endpoint already leads to that
+      // member.
       if (isSourceGiven && memberId === source.memberId) return false;
       // A loopback address from a remote member refers to that member's host, not to the client's.
       return !isOfThisMachine(endpoint) || isOfThisMachine(source.endpoint);
@@ -123,12 +126,15 @@ function shuffled<T>(items: readonly T[], random: Random): T[] {
   return result;
 }
 
-/** A partitioned client has about a minute after a missed renewal to reach its store again. */
+/**
+ * The TTL of the marker lease. After a missed renewal, a partitioned client has about a minute to reach its store
+ * again.
+ */
 const TTL_SECONDS = 120;
 const RENEWAL_MS = 55_000;
 /**
- * The marker lease is replaced after this time. A store restored from a backup revives the leases in the backup, so it
- * would recognize a marker that never changed.
+ * The marker lease is replaced with a new lease after this time. Restoring a backup revives the leases in the backup,
+ * so if the marker lease never changed, the client would mistake a restored store for its own.
  */
 const AGE_MS = 600_000;
 
@@ -165,8 +171,8 @@ export class MarkerLease {
     const isThere = this.#lease !== 0n && (await credentials.ask(member, leaseKeepAlive, { ID: this.#lease })).TTL > 0;
     if (isThere && this.#clock.monotonicMs() - this.#grantedMs < AGE_MS) return;
     const lease = randomId(this.#random);
-    // Set before the response, which may be lost with the connection. If the previous lease still exists, it remains
-    // the marker until then.
+    // If the previous marker lease is gone, remember the new ID before the grant, whose response may be lost with the
+    // connection. Otherwise the previous lease remains the marker until the grant succeeds.
     if (!isThere) this.#lease = lease;
     await credentials.ask(member, leaseGrant, { ID: lease, TTL: TTL_SECONDS });
     this.#lease = lease;

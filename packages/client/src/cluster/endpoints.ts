@@ -38,8 +38,8 @@ interface Written {
 }
 
 /**
- * Returns at least one endpoint, deduplicated and in order. `schemeDefault` applies until an address has a scheme.
- * Throws {@link InvalidEndpoint}.
+ * Parses addresses into endpoints: at least one, deduplicated and in order. `schemeDefault` is used for the addresses
+ * before the first one that has a scheme. Throws {@link InvalidEndpoint}.
  */
 export function readEndpoints(
   addresses: string | readonly string[],
@@ -78,7 +78,10 @@ export function isOfThisMachine({ host, path }: Endpoint): boolean {
   return URL.canParse(url) && OF_THIS_MACHINE.test(new URL(url).hostname);
 }
 
-/** Local hosts as URL normalizes them. The last two are IPv4-mapped IPv6 addresses. */
+/**
+ * Matches local addresses in the normalized form of the URL class. The last two alternatives are IPv4-mapped IPv6
+ * addresses.
+ */
 const OF_THIS_MACHINE =
   /^(127\.[\d.]+|0\.0\.0\.0|(.+\.)?localhost\.?|\[::1?\]|\[::ffff:7f..:[0-9a-f]+\]|\[::ffff:0:0\])$/;
 

@@ -21,14 +21,14 @@ const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });
 /** The number of round trips per measurement, of which the shortest counts. The first includes connecting. */
 const TRIPS = 4;
 /**
- * Another member is clearly faster if its RTT is lower by both this time and this fraction. Smaller differences are
- * noise.
+ * The client moves to another member only if that member's round-trip time is lower by both MARGIN_MS and the fraction
+ * defined below. Smaller differences are noise.
  */
 const MARGIN_MS = 2;
 const MARGIN = 0.25;
 /**
- * The minimum timeout of a measurement, and the timeout of the readiness probe: members reject what they cannot confirm
- * within a second.
+ * The minimum timeout of a latency measurement, and the timeout of the readiness probe. One second suffices, because
+ * members reject requests that they cannot confirm within a second.
  */
 const PROMPT_MS = 1_000;
 /** The RTT of an unreachable member. It is finite, so that subtracting two of them while sorting gives 0. */
@@ -52,9 +52,9 @@ export class LatencyRouter {
   /** The connections of the measurement in progress. */
   readonly #probes: Set<Member> = new Set();
   #timer: Timer | null = null;
-  /** Incremented to invalidate the measurement in progress. */
+  /** Incremented to discard the result of the latency measurement in progress. */
   #round = 0;
-  /** When a search last found a member; null before the first time. */
+  /** The time at which failover last selected a member; null before the first selection. */
   #foundMs: number | null = null;
   #firstAttempt = 0;
 
@@ -68,7 +68,7 @@ export class LatencyRouter {
     return [...endpoints].sort((one, other) => tripMs(one) - tripMs(other));
   }
 
-  /** Call when a search has found a member. */
+  /** Schedules the next latency measurement. Call it when failover has selected a member. */
   found(): void {
     this.stop();
     const nowMs = this.#callbacks.platform.clock.monotonicMs();

@@ -25,8 +25,8 @@ export class Member {
   readonly endpoint: Endpoint;
   readonly rpc: RpcClient;
   /**
-   * 0n until the readiness probe succeeds, for etcd before 3.5, and if the member rejects the probe for lack of a
-   * token.
+   * The member's cluster ID. It is 0n until the readiness probe succeeds. It stays 0n for etcd before 3.5, and if the
+   * member rejects the probe for lack of an auth token.
    */
   clusterId = 0n;
   memberId = 0n;
@@ -34,7 +34,10 @@ export class Member {
   isLost = false;
   /** The highest revision that this member has reported. */
   revision = 0;
-  /** True if the member responded without the age header, as etcd and earlier releases do (staleness-bounds.ts). */
+  /**
+   * True if the member ignores staleness bounds, as etcd and earlier Quorate releases do: it responded without the
+   * header that confirms the bound (staleness-bounds.ts).
+   */
   ignoresBounds = false;
   readonly liveness: LivenessMonitor;
   readonly #platform: ClientPlatform;
@@ -172,8 +175,8 @@ class ReadinessProbe {
     this.#deadlineMs = platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
     this.answer = new Promise((resolve, reject) => {
       this.#settle = (error, response) => {
-        // With `takesAny`, an etcd error such as a missing token still shows that the member is alive. A timeout does
-        // not.
+        // If any responding member is acceptable (`takesAny`), an etcd error such as a missing token counts as success,
+        // because it shows that the member is alive. A timeout does not count.
         const isSilent = error?.code === StatusCode.DeadlineExceeded;
         if (takesAny && error !== null && !isSilent && kindOf(error) !== undefined) return resolve({});
         const answer = error ?? (takesAny ? decodeResponse(status, response!) : decodeResponse(authStatus, response!));
@@ -218,7 +221,10 @@ class ReadinessProbe {
 
 const CHECK_INTERVAL_MS = 1_000;
 const HEALTH_MS = 2_000;
-/** How long after a later probe has succeeded the response to a write may still arrive. */
+/**
+ * A grace period for pending writes: a write's response may still arrive this long after a probe that was sent later
+ * has succeeded.
+ */
 const LATE_MS = 500;
 export const HEALTH: string = "/grpc.health.v1.Health/Check";
 
@@ -233,9 +239,9 @@ export const HEALTH: string = "/grpc.health.v1.Health/Check";
  *   earlier writes will get no response.
  */
 class LivenessMonitor {
-  /** Set to true whenever data arrives. */
+  /** Set to true whenever data arrives from the member. */
   isHeard = true;
-  /** The number of open streams. They may be idle for hours, so their users monitor them. */
+  /** The number of open streams. A stream may be idle for hours, so the code that opened it checks its liveness. */
   streamCount = 0;
   /**
    * The number of streams whose staleness bound is so tight that a paused member must be detected as quickly as for a
@@ -288,8 +294,8 @@ class LivenessMonitor {
     const options = { deadlineMs: this.#platform.clock.monotonicMs() + HEALTH_MS };
     this.#rpc.unary(HEALTH, NO_BYTES, options, (error) => {
       if (this.#timer === null) return;
-      // Any response shows that the member is alive. If this process was paused, data may have arrived together with
-      // the timeout.
+      // Any response to the health check, even an error, shows that the member is alive. A timeout is ignored if data
+      // has arrived too, which can happen after this process was paused.
       if (this.isHeard || error?.code !== StatusCode.DeadlineExceeded) this.start();
       else this.#end("the member has stopped answering");
     });
@@ -301,7 +307,7 @@ class LivenessMonitor {
     try {
       await new ReadinessProbe(this.#rpc, this.#platform, false).answer;
     } catch {
-      // There is no leader, and the next leader may still commit the writes.
+      // The probe failed, so there is no leader. Keep waiting: the next leader may still commit the pending writes.
       this.#isAskingLog = false;
       return;
     }

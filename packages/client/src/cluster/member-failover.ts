@@ -43,8 +43,8 @@ const RETIRED_CHECK_MS = 1_000;
 /** A call or stream that waits for a member. It is notified once, unless it is withdrawn. */
 export interface Waiter {
   /**
-   * After this time, the waiter fails if no member was ever found and no endpoint accepts connections. Infinity: keep
-   * waiting.
+   * If no member was ever found and no endpoint accepts connections, the waiting call fails at this time. Infinity
+   * means that it keeps waiting.
    */
   readonly failFastAtMs: number;
   memberFound(member: Member): void;
@@ -67,7 +67,7 @@ export interface MembersOptions {
   readonly refusedMs?: number | undefined;
   /**
    * Also use learners and members without a leader, for the calls that they can serve locally; other calls fail over.
-   * If every endpoint is a learner, the call fails with their error. Default: false.
+   * If every endpoint is a learner, those other calls fail with the learner's error. Default: false.
    */
   readonly takesAny?: boolean | undefined;
   /** Larger requests fail without being sent. Default: no client-side limit. */
@@ -103,8 +103,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   /** The member from which a new token is being requested. */
   #renewing: Member | null = null;
   /**
-   * The previous member, if it was lagging or had no leader. It stays connected, for serializable reads, until another
-   * is found.
+   * The previous member, if the client left it because it was lagging or had no leader. Its connection stays open for
+   * serializable reads until a healthy member is found.
    */
   #fallback: Member | null = null;
   #foundMs = 0;
@@ -182,7 +182,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     if (this.isNeeded || this.#directory.hasLearned || (this.#discovers && this.addressCount > 1)) this.#startSearch();
   }
 
-  /** Called when a member has rejected the token in `metadata`. Calls wait until there is a new token. */
+  /** Called when a member has rejected the auth token in `metadata`. Calls wait until the client has a new token. */
   tokenRefused(metadata: Metadata): void {
     const member = this.current;
     if (!this.#credentials.refused(metadata) || member === null) return;
@@ -208,7 +208,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   /** Returns the error for a call that timed out waiting for a member, with the reason for each endpoint. */
   problem(cause: Error | null, retryable: boolean = true): UnavailableError {
     const problems = this.#search?.problems ?? "";
-    // Include a lagging member's rejection, which is more informative than the search's results.
+    // If a member rejected the call because it lags, include that error in the message: it explains more than the
+    // per-endpoint connection errors.
     const behind = problems !== "" && isBehind(cause) ? `${cause!.message}; ` : "";
     const why = behind + problems || cause?.message;
     const text = `no member can serve${why === undefined ? " just now" : `: ${why}`}`;
@@ -231,7 +232,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#refuse(() => new ClosedError());
   }
 
-  // Called by MemberSearch.
+  // Callbacks for MemberSearch, which connects to the endpoints to find an available member.
 
   get isNeeded(): boolean {
     return this.#waiters.size > 0;
@@ -284,7 +285,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     }
   }
 
-  // Called by LatencyRouter.
+  // Callbacks for LatencyRouter, which moves the client to the member with the lowest latency.
 
   get endpoints(): readonly Endpoint[] {
     return this.#directory.candidates(null);
@@ -319,7 +320,10 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#search = new MemberSearch(this, candidates, pauseMs);
   }
 
-  /** Fails the waiters. Each gets its own error object, since the stack is later set to its call site. */
+  /**
+   * Fails the waiting calls and streams. Each gets its own error object, since the error's stack is later set to the
+   * call site.
+   */
   #refuse(error: () => StoreError, waiters: readonly Waiter[] = [...this.#waiters]): void {
     for (const waiter of waiters) this.#waiters.delete(waiter);
     for (const waiter of waiters) waiter.memberRefused(error());
@@ -355,7 +359,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       this.#directory.learn(learned, random);
       if (learned.length > 0) await markerLease.keep(member);
     } catch {
-      // Keep the endpoints discovered so far. There are none if a member was just found at a configured endpoint.
+      // The refresh of the member list failed: retry after a backoff, and keep the endpoints discovered so far. There
+      // are none if a member was just found at a configured endpoint.
       [nextFailures, pauseMs] = [failures + 1, LIST_BACKOFF.delayMs(failures + 1)];
     }
     if (!this.#isServing(member)) return;

@@ -39,11 +39,11 @@ export class MemberSearch {
   readonly #attempts: readonly Attempt[];
   /** The number of endpoints that have been tried at least once. */
   #begunCount = 0;
-  /** Starts the attempt on the next endpoint. */
+  /** The timer that starts the connection attempt on the next endpoint. */
   #timer: Timer | null = null;
   #isOver = false;
 
-  /** Starts with the first of `endpoints`, after `pauseMs`. */
+  /** Starts the search after `pauseMs`, beginning with the first of `endpoints`. */
   constructor(callbacks: MemberSearchCallbacks, endpoints: readonly Endpoint[], pauseMs: number) {
     this.#callbacks = callbacks;
     this.#attempts = endpoints.map((endpoint) => new Attempt(endpoint));
@@ -149,7 +149,7 @@ class Attempt {
   /** The error of the last attempt. */
   reason: Error | null = null;
   failures = 0;
-  /** Starts the next attempt on this endpoint. */
+  /** The timer that starts the next connection attempt on this endpoint. */
   timer: Timer | null = null;
   /** True if a retry is due, but suspended because no call is waiting. */
   isAsleep = false;

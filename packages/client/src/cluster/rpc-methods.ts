@@ -5,15 +5,15 @@ import { MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
 
 export interface Method<Request extends object, Response extends object> {
-  /** As in the :path of an HTTP/2 request. */
+  /** The method's path, as sent in the :path header of the HTTP/2 request. */
   readonly path: string;
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
   /** True if the call changes state, so that it is retried only when it was certainly not applied. */
   readonly isWrite: boolean;
   /**
-   * True if a member responds as soon as the write is applied. If a later write was applied first, no response will
-   * come.
+   * True if a member responds as soon as the write is applied. If such a write is still pending after a later write was
+   * applied, the client knows that its response will never come.
    */
   readonly isPrompt: boolean;
   /** True if a member serves the call locally, so that it needs no leader and may be a learner. */

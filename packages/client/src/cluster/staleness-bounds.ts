@@ -53,8 +53,8 @@ export class BoundedRead {
   }
 
   /**
-   * Adds the bound's headers. The minimum revision is omitted if the member is known to have it, so that most calls
-   * share the same headers.
+   * Adds the headers of the staleness bound to `metadata`. The minimum revision is omitted if the member is known to
+   * have reached that revision, so that most calls share the same headers.
    */
   metadataFor(member: Member, metadata: Metadata): Metadata {
     if (!this.#isSerializable) return metadata;
@@ -63,8 +63,9 @@ export class BoundedRead {
   }
 
   /**
-   * Returns true if the response satisfies the bound, false to retry linearizably, or the call's error if the attempt
-   * was already linearizable.
+   * Checks a response against the staleness bound. Returns true if the response satisfies the bound, and false if the
+   * read must be retried as a linearizable read. If the attempt was already linearizable, returns the call's error
+   * instead of false.
    */
   judge(member: Member, { header }: RangeResponse, headers: ReadonlyMap<string, string> | null): boolean | RpcError {
     const revision = header?.revision ?? 0;
@@ -99,11 +100,11 @@ export function futureRevision(asked: number, newest: number): RpcError {
 }
 
 /**
- * A process-wide cache. A connection encodes headers once per metadata object, so the same age must yield the same
- * object.
+ * A process-wide cache of call metadata with the maximum-age header added. A connection encodes headers once per
+ * metadata object, so the same maximum age must yield the same object.
  */
 const AGED: WeakMap<Metadata, { readonly maxAgeMs: number; readonly metadata: Metadata }> = new WeakMap();
-/** Go's durations overflow at 292 years. */
+/** The cap on the maximum age that is sent to members, because Go's durations overflow at 292 years. */
 const AGE_MS_MAX = 9e12;
 
 export function withMaxAge(metadata: Metadata, maxAgeMs: number): Metadata {
@@ -119,13 +120,13 @@ export function withMaxAge(metadata: Metadata, maxAgeMs: number): Metadata {
 /** The staleness bound of a watch stream. */
 export interface StreamAge {
   readonly maxAgeMs: number;
-  /** A key that the client may read. */
+  /** A key that the client has permission to read, for the reads that check the member's staleness. */
   readonly key: Uint8Array;
 }
 
 /** The minimum staleness bound of a stream, as on members with the default election timeout. */
 const STREAM_AGE_MS_MIN = 1_000;
-/** A timer cannot wait for longer than 24 days. */
+/** The largest staleness bound of a stream, because a timer cannot wait for longer than 24 days. */
 const STREAM_AGE_MS_MAX = 24 * 3_600_000;
 
 /**

@@ -29,8 +29,8 @@ export interface CallLimits extends WaitLimits {
   /** The staleness bound of a Range. Default: none beyond the request's `serializable` flag. */
   readonly bound?: Bound | undefined;
   /**
-   * With `takesAny`: if no member has a leader, send the call anyway, since the response is more informative than "no
-   * leader".
+   * Only with the option `takesAny`: if no member has a leader, send the call anyway, since the member's response is
+   * more informative than a "no leader" error.
    */
   readonly mayLackLeader?: boolean | undefined;
 }
@@ -137,7 +137,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     }
     const rejection = responseSizeError(response!.length, this.#members);
     if (rejection !== null) {
-      // The call succeeded on the member, so its outcome is known even for a write.
+      // The response is too large, but the call succeeded on the member. So even a write is not reported as having an
+      // unknown outcome.
       this.#fail(toStoreError(rejection, this.#member!.endpoint.url, false));
       return;
     }
@@ -218,7 +219,10 @@ export function repeatable<Request extends object, Response extends object>(
   return { ...method, isWrite: false };
 }
 
-/** Each change to users invalidates all tokens, and programs may make several changes in a row. */
+/**
+ * The maximum number of retries with a new auth token. Each change to users invalidates all tokens, and programs may
+ * make several changes in a row.
+ */
 const TOKEN_RETRIES_MAX = 5;
 /** The delay before a retry on the same member, after a transient rejection. */
 const RETRY_MS = 50;

@@ -69,8 +69,8 @@ export function readLimitsOf(options: ReadOptions, defaults: Bound | undefined):
 }
 
 /**
- * Makes a read ignore the client's default staleness bound, unless `options` set a bound. For reads that decisions
- * depend on.
+ * Makes a read ignore the client's default staleness bound, unless `options` set a bound explicitly. Use it for reads
+ * whose result the client acts on, which must not be stale.
  */
 export function upToDate<Options extends ReadOptions>(options: Options): Options {
   return boundOf(options) === undefined ? { ...options, serializable: options.serializable ?? false } : options;

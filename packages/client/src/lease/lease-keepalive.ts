@@ -15,11 +15,11 @@ export interface RenewableLease {
   /** How long to wait for the response to a renewal before failing over to another member. */
   readonly renewalTimeoutMs: number;
   /**
-   * The store renewed the lease for `ttlSeconds`, counted from `requestedMs` at the earliest; 0: the lease no longer
-   * exists.
+   * Called when the store has renewed the lease for `ttlSeconds`, counted from `requestedMs` at the earliest. A TTL of
+   * 0 means that the lease no longer exists.
    */
   renewed(ttlSeconds: number, requestedMs: number): void;
-  /** Renewal has failed permanently. */
+  /** Called when renewing the lease has failed permanently. */
   refused(error: StoreError): void;
 }
 
@@ -66,8 +66,8 @@ export class LeaseKeepAlive {
   }
 
   /**
-   * Requests a renewal. Call it repeatedly until the response arrives: the repeated calls detect an unresponsive
-   * member.
+   * Requests a renewal of the lease. Call this method repeatedly until the response arrives: the repeated calls detect
+   * an unresponsive member.
    */
   renew(lease: RenewableLease): void {
     const requestedMs = this.#requestedMs.get(lease.id);
@@ -132,12 +132,14 @@ export class LeaseKeepAlive {
     const stream = this.#stream;
     this.#stream = null;
     if (this.#leases.size === 0) return;
-    // Set before `refused` is called below, which frees a slot and would otherwise open a stream for the next renewal.
+    // Set the reopen timer before calling `refused` below. That call frees an in-flight slot, and without the timer the
+    // next renewal would open a stream immediately.
     this.#reopening = this.#cluster.platform.timers.after(REOPEN_BACKOFF.delayMs(++this.#failureCount), () => {
       this.#reopening = null;
       this.#askAgain();
     });
-    // The member responds in order, and closes the stream if the user may not renew the next lease.
+    // The member responds in request order, and closes the stream at a lease that the user may not renew. So a
+    // permission error belongs to the oldest unanswered renewal.
     const [next] = this.#requestedMs.keys();
     if (error?.code === "PERMISSION_DENIED" && next !== undefined) this.#leases.get(next)!.refused(error);
     else if (error?.code !== "UNAUTHENTICATED") stream?.abandon();

@@ -40,13 +40,16 @@ export interface LeaseOptions extends CallOptions {
   readonly delayMs?: number | undefined;
 }
 
-/** A lower bound, so that the client does not fail over from a member that is merely busy. */
+/** The minimum timeout of a lease renewal, so that the client does not fail over from a member that is merely busy. */
 const RENEWAL_TIMEOUT_MIN_MS = 500;
 
 /** A lease that is renewed until it is closed. Its keys are deleted when it expires. Created by `store.lease`. */
 export class Lease implements RenewableLease {
   readonly id: bigint;
-  /** The full keys, in Latin-1, that this lease has in the wait queues of locks, elections and semaphores. @internal */
+  /**
+   * The keys that this lease owns in the wait queues of locks, elections and semaphores, with their namespace prefix
+   * and decoded as Latin-1. @internal
+   */
   readonly waitQueueKeys: Set<string> = new Set();
   readonly #core: ClientCore;
   readonly #controller: AbortController = new AbortController();
@@ -129,7 +132,7 @@ export class Lease implements RenewableLease {
     if (!this.#isOver) this.#core.leases.renew(this);
   }
 
-  // Called by LeaseKeepAlive.
+  // Callbacks for LeaseKeepAlive, which sends the renewals.
 
   /** @internal */
   get renewalTimeoutMs(): number {
@@ -215,7 +218,8 @@ export class Lease implements RenewableLease {
   }
 }
 
-// Both are safe to retry: a second attempt finds that the lease already exists, or is already gone.
+// Granting and revoking a lease are safe to retry: a second attempt finds that the lease already exists, or is already
+// gone.
 const REPEATABLE_GRANT: typeof leaseGrant = repeatable(leaseGrant);
 const REPEATABLE_REVOKE: typeof leaseRevoke = repeatable(leaseRevoke);
 
@@ -229,7 +233,8 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
   for (let attempts = 1; ; attempts++) {
     const requestedMs = clock.monotonicMs();
     const lease = await grantOnce(core, requestedMs, ttlMs, options);
-    // A slow failover may have used up an unknown part of the TTL. Granting a new lease is cheap.
+    // If the grant was slow because of a failover, an unknown part of the TTL is used up. In that case grant a new
+    // lease, which is cheap.
     if (lease.state === "safe" || attempts === ATTEMPTS) return lease;
     lease.close().catch(() => {});
   }
@@ -246,8 +251,8 @@ async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, o
   try {
     granted = (await core.cluster.call(REPEATABLE_GRANT, { ID: id, TTL: ttlSeconds }, limitsOf(options))).TTL;
   } catch (error) {
-    // "Lease already exists" means that an attempt whose response was lost created it. The first renewal reports the
-    // granted TTL.
+    // "Lease already exists" means that an earlier attempt, whose response was lost, created the lease. The first
+    // renewal then reports the granted TTL.
     if (!(error instanceof StoreError && error.code === "FAILED_PRECONDITION")) throw atCaller(error, [options.signal]);
   }
   return new Lease(core, id, granted, requestedMs, options);

@@ -120,7 +120,10 @@ export async function readAll<Value>(
   return selected(space, codec, kvs, reader.revision, kvs.length);
 }
 
-/** True if the member must limit, filter or sort, which requires a single response. */
+/**
+ * True if the options ask the member to limit, filter or sort the keys, so that the range must be read in a single
+ * response.
+ */
 function isPart({ limit, sortBy = "key", descending, ...filters }: SelectOptions): boolean {
   const { minRevision, maxRevision, minCreateRevision, maxCreateRevision } = filters;
   const isFiltered = minRevision ?? maxRevision ?? minCreateRevision ?? maxCreateRevision;

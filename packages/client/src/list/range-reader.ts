@@ -58,7 +58,7 @@ export class RangeReader {
     this.#key = key;
     this.#rangeEnd = rangeEnd;
     this.revision = options.revision;
-    // A stream needs a member with a leader.
+    // Serializable reads do not use RangeStream, because a stream needs a member with a leader.
     this.#canStream = !this.#limits.isSerializable;
   }
 
@@ -134,7 +134,7 @@ export class RangeReader {
     return kvs;
   }
 
-  /** Returns if the read should be retried, and throws otherwise. */
+  /** Handles a failed read of a chunk. Returns normally if the read should be retried, and throws otherwise. */
   async #failed(error: unknown, deadline: Deadline): Promise<void> {
     const wasStreaming = this.#stream !== null;
     this.close();
@@ -177,7 +177,7 @@ class RangeStream {
   #waiting: (StreamedKeys & { readonly sizeBytes: number })[] = [];
   #waitingBytes = 0;
   #error: StoreError | null = null;
-  /** The pending wait of `next`. */
+  /** The wait on which `next` is blocked until a message or an error arrives; null if `next` is not waiting. */
   #news: Wait | null = null;
 
   constructor(cluster: Cluster, request: Init<RangeRequest>) {

@@ -27,7 +27,7 @@ export function clientFileIn(environment: NodeJS.ProcessEnv = process.env): stri
 }
 
 export interface ClientFile {
-  /** URLs; at least one. */
+  /** The URLs of the cluster's members; at least one. */
   readonly endpoints: readonly string[];
   readonly key: KeyObject;
   readonly certificate: X509Certificate;
@@ -35,7 +35,10 @@ export interface ClientFile {
   readonly authorities: readonly X509Certificate[];
 }
 
-/** The message is one sentence that names the file and never contains key material. */
+/**
+ * Thrown for a client file that cannot be used. The message is one sentence that names the file and never contains key
+ * material.
+ */
 export class UnusableClientFile extends TypeError {
   readonly kind = "UnusableClientFile";
 }
@@ -112,12 +115,15 @@ function dayOf({ certificate }: ClientFile): string {
   return new Date(certificate.validTo).toISOString().slice(0, 10);
 }
 
-/** Longer than any realistic path, and shorter than any client file. */
+/**
+ * The longest path that an error message quotes. It is longer than any realistic path, and shorter than the contents of
+ * any client file.
+ */
 const PATH_SHOWN_MAX = 500;
 
 /** A client file that is reread for each connection, so that it can be renewed while the program runs. */
 export class ClientFileSource {
-  /** Null if the contents were given instead of a path. */
+  /** The path of the client file; null if the contents were given instead of a path. */
   readonly path: string | null;
   #file: ClientFile;
 
@@ -148,10 +154,10 @@ export class ClientFileSource {
    */
   tls(given: TlsOptions = {}, allowsExpired = false): TlsOptions {
     try {
-      // A pipe can be read only once.
+      // Reread only regular files, because a pipe can be read only once.
       if (this.path !== null && statSync(this.path).isFile()) this.#file = decodeClientFile(readFileSync(this.path));
     } catch {
-      // The file may be in the middle of being replaced. The previous contents may still be valid.
+      // Keep the previous contents, which may still be valid: the file may be in the middle of being replaced.
     }
     const { ca, cert, key } = pemsOf(this.#file);
     const trusting = { ...given, ca: given.ca ?? ca };

@@ -38,7 +38,7 @@ export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(pro
       try {
         return dial(endpoint, secure);
       } catch (error) {
-        // A certificate file has become unreadable.
+        // A certificate file has become unreadable. Report the error through a failed socket.
         return new Duplex().destroy(error as Error);
       }
     },
@@ -57,8 +57,8 @@ export function scriptNameOf(path: string | undefined): string {
 }
 
 /**
- * Avoids `performance.now`, whose first call loads node:perf_hooks (5 % of Node's startup time), and `process.hrtime`,
- * which fake timers freeze.
+ * Returns the monotonic time in milliseconds. Avoids `performance.now`, whose first call loads node:perf_hooks (5 % of
+ * Node's startup time), and `process.hrtime`, which fake timers freeze.
  */
 function monotonicMs(): number {
   return process.uptime() * 1_000;

@@ -7,7 +7,7 @@ type Name = "setTimeout" | "clearTimeout" | "setInterval" | "setImmediate";
 
 const { setTimeout, clearTimeout, setInterval, setImmediate } = process.getBuiltinModule("node:timers");
 
-/** Captured when this module is loaded, which is usually before any test runs. */
+/** Node's timer functions, captured when this module is loaded, which is usually before a test installs fake timers. */
 export const REAL_TIMERS: Pick<Timers, Name> = {
   setTimeout: real("setTimeout", setTimeout),
   clearTimeout: real("clearTimeout", clearTimeout),

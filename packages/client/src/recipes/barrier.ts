@@ -160,8 +160,8 @@ export class DoubleBarrier {
   }
 
   /**
-   * The first process to enter waits until all others have left, and then resets the barrier. The others delete their
-   * keys immediately and wait for the first.
+   * Leaves the barrier. The process that entered first waits until all other processes have left, and then resets the
+   * barrier. The other processes delete their keys immediately and wait for the first process.
    */
   async #leave(signal: AbortSignal): Promise<void> {
     const store = this.#store;
@@ -200,7 +200,10 @@ export class DoubleBarrier {
   }
 }
 
-/** Describes the holder. A barrier without a lease stays held after its holder crashes, so the text points that out. */
+/**
+ * Describes the holder of a barrier. A barrier without a lease stays held after its holder crashes, and the description
+ * warns of that.
+ */
 function heldBy({ key, createRevision, lease }: Entry<unknown>): string {
   const text = `the barrier ${JSON.stringify(key)} is closed since revision ${createRevision}`;
   return lease === 0n ? `${text}. It has no lease, so it stays until somebody releases it` : text;

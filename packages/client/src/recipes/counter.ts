@@ -37,13 +37,19 @@ export function counter(store: Store, name: string): Counter {
 export class Counter {
   readonly #store: Store;
   readonly #number: Key<number>;
-  /** The key with the ID of the last write. It is outside `NAME/`, where it would block a lock of the same name. */
+  /**
+   * The key that stores the ID of the last write. It is not under the prefix `NAME/`, because a key there would block a
+   * lock of the same name.
+   */
   #last: Key<string>;
-  /** The fallback for `#last`, for users who may write only below `NAME`. */
+  /** The key used instead of `#last` if the user has write permission only for keys under `NAME`. */
   readonly #lastBelow: Key<string>;
   readonly #writer: string;
   #writeCount = 0;
-  /** The cached value. If it is stale, the next write fails and returns the current one. */
+  /**
+   * The counter's last known value. If the value is stale, the next compare-and-swap fails and returns the current
+   * value.
+   */
   #seen: Seen | null = null;
   #waiting: Addition[] = [];
   #isWriting = false;
@@ -142,8 +148,8 @@ export class Counter {
   }
 
   /**
-   * Returns a timeout longer than that of any caller, so that each caller sees its own timeout error; undefined if none
-   * set one.
+   * Returns the timeout for writing a batch of additions. It is longer than any caller's timeout, so that each caller
+   * sees its own timeout error. Returns undefined if no caller set a timeout.
    */
   #timeoutFor(additions: readonly Addition[]): number | undefined {
     const given = additions.flatMap(({ timeout }) => (timeout === undefined ? [] : [durationMs(timeout, "timeout")]));
@@ -160,7 +166,10 @@ export class Counter {
       .commit();
   }
 
-  /** True if the write `id` was the first after `revision`. Call only if there was a write after it. */
+  /**
+   * True if the write with this `id` was the first write to the counter after `revision`. Call only if the counter was
+   * written after `revision`.
+   */
   async #wasFirstAfter(revision: number, id: string): Promise<boolean> {
     try {
       return await withinTimeout(this.#store, {}, async (signal) => {

@@ -103,7 +103,8 @@ export class Election<Value = string> {
       const keys = leader === undefined ? this.#prefix : { key: leader.key };
       try {
         for await (const event of this.#store.watch(keys, { from: readRevision + 1, signal, codec: this.#codec })) {
-          // Read the leader again: the oldest new candidate leads, and it may already be gone when its event arrives.
+          // On a change of leader, read the leader again instead of using the event: the oldest new candidate leads,
+          // and that candidate may already be gone when its event arrives.
           if (leader === undefined || event.type === "delete") break;
           yield event as Entry<Value>;
         }
@@ -167,7 +168,10 @@ export interface LeaderTaskOptions<Value = string> {
   readonly lockDelay?: Duration | undefined;
   /** Called with the new `state` of the leadership on each change. */
   readonly onState?: ((state: LeaseState) => void) | undefined;
-  /** Called with the candidate ahead if the campaign has to wait, as for `lock`. */
+  /**
+   * Called with the candidate that is ahead in the queue if the campaign has to wait, like the `onWait` option of
+   * `lock`.
+   */
   readonly onWait?: ((ahead: Ahead) => void) | undefined;
   /** Aborts the task's signal. When the task has finished, the call rejects with the reason. */
   readonly signal?: AbortSignal | undefined;

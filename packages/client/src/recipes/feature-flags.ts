@@ -90,8 +90,8 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * The revision of the last flag change, or of the last listing if that is later, because deletions before a listing
-   * are unknown.
+   * The revision since which the flags are known to be unchanged: that of the last flag change, or of the last full
+   * read of the flags if that is later. Deletions before a full read are unknown.
    */
   get #unchangedSince(): number {
     return this.#replica === null ? 0 : Math.max(this.#replica.changedRevision, this.#replica.listedRevision);
@@ -117,11 +117,11 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     const [first, last] = readRevisions(revisions);
     if (last === 0) return new FlagsAtRevision(this.#defaults, []);
     await this.reach(first, options);
-    // The flags are constant in [first, last] and since #unchangedSince. If these intervals overlap, the current flags
-    // are the same.
+    // The requested flags did not change from revision `first` to `last`, and the current flags have not changed since
+    // #unchangedSince. If the two intervals overlap, the current flags are the requested ones.
     if (last < this.#unchangedSince) {
       try {
-        // Read at the last revision, since the first may have been compacted long ago.
+        // Read at the last revision of the requested range, since the first revision may have been compacted long ago.
         const entries = await this.#flags.getAll("", { ...upToDate(options), revision: last, codec: JSON_VALUE });
         return new FlagsAtRevision(this.#defaults, entries);
       } catch (error) {
@@ -258,7 +258,9 @@ export type FlagValue = boolean | number | string;
 /** A percentage rollout. Users outside it get the default. */
 export interface Rollout<Value> {
   readonly value: Value;
-  /** From 0 to 100. Users who have the value keep it as the percentage grows. */
+  /**
+   * The percentage of users who get the value, from 0 to 100. Users who have the value keep it as the percentage grows.
+   */
   readonly percent: number;
 }
 

@@ -15,7 +15,10 @@ import {
 } from "./timeouts-and-retries.ts";
 import { type Ahead, BlockerMonitor, joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
-/** If a holder becomes unreachable, waiters are blocked until its lease expires. */
+/**
+ * The options for acquiring a lock, permit or leadership. If a holder becomes unreachable, waiters are blocked until
+ * the holder's lease expires.
+ */
 export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   /**
    * An extra wait after `ttl` when a holder is lost, so that its in-flight requests can finish. It does not apply after
@@ -33,8 +36,8 @@ export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
    */
   readonly onWait?: ((ahead: Ahead) => void) | undefined;
   /**
-   * Requeue with a new lease if the lease expires during the wait, as after an outage longer than `ttl`. Not with
-   * `lease`. @internal
+   * If the lease expires during the wait, as after an outage longer than `ttl`, rejoin the wait queue with a new lease.
+   * Cannot be combined with `lease`. @internal
    */
   readonly standsAgain?: boolean | undefined;
 }
@@ -71,18 +74,23 @@ export class Hold {
     return this.#position.revision;
   }
 
-  /** Aborts when this is lost or closed. Pass it to work that must stop then. */
+  /**
+   * Aborts when the lock, permit or leadership is lost or closed. Pass the signal to work that must stop at that point.
+   */
   get signal(): AbortSignal {
     return this.#position.signal;
   }
 
-  /** "safe"; "jeopardy" while a lease renewal is overdue; or "lost", also after this or its store was closed. */
+  /**
+   * The state of the lock, permit or leadership: "safe"; "jeopardy" while a lease renewal is overdue; or "lost", which
+   * also applies after this object or its store was closed.
+   */
   get state(): LeaseState {
     return this.signal.aborted ? "lost" : this.#position.lease.state;
   }
 
   /**
-   * A transaction condition that holds only while this is held.
+   * A transaction condition that is true only while the lock, permit or leadership is held.
    *
    * @example
    * await store.txn().if(lock.held).then(put("release", "42")).commit();
@@ -91,7 +99,10 @@ export class Hold {
     return this.#position.kept;
   }
 
-  /** Releases this to the next waiter. If no member is reachable, it is released when the lease expires. */
+  /**
+   * Releases the lock, permit or leadership to the next waiter. If no member is reachable, the release happens when the
+   * lease expires.
+   */
   close(): Promise<void> {
     return this.#ownsLease ? this.#position.lease.close() : this.#position.leave();
   }
@@ -100,12 +111,12 @@ export class Hold {
     return this.close();
   }
 
-  /** Aborts the signal without releasing. @internal */
+  /** Aborts `signal`, but keeps holding the lock, permit or leadership. @internal */
   interrupt(reason: unknown): void {
     this.#position.interrupt(reason);
   }
 
-  /** Changes the value of the key. @internal */
+  /** Changes the value of the holder's key. @internal */
   write(value: Uint8Array, options?: CallOptions): Promise<void> {
     return this.#position.write(value, options);
   }
@@ -114,8 +125,8 @@ export class Hold {
 type Make<Holder> = (position: QueuePosition, ownsLease: boolean) => Holder;
 
 /**
- * Waits in `waitQueue` until the caller is a holder, which `make` constructs. Rejects on timeout or abort, or with
- * LeaseLostError.
+ * Waits in `waitQueue` until the caller holds the lock, permit or leadership, and resolves with the object that `make`
+ * constructs for it. Rejects on timeout or abort, or with LeaseLostError.
  */
 export async function takeTurn<Holder extends Hold>(
   store: Store,
@@ -127,7 +138,9 @@ export async function takeTurn<Holder extends Hold>(
   return holder!;
 }
 
-/** Acquires without waiting; resolves with undefined if others hold it. */
+/**
+ * Tries to become the holder of a wait queue without waiting. Resolves with undefined if another client is the holder.
+ */
 export function tryTurn<Holder extends Hold>(
   store: Store,
   waitQueue: WaitQueue,
@@ -154,12 +167,12 @@ async function enter<Holder extends Hold>(
   ) => Promise<boolean> | boolean,
 ): Promise<Holder | undefined> {
   const { lease: shared, lockDelay = 0, onState, onWait, ttl = TTL } = options;
-  // A call without a timeout fails fast if no member listens. With an infinite timeout, only the caller's deadline
-  // aborts it.
+  // If the caller set no timeout, pass none, so that requests fail fast when no member is listening. Otherwise pass an
+  // infinite timeout, so that only the caller's deadline aborts the requests.
   const timeout = options.timeout === undefined ? undefined : Number.POSITIVE_INFINITY;
   const delayMs = durationMs(lockDelay, "lockDelay");
   if (shared !== undefined && delayMs > 0) throw new RangeError("lockDelay needs a lease of its own: omit `lease`");
-  // Only `onWait` and the timeout message report the blocking key, so without them it is not looked up.
+  // Look up the key that blocks this waiter only if `onWait` or a timeout message may report that key.
   const isCurious = onWait !== undefined || options.timeout !== undefined;
   const blockerMonitor = isCurious ? new BlockerMonitor(store, waitQueue.behind ?? prefix, onWait) : undefined;
   const why = (): string => (blockerMonitor?.ahead ? `: ${blockerMonitor.ahead.text}` : "");
@@ -175,7 +188,7 @@ async function enter<Holder extends Hold>(
         holder = make(position, shared === undefined);
       } else await leave();
     } finally {
-      // Leave in the background, so that a failed attempt blocks neither other waiters nor its caller.
+      // Leave the wait queue in the background, so that a failed attempt blocks neither other waiters nor the caller.
       if (holder === undefined) leave()?.catch(() => {});
     }
     return holder;
@@ -192,7 +205,7 @@ async function enter<Holder extends Hold>(
   try {
     return await withWaitLimits(store, options, [], stand, why);
   } catch (error) {
-    // The attempt may have succeeded just as the caller canceled.
+    // The attempt may have acquired the lock just as the caller canceled. If so, release the lock.
     attempted?.then((holder) => holder?.close()).catch(() => {});
     throw error;
   }

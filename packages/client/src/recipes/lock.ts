@@ -76,5 +76,8 @@ export async function acquire(store: Store, name: string, options: PermitOptions
   return takeTurn(store, waitQueue, options, (position, ownsLease) => new Permit(position, ownsLease));
 }
 
-/** Limited because each waiter reads as many keys as there are permits. */
+/**
+ * The maximum number of permits of a semaphore. There is a limit because each waiter reads as many keys as there are
+ * permits.
+ */
 const PERMITS_MAX = 10_000;

@@ -61,14 +61,14 @@ export async function watchGroup<Data = unknown>(
 
 /** One instance of a service. */
 export interface Instance<Metadata = unknown> {
-  /** Such as "10.0.0.7:8080". */
+  /** The instance's network address, such as "10.0.0.7:8080". */
   readonly address: string;
   /** Any JSON value. Default: null. */
   readonly metadata?: Metadata | undefined;
 }
 
 export interface RegisterOptions<Metadata> extends Instance<Metadata>, SharedLeaseOptions, CallOptions {
-  /** Default: the address, so a process that restarts at the same address replaces its old entry. */
+  /** The instance's ID. Default: the address, so a process that restarts at the same address replaces its old entry. */
   readonly id?: string | undefined;
   /**
    * A health check. The instance is unlisted while it returns false, throws, or takes longer than `checkEvery`.
@@ -130,7 +130,10 @@ export async function watchService<Metadata = unknown>(
   return new Roster(await store.namespace(`${service}/`).replica("", { codec, signal }));
 }
 
-/** `Op` is always 0 ("add"); etcd's Go package inherited the field from an older gRPC API. */
+/**
+ * The codec of a service instance, in the JSON format of etcd's Go package `endpoints`. `Op` is always 0 ("add"); the
+ * Go package inherited that field from an older gRPC API.
+ */
 const endpoint: Codec<Instance> = {
   encode({ address, metadata = null }) {
     if (typeof address !== "string" || address === "") throw new TypeError("an instance needs an address");
@@ -157,7 +160,7 @@ export interface RosterChange<Value> {
 /** A live list of members, always consistent at one revision. Created by `watchGroup` and `watchService`. */
 export class Roster<Value> {
   readonly #replica: Replica<Value>;
-  /** A cache, rebuilt on first access after a change. */
+  /** The cached list of group members, rebuilt on first access after a change. */
   #members: { readonly revision: number; readonly entries: ReadonlyMap<string, Entry<Value>> } | null = null;
 
   /** @internal */

@@ -60,11 +60,11 @@ export async function oncePer<Result>(
   if (typeof period === "string" && MONTHS.test(period)) {
     throw new RangeError(`period is ${JSON.stringify(period)}: write "1m" for a minute, and "30d" for a month`);
   }
-  // Use the period in which the call started, even if the lock is acquired in a later one.
+  // Use the period in which the call started, even if the lock is acquired in a later period.
   const record = new RunRecord(store, name, periodMs, store.core.cluster.platform.clock.wallMs());
   const { signal, timeout } = options;
-  // Most callers find the work done, and need no lock. Errors are ignored here, since the read under the lock reports
-  // them.
+  // Check without the lock first, because most callers find that the job has already run. Errors are ignored here,
+  // since the second read, under the lock, reports them.
   const early = await record.look({ signal, timeout }).catch(() => null);
   if (early !== null && typeof early !== "number") return { wasDue: false, last: early };
   const held = await lock(store, name, { ...options, standsAgain: true });
@@ -113,8 +113,8 @@ class RunRecord {
     const lastMs = msOf(value.period);
     if (lastMs > this.nowMs + this.#periodMs) throw clockError(last);
     const startedMs = msOf(value.started);
-    // A run that started after this call covers it. Otherwise waiters would pile up behind work that takes longer than
-    // a period.
+    // A run that started after this call began also counts for this call. Otherwise waiting callers would pile up
+    // behind a job that takes longer than a period.
     if (startedMs >= this.#askedMs) return last;
     return periodAt(this.#askedMs, { periodMs: lastMs, startedMs }, this.#periodMs) ?? last;
   }
@@ -141,9 +141,9 @@ const PERIOD_MIN_MS = 1000;
 /** The fraction of a period by which a start may be early. For a day, this covers the hour of daylight saving time. */
 const EARLY = 0.1;
 /**
- * The larger tolerance for a start that is a whole number of periods after the last one, as scheduled starts are. The
- * periods may be offset from the schedule, for example after a manual first run. The tolerance is limited, so a caller
- * that polls constantly gains at most part of one period.
+ * Like EARLY, but larger, for a start that is a whole number of periods after the previous start, as scheduled starts
+ * are. The periods may be offset from the schedule, for example after a manual first run. The tolerance is limited, so
+ * a caller that polls constantly gains at most part of one period.
  */
 const EARLY_ON_SCHEDULE = 0.25;
 
@@ -162,8 +162,8 @@ export function periodAt(
   const count = Math.floor((startMs - last.periodMs) / lengthMs + (isOnSchedule ? EARLY_ON_SCHEDULE : EARLY));
   if (count <= 0) return null;
   const periodStartMs = last.periodMs + count * lengthMs;
-  // A late run does not shift the periods. A run more than half a period late indicates a new schedule or a long gap,
-  // and restarts them.
+  // A late run does not shift the period boundaries. But a run that is more than half a period late indicates a new
+  // schedule or a long gap, so the periods are then counted from this run.
   return startMs - periodStartMs > lengthMs / 2 ? startMs : periodStartMs;
 }
 

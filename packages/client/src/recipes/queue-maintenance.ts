@@ -28,11 +28,11 @@ export class QueueHeadCache {
   readonly #store: Store;
   readonly #order: QueueOrder;
   readonly #closing: AbortController;
-  /** Cancels the current watch, so that the next page is read. */
+  /** Aborting this controller cancels the current watch, which makes the cache read the next page of the queue. */
   #round: AbortController = new AbortController();
   #entries: Entry<Uint8Array>[] = [];
   #hasMore = false;
-  /** False while a page is being read. */
+  /** True if the cache reflects the head of the queue; false while a page is being read. */
   #isKnown = false;
   readonly #waiting: Set<(failure: unknown) => void> = new Set();
   #failure: unknown = null;
@@ -55,7 +55,9 @@ export class QueueHeadCache {
     return this.#failure !== null;
   }
 
-  /** Returns the entry at `index`, or the last cached one; undefined if the cache is empty. */
+  /**
+   * Returns the cached entry at `index`, or the last cached entry if there are fewer; undefined if the cache is empty.
+   */
   at(index: number): Entry<Uint8Array> | undefined {
     return this.#entries[Math.min(index, this.#entries.length - 1)];
   }
@@ -158,8 +160,8 @@ const PAUSE_MAX_MS = 500;
 const AGAIN_MS = 5000;
 
 /**
- * Requeues the items of dead consumers. Every consumer watches for them, and tries after a random delay; the first
- * attempt wins.
+ * Requeues the items of dead consumers. Every consumer watches for such items, and tries to requeue them after a random
+ * delay; the first attempt wins.
  */
 export class QueueRequeuer {
   readonly #items: Store;
@@ -198,7 +200,7 @@ export class QueueRequeuer {
     for await (const batch of ends.batches()) {
       const keys = new Set(batch.map(({ key }) => key));
       for (const key of keys) {
-        // A consumer that finishes an item deletes both keys in one transaction.
+        // A consumer that finishes an item deletes the item's `taken` and `held` keys in one transaction.
         const name = key.slice(HELD.length);
         if (key.startsWith(HELD) && !keys.has(TAKEN + name)) void this.#requeue(name);
       }
@@ -222,7 +224,7 @@ export class QueueRequeuer {
           .commit();
       });
     } catch {
-      // The queue was closed. The next consumer to open it requeues the item.
+      // The queue was closed. The next consumer that opens the queue requeues the item.
     }
   }
 }

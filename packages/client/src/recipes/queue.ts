@@ -85,7 +85,7 @@ export function priorityQueue(
   return new Queue(store, name, options.codec ?? text, "key", options);
 }
 
-/** How long an item is left to the first waiting consumer before the others try to take it. */
+/** How long a new item is reserved for the first waiting consumer before other consumers try to take it. */
 const OVERDUE_MS = 1000;
 /** After losing a race, a consumer picks at random among up to this many items at the head. */
 const SPREAD_MAX = 32;
@@ -150,7 +150,7 @@ export class Queue<Value> {
         return taking;
       });
     } catch (error) {
-      // The caller has canceled, so requeue an item that is still taken.
+      // The caller has canceled. If the pending attempt still takes an item, requeue that item.
       (taking as Promise<QueueItem<Value>> | null)?.then((item) => item.close()).catch(() => {});
       throw error;
     }
@@ -228,7 +228,8 @@ export class Queue<Value> {
           losses++;
         } else if (!front.isEmpty) await front.changed(signal);
         else {
-          // Idle consumers form a wait queue, and only the first takes the next item. This avoids a thundering herd.
+          // Idle consumers form a wait queue, and only the first consumer in it takes the next item. This avoids a
+          // thundering herd.
           position ??= await joinWaitQueue(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal });
           turn ??= position.turn(signal);
           turn.catch(() => {});
@@ -401,8 +402,8 @@ export class QueueItem<Value> {
         throw error;
       }
     });
-    // If a response was lost and the lease is still alive, that attempt succeeded: no other client may delete these
-    // keys.
+    // If an earlier attempt's response was lost and the lease is still alive, that attempt must have succeeded, because
+    // no other client may delete the item's `taken` and `held` keys.
     return succeeded || (isUnsure && !this.#lease.signal.aborted);
   }
 }

@@ -31,7 +31,7 @@ export class Registration<Value> {
   readonly #lost: AbortController = new AbortController();
   readonly #closing: AbortController;
   #value: Value;
-  /** The value of the last call to `list`. */
+  /** True if the program wants this process to be listed: the argument of the last call to `list`. */
   #isWanted = true;
   #isHealthy = true;
   #lease: Lease | null = null;
@@ -55,7 +55,7 @@ export class Registration<Value> {
     this.#options = options;
   }
 
-  /** Called once, by the recipe. @internal */
+  /** Starts the registration. Called once, by `joinGroup` or `registerService`. @internal */
   async begin(options: CallOptions, isHealthy = true): Promise<this> {
     this.#isHealthy = isHealthy;
     try {
@@ -99,7 +99,9 @@ export class Registration<Value> {
     return this.#change(options);
   }
 
-  /** Lists or unlists the process, for example to drain it. */
+  /**
+   * Adds this process to the list of its group or service, or removes it from the list, for example to drain traffic.
+   */
   list(isListed: boolean, options: CallOptions = {}): Promise<void> {
     this.#isWanted = isListed;
     return this.#change(options);
@@ -124,7 +126,7 @@ export class Registration<Value> {
 
   async #close(): Promise<void> {
     this.#closing.abort(new ClosedError("the registration was closed"));
-    // Otherwise an in-flight write could recreate the key after its deletion.
+    // Wait for the reconcile loop to finish, because an in-flight write could recreate the key after its deletion.
     await this.#reconciling?.catch(() => {});
     const lease = this.#lease;
     if (lease === null) return;
@@ -154,7 +156,7 @@ export class Registration<Value> {
     await withinTimeout(this.#store, options, () => reconciling);
   }
 
-  /** Writes the desired state until the store has the latest version of it. */
+  /** Writes the desired state of the key, and repeats until the store has the latest desired state. */
   async #reconcile(): Promise<void> {
     try {
       for (let granted = 0; granted < this.#desiredVersion; ) {

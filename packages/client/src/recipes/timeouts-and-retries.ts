@@ -53,7 +53,7 @@ export async function withWaitLimits<Result>(
     // Abort reasons are shared between calls, so `atCaller` must not rewrite their stacks.
     throw atCaller(error, sources);
   } finally {
-    // Cancels whatever `wait` has left running.
+    // Cancel any operations that the `wait` callback has left running.
     own.abort(OVER);
     timer?.cancel();
     for (const source of sources) stopListening(source, passOn);

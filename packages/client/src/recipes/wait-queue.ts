@@ -24,7 +24,10 @@ import type { Condition } from "../txn/operation.ts";
 import { pause, untilChanged, withRetries, withWaitLimits } from "./timeouts-and-retries.ts";
 
 export interface WaitQueueOptions extends CallOptions {
-  /** The prefix of the keys to wait for, if they were created earlier. Default: the prefix of the queue. */
+  /**
+   * The prefix of the keys that block this waiter if they were created before its own key. Default: the prefix of the
+   * queue.
+   */
   readonly behind?: string | undefined;
   /** The number of concurrent holders. Default: 1. */
   readonly width?: number | undefined;
@@ -57,11 +60,16 @@ export async function joinWaitQueue(
 /** The state of the wait queue at one revision. */
 interface QueueSnapshot {
   readonly revision: number;
-  /** The keys ahead of this waiter, newest first, limited to those that matter. */
+  /**
+   * The keys ahead of this waiter, newest first. Only the nearest ones are read, as many as decide whether the waiter
+   * must wait.
+   */
   readonly before: readonly KeyValue[];
 }
 
-/** For idempotent transactions, which are safe to retry: a second attempt finds the result of the first. */
+/**
+ * The Txn method marked as safe to retry, for idempotent transactions: a second attempt finds the result of the first.
+ */
 const REPEATABLE: typeof txn = repeatable(txn);
 
 /** How long a member may delay a request and still apply it. */
@@ -81,11 +89,14 @@ export class QueuePosition {
   readonly #behind: string;
   readonly #width: number;
   readonly #blockerMonitor: BlockerMonitor | undefined;
-  /** Aborts when the position is lost or released. */
+  /** Aborts when this position in the wait queue is lost or released. */
   readonly #lost: AbortController = new AbortController();
   #firstSnapshot: QueueSnapshot | null = null;
   #leaving: Promise<void> | null = null;
-  /** A join attempt got no response, so the store may still apply it, even after `leave`. */
+  /**
+   * True if an attempt to create this waiter's key got no response, so that the store may still create the key, even
+   * after `leave`.
+   */
   #isDoubtful = false;
 
   constructor(store: Store, prefix: string, lease: Lease, value: Uint8Array, options: WaitQueueOptions) {
@@ -108,12 +119,12 @@ export class QueuePosition {
     return this.#lost.signal;
   }
 
-  /** A transaction condition that holds only while the key exists. */
+  /** A transaction condition that is true only while this waiter's key exists. */
   get kept(): Condition {
     return { compare: () => this.#isKept() };
   }
 
-  /** Aborts the signal, but keeps the position until {@link leave}. */
+  /** Aborts `signal`, but keeps this position in the wait queue until {@link leave} is called. */
   interrupt(reason: unknown): void {
     this.#lost.abort(reason);
   }
@@ -124,7 +135,7 @@ export class QueuePosition {
     return this.#firstSnapshot.before.length < this.#width;
   }
 
-  /** Creates the key. Called once, by {@link joinWaitQueue}. */
+  /** Creates this waiter's key. Called once, by {@link joinWaitQueue}. */
   async join(options: CallOptions): Promise<void> {
     this.signal.throwIfAborted();
     const key = this.#keyBytes;
@@ -158,7 +169,7 @@ export class QueuePosition {
   async turn(signal?: AbortSignal): Promise<void> {
     try {
       await withWaitLimits(this.#store, { signal }, [this.signal], (either) => this.#untilTurn(either));
-      // This also checks the lease against the clock, in case the process was paused.
+      // Reading the signal also checks the lease's expiry against the clock, in case the process was paused.
       this.signal.throwIfAborted();
     } catch (error) {
       this.leave().catch(() => {});
@@ -251,8 +262,9 @@ export class QueuePosition {
   }
 
   /**
-   * Deletes the key, and returns a revision at which it did not exist. The delete compares the create revision, because
-   * the lease may rejoin with the same key, which a delayed attempt must not delete.
+   * Deletes this waiter's key, and returns a revision at which the key did not exist. The delete is conditional on the
+   * create revision: the same lease may rejoin the queue under the same key name, and a delayed delete must not remove
+   * that new key.
    */
   async #deleteKey(): Promise<number> {
     const key = this.#keyBytes;
@@ -273,7 +285,8 @@ export class QueuePosition {
   }
 
   /**
-   * Deletes the key again if a delayed join attempt creates it after `revision`; otherwise it would block the queue.
+   * Deletes this waiter's key again if a delayed join request creates it after `revision`. Such a key would otherwise
+   * block the queue.
    */
   async #sweep(revision: number): Promise<void> {
     const { lease, key } = this;
@@ -284,7 +297,7 @@ export class QueuePosition {
         }
       });
     } catch {
-      // The lease has expired, or enough time has passed that no attempt can be in flight.
+      // Stop watching: the lease has expired, or enough time has passed that no join request can still be in flight.
     }
     freeName(this.#keyBytes, lease);
   }
@@ -300,7 +313,9 @@ export class QueuePosition {
     return { revision: header!.revision, before: responses[1]!.responseRange!.kvs };
   }
 
-  /** Returns the request for the newest keys created up to `revision`; 0: no limit. */
+  /**
+   * Returns the request for the queue's newest keys that were created at or before `revision`; 0 means any revision.
+   */
   #keysBefore(revision: number): Init<RangeRequest> {
     return {
       ...this.#store.space.range(this.#behind),
@@ -308,8 +323,8 @@ export class QueuePosition {
       sortTarget: SortTarget.CREATE,
       maxCreateRevision: revision,
       keysOnly: true,
-      // One key more than `width` distinguishes the first waiter from later ones, and the waiter's own new key may be
-      // in the result.
+      // Read two keys more than the number of holders (`width`): one to tell the first waiter from later waiters, and
+      // one because the result may include this waiter's own new key.
       limit: this.#width + 2,
     };
   }
@@ -332,7 +347,10 @@ export class QueuePosition {
     return compare(this.#keyBytes, CompareTarget.CREATE, { createRevision: this.revision });
   }
 
-  /** Returns the error for a deleted key, and verifies the lease, so that its other users learn if it has expired. */
+  /**
+   * Returns the error for a waiter whose key was deleted. Also renews the lease immediately, so that other users of the
+   * lease learn whether it has expired.
+   */
   #deleted(): LeaseLostError {
     this.lease.verify();
     return new LeaseLostError(`the key ${JSON.stringify(this.key)} was deleted`, { code: "NOT_FOUND" });
@@ -386,7 +404,9 @@ export interface Ahead {
   readonly text: string;
 }
 
-/** The backoff between lookups. Waits shorter than the first delay cost no extra request. */
+/**
+ * The backoff between lookups of the key that blocks a waiter. A wait shorter than the first delay causes no lookup.
+ */
 const LOOK_BACKOFF = new Backoff({ minMs: 250, maxMs: 30_000 });
 /** Only this many keys at the head of the queue are examined. */
 const KEYS_MAX = 100;
@@ -394,7 +414,8 @@ const VALUE_SHOWN = 200;
 
 /**
  * Reports which key blocks a waiter. As in etcd's Go package, every key under the prefix is part of the queue,
- * including ordinary data. Such a key has no lease and blocks until it is deleted, so it is reported first.
+ * including ordinary data. A key with ordinary data has no lease and blocks the queue until it is deleted, so such a
+ * key is reported first.
  */
 export class BlockerMonitor {
   readonly #store: Store;
@@ -422,7 +443,7 @@ export class BlockerMonitor {
    */
   async watch(known: readonly KeyValue[], revision: number, signal: AbortSignal): Promise<void> {
     const { key, createRevision } = known.at(-1)!;
-    // Assume a lease until the first lookup.
+    // Until the first lookup, assume that the blocking key has a lease.
     this.#ahead = aheadOf({ key: this.#store.space.name(key), createRevision }, true, "");
     for (let count = 1; ; count++) {
       await pause(this.#store, LOOK_BACKOFF.delayMs(count), signal);
@@ -432,7 +453,8 @@ export class BlockerMonitor {
   }
 
   /**
-   * Looks up the key that blocks `revision`, and reports it if it has changed. Keeps the last result if the read fails.
+   * Looks up the key that blocks the waiter created at `revision`, and reports that key if it has changed. Keeps the
+   * last result if the read fails.
    */
   async look(revision: number, signal: AbortSignal): Promise<void> {
     const found = await this.#find(revision, signal).catch(() => null);
@@ -458,7 +480,8 @@ export class BlockerMonitor {
     const lasting = new Set(withLeases.filter(({ lease }) => lease === 0n).map(({ key }) => key));
     const found = first.find(({ key }) => lasting.has(key)) ?? first[0]!;
     const hasLease = !lasting.has(found.key);
-    // Do not expose the value of ordinary data.
+    // Read the value only if the key has a lease. A key without a lease is ordinary data, whose value must not be
+    // exposed.
     const value = hasLease ? (await this.#store.key(found.key, bytes).get(upToDate({ signal }))).bytes : NO_BYTES;
     return aheadOf(found, hasLease, Buffer.from(value).toString("utf8").slice(0, VALUE_SHOWN));
   }

@@ -37,8 +37,8 @@ export interface ReplicaOptions {
    */
   readonly checkEvery?: Duration | undefined;
   /**
-   * Fail over from a member that may be staler than this. If there is no other, `staleness` grows. Default: the
-   * client's `maxAge`, if any.
+   * Fail over from a member whose data may be older than this. If no other member is available, `staleness` grows.
+   * Default: the client's `maxAge`, if any.
    */
   readonly maxAge?: Duration | undefined;
   /** Open at this revision or later, or fail with OUT_OF_RANGE. Default: the client's `minReadRevision`, if any. */
@@ -50,7 +50,10 @@ const CHECK_EVERY_MS_MIN = 250;
 
 /** A revision that the replica has to reach. */
 interface Goal {
-  /** Infinity while the replica still holds the data of a store that was replaced. */
+  /**
+   * The revision to reach; Infinity while the replica still holds the data of a store that has since been restored or
+   * recreated.
+   */
   revision: number;
   /** Called with null when the revision is reached, or with an error. */
   finish(error: unknown): void;
@@ -83,7 +86,10 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   #revision = 0;
   #changedRevision = 0;
   #listedRevision = 0;
-  /** The number of full listings so far. The store may have been replaced before each. */
+  /**
+   * The number of times that the replica has read its whole key range. Between two such reads, the store may have been
+   * restored or recreated.
+   */
   #listings = 0;
   /** The replica contains every write acknowledged before this monotonic time. */
   #freshMs: number;
@@ -130,7 +136,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * The revision of the last known change. Deletions before the last listing are unknown.
+   * The revision of the last known change. Deletions before the last full read of the key range are unknown.
    *
    * @internal
    */
@@ -139,7 +145,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * The revision of the last full listing. All later changes are known.
+   * The revision at which the whole key range was last read. All later changes are known.
    *
    * @internal
    */
@@ -285,7 +291,10 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     }
   }
 
-  /** Registers the goal, and requests a progress notification in case no event reaches its revision. */
+  /**
+   * Registers a revision that the replica has to reach. Also requests a watch progress notification, in case no event
+   * at that revision arrives.
+   */
   #aim(goal: Goal): void {
     if (this.#end !== null) goal.finish(this.#end.reason ?? closed());
     else if (goal.revision <= this.#revision) goal.finish(null);
@@ -295,7 +304,10 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     }
   }
 
-  /** Reads the goal's revision again after a listing, because the store may have been replaced. */
+  /**
+   * Reads the revision to reach again after the replica has reloaded its keys, because the store may have been restored
+   * or recreated.
+   */
   async #renew(goal: Goal): Promise<void> {
     this.#goals.delete(goal);
     try {
@@ -400,7 +412,7 @@ function closed(): ClosedError {
 
 interface Pending<Value> {
   readonly event: Event<Value>;
-  /** True if the consumer has seen the key, so that it must be notified of a deletion. */
+  /** True if the consumer has seen the key, so that the consumer must be notified if the key is deleted. */
   readonly wasKnown: boolean;
 }
 

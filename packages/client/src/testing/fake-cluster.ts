@@ -116,7 +116,8 @@ export class FakeCluster {
     this.history = this.history.slice(0, revision + 1);
     this.revision = revision;
     this.compactRevision = Math.min(this.compactRevision, revision);
-    // Change the term or the cluster ID, since a store with the same ones could not be told from the old store.
+    // Change the term or the cluster ID. If both stayed the same, the client could not tell the restored store from the
+    // old store.
     if (this.raftTerm === 1) this.clusterId++;
     else this.raftTerm = 1;
     this.lag = 0;
@@ -162,7 +163,7 @@ export class FakeCluster {
     all.sort((a, b) => Buffer.compare(a.key, b.key));
     if (sortTarget === SortTarget.CREATE) all.sort((a, b) => a.createRevision - b.createRevision);
     const shown = limit > 0 ? all.slice(0, limit) : all;
-    // As etcd 3.7 does.
+    // Like etcd 3.7, omit lease IDs from a keys-only read unless it sorts by value.
     const kvs = keysOnly && sortTarget !== SortTarget.VALUE ? shown.map((kv) => ({ ...kv, lease: 0n })) : shown;
     return { header, kvs, more: kvs.length < all.length, count: all.length };
   }

@@ -28,7 +28,7 @@ export class FakePlatform extends ManualPlatform implements ClientPlatform {
   /** Every URL that was dialed, in order. */
   readonly dials: string[] = [];
 
-  /** The members' timers, which `clientTimerCount` excludes. */
+  /** The timers of the fake members, which `clientTimerCount` does not count. */
   readonly memberTimers: Timers = {
     after: (delayMs, fire) => {
       const timer = this.after(delayMs, () => {

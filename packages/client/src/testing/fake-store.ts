@@ -127,7 +127,7 @@ export class FakeWaitQueue extends FakeStore {
     Object.assign(this.cluster, { call: faulty });
   }
 
-  /** Returns a lease whose renewals get a response only once it is in `ended`. */
+  /** Returns a lease whose renewals get no response until the test adds its ID to `ended`. */
   lease(id: bigint, ttlSeconds = 1_000): Lease {
     const leases = { add() {}, remove() {}, renew: (lease: Lease) => this.ended.has(lease.id) && lease.renewed(0, 0) };
     return new Lease({ cluster: this.cluster, leases } as never, id, ttlSeconds, this.platform.nowMs, { ttl: 0 });
@@ -138,7 +138,10 @@ export class FakeWaitQueue extends FakeStore {
     return joinWaitQueue(this.store, "jobs/", lease, undefined, options);
   }
 
-  /** Starts waiting at each position. The result reports one letter for each: "T" holds, "." waits, "x" failed. */
+  /**
+   * Starts waiting at each queue position. Resolves with a function that reports one letter per position: "T" for a
+   * holder, "." for a waiter, "x" for a failure.
+   */
   async turns(places: readonly QueuePosition[]): Promise<() => Promise<string>> {
     const letters = places.map(() => ".");
     places.forEach((place, i) => {

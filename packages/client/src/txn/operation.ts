@@ -21,7 +21,7 @@ export interface TypedKey<Value = string> {
 
 /** A condition on a key, or on all keys of a range. */
 export interface Condition {
-  /** Never set: it lets the compiler distinguish conditions from operations. */
+  /** This field is never set. It exists so that the compiler can distinguish conditions from operations. */
   readonly kind?: "condition";
   /** @internal */
   compare(space: KeySpace): Init<Compare>;
@@ -78,7 +78,7 @@ export interface SelectOptions {
   readonly revision?: number | undefined;
   /** The maximum number of entries. Default: no limit. */
   readonly limit?: number | undefined;
-  /** Default: "key". */
+  /** The field to sort by. Default: "key". */
   readonly sortBy?: "key" | "revision" | "createRevision" | "version" | "value" | undefined;
   /** Sort in descending order. Default: false. */
   readonly descending?: boolean | undefined;
@@ -354,7 +354,7 @@ function spaceOf(key: KeyName | TypedKey<unknown>, space: KeySpace): KeySpace {
   return isTyped(key) ? key.space : space;
 }
 
-/** Returns the codec of a handle; for a name, `named`, which defaults to text. */
+/** Returns the codec of a key handle. For a plain key name, returns the codec `named`, which defaults to text. */
 export function codecOf<Value>(
   key: KeyName | TypedKey<Value>,
   named: Codec<Value> = text as Codec<unknown> as Codec<Value>,

@@ -138,7 +138,7 @@ function isReadOnly({ success = [], failure = [] }: Init<TxnRequest>): boolean {
   );
 }
 
-/** Adds advice to those errors whose text from the store is not actionable. */
+/** Adds advice to transaction errors whose message from the store does not tell the user what to do. */
 function explained(error: unknown, { compare, success, failure }: Init<TxnRequest>): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, endpoint, cause } = error;

@@ -20,11 +20,14 @@ import { isBefore, isOtherCluster, type Receiver, Subscription } from "./subscri
 /** Events that arrived together. */
 export interface Changes {
   readonly events: readonly Event[];
-  /** The revision of the listing, if these are differences found by a listing; 0 for ordinary watch events. */
+  /**
+   * If these events are differences found by listing the keys, the revision of that listing; 0 for ordinary watch
+   * events.
+   */
   readonly listedAt: number;
   /**
-   * True if these and the earlier changes of the same listing are all existing keys, because the previous keys were
-   * unknown.
+   * True if this listing delivers every existing key, not only the differences, because the receiver's previous keys
+   * are unknown. Set on the listing's last batch of events.
    */
   readonly isWhole: boolean;
   /** True if these events complete their last revision, or the listing. */
@@ -33,9 +36,12 @@ export interface Changes {
 }
 
 export interface FeedReceiver {
-  /** `changes.events` may be empty. */
+  /** Called with each batch of changes. `changes.events` may be empty. */
   changed(changes: Changes): void;
-  /** All changes up to `revision` were delivered. `isListed`: by a listing, possibly of a replaced store. */
+  /**
+   * Called when all changes up to `revision` have been delivered. `isListed` is true if they came from listing the
+   * keys, in which case the store may have been restored or recreated.
+   */
   progressed(revision: number, isListed: boolean): void;
   failed(error: StoreError): void;
 }
@@ -48,7 +54,8 @@ export interface FeedOptions {
   /** Whether to list the keys again after a compaction. "from nothing" also starts by delivering all keys. */
   readonly resync?: boolean | "from nothing" | undefined;
   /**
-   * The member's maximum staleness, and the minimum start revision if `from` is 0. Listings are always linearizable.
+   * The staleness bound of the watch: how stale the member may be, and, if `from` is 0, the minimum start revision.
+   * Listing the keys always uses linearizable reads.
    */
   readonly bound?: Bound | undefined;
 }
@@ -73,7 +80,10 @@ export class Feed implements Receiver {
   readonly #subscription: Subscription;
   /** The modification revision of each existing key, by the key in Latin-1. Null without resync. */
   readonly #known: Map<string, number> | null;
-  /** True if the receiver's keys are unknown, so that only a full listing can show it which were deleted. */
+  /**
+   * True if the feed does not know which keys the receiver has, so that the receiver needs a list of all keys to detect
+   * deletions.
+   */
   #needsFullListing: boolean;
   #isPaused = false;
   #isListing = false;
@@ -122,7 +132,10 @@ export class Feed implements Receiver {
     this.#subscription.askProgress();
   }
 
-  /** False if `header` certainly comes from a different store than the delivered changes. */
+  /**
+   * False if the response `header` certainly comes from a different store (restored or recreated) than the changes
+   * delivered so far.
+   */
   isIn(header: ResponseHeader): boolean {
     return this.#subscription.isIn(header);
   }
@@ -133,7 +146,7 @@ export class Feed implements Receiver {
     this.#resumed?.();
   }
 
-  // Called by the subscription.
+  // Callbacks for the Subscription, which delivers the watch events.
 
   received(events: readonly Event[], endsRevision: boolean, sizeBytes: number): void {
     if (this.#known !== null) for (const event of events) this.#remember(event);
@@ -149,7 +162,8 @@ export class Feed implements Receiver {
       this.failed(error);
       return;
     }
-    // The revisions of a replaced store are not comparable, so every key counts as changed.
+    // The revisions of a restored or recreated store are not comparable with the known revisions, so every key counts
+    // as changed.
     if (isOtherStore) for (const key of this.#known.keys()) this.#known.set(key, 0);
     void this.#list(() => this.#compare());
   }
@@ -198,7 +212,7 @@ export class Feed implements Receiver {
     const { from } = this.#options;
     if (from === 1) return { revision: 0, store: null };
     const learned = new Map<string, number>();
-    // If this listing fails, none of the keys count as known.
+    // If reading the initial keys fails, no key counts as known, and the next listing must deliver all keys.
     this.#needsFullListing = from > 0;
     const position = await this.#read(from === 0 ? 0 : from - 1, true, ({ key, modRevision }) => {
       learned.set(nameOf(key), modRevision);
@@ -208,7 +222,7 @@ export class Feed implements Receiver {
     return position;
   }
 
-  /** Lists all keys and delivers the differences from the known ones. */
+  /** Lists all keys, and delivers the differences from the known keys as events. */
   async #compare(): Promise<Position> {
     const known = this.#known!;
     const gone = new Set(known.keys());

@@ -29,7 +29,10 @@ export interface Receiver {
   received(events: readonly Event[], endsRevision: boolean, sizeBytes: number): void;
   /** Called when all events up to `revision` have been delivered. */
   progressed(revision: number): void;
-  /** Called when the history at the position is unavailable. `isOtherStore`: because the store was replaced. */
+  /**
+   * Called when the history from the next revision to deliver is unavailable. `isOtherStore` is true if the reason is
+   * that the store was restored or recreated.
+   */
   lost(error: CompactedError, isOtherStore: boolean): void;
   failed(error: StoreError): void;
 }
@@ -42,8 +45,8 @@ export interface SubscriptionOptions {
 
 export interface SubscriptionStart {
   /**
-   * Treat a position beyond the store's revision as a future revision, rather than as a sign of a replaced store.
-   * Default: false.
+   * Treat a start revision beyond the store's revision as a future revision, rather than as a sign that the store was
+   * restored or recreated. Default: false.
    */
   readonly awaitsStart?: boolean | undefined;
   /**
@@ -69,25 +72,31 @@ export class Subscription implements Subscriber {
   #passed = 0;
   /** The number of events of revision `#next` that the current watcher has received. */
   #told = 0;
-  /** The cluster ID and term in which the position was reached; null for a position given by the caller. */
+  /**
+   * The response header (cluster ID and term) of the store that the resume revision `#next` refers to; null if the
+   * caller chose that revision.
+   */
   #store: ResponseHeader | null = null;
   /** True if the next watcher starts one revision early, and skips that revision's events. */
   #overlaps = false;
   #tokensRefused = 0;
   #isRunning = false;
   /**
-   * True until the first events, which determine the real start: the watcher may have seen changes before its "created"
-   * response.
+   * True until the first events arrive. Those events determine the real start revision, because the watcher may have
+   * seen changes before its "created" response was sent.
    */
   #isBeginning = false;
-  /** True while the position may be a future revision. */
+  /** True while the start revision may still be in the future. */
   #awaitsStart: boolean;
-  /** True if the store has not reached the position, so that the next watcher starts at the next change. */
+  /**
+   * True if the store has not reached the start revision yet, so that the next watcher is created without one and
+   * starts at the next change.
+   */
   #isEarly = false;
   readonly #minRevision: number;
   /**
-   * A revision that the client knows to be committed. A watcher must not start on a member that lags behind it, since
-   * it would deliver old changes.
+   * A revision that the client knows to be committed. A watcher must not start on a member that has not reached this
+   * revision, since that member would deliver old changes.
    */
   #pastRevision: number;
 
@@ -109,7 +118,7 @@ export class Subscription implements Subscriber {
     this.#pastRevision = next === 0 ? Math.max(minRevision, streams.cluster.seenRevision) : 0;
   }
 
-  /** All revisions before this one were delivered; 0 until the first watcher is created. */
+  /** The next revision to deliver; all earlier revisions were delivered. 0 until the first watcher is created. */
   get next(): number {
     return this.#next;
   }
@@ -120,14 +129,14 @@ export class Subscription implements Subscriber {
     this.#watch();
   }
 
-  /** Cancels the watcher. `start` resumes from the same position. */
+  /** Cancels the watcher. A later `start` resumes after the last delivered event. */
   stop(): void {
     this.#isRunning = false;
     this.#watcher?.close();
     this.#watcher = null;
   }
 
-  /** Moves to a new position, which was read in `store`. */
+  /** Sets the next revision to deliver. `store` is the response header of the store that this revision refers to. */
   moveTo(next: number, store: ResponseHeader | null): void {
     this.#next = next;
     this.#passed = 0;
@@ -138,12 +147,15 @@ export class Subscription implements Subscriber {
     this.#watcher?.askProgress();
   }
 
-  /** False if `header` certainly comes from a different store than the position. */
+  /**
+   * False if the response `header` certainly comes from a different store (restored or recreated) than the events
+   * delivered so far.
+   */
   isIn(header: ResponseHeader): boolean {
     return !isOtherCluster(header, this.#store) && !isBefore(header, this.#store);
   }
 
-  // Called by the stream.
+  // Callbacks for the watch stream (watch-streams.ts).
 
   get request(): Init<WatchCreateRequest> {
     const startRevision = this.#isEarly ? 0 : this.#overlaps ? this.#next - 1 : this.#next;
@@ -158,7 +170,8 @@ export class Subscription implements Subscriber {
     this.#tokensRefused = 0;
     this.#told = 0;
     const isEarly = this.#awaitsStart && header.revision < this.#next - 1;
-    // If the store has reached the position meanwhile, a watcher that starts at the next change may have missed events.
+    // If the store has reached the requested start revision meanwhile, a watcher that starts at the next change may
+    // have missed events.
     if (isEarly ? !this.#isEarly : this.#isEarly && header.revision >= this.#next) {
       this.#isEarly = isEarly;
       this.#replace();
@@ -275,18 +288,24 @@ export class Subscription implements Subscriber {
 
   #replace(): void {
     const watcher = this.#watcher;
-    // Create the new watcher first, since a stream closes when it has none.
+    // Create the new watcher before closing the old one, since a stream closes when it has no watchers.
     this.#watch();
     watcher!.close();
   }
 
-  /** Records that the store has reached the position. From now on, a store with a lower revision is a replaced one. */
+  /**
+   * Records that the store has reached the start revision. From now on, a lower store revision means that the store was
+   * restored or recreated.
+   */
   #reached(): void {
     this.#awaitsStart = false;
     this.#isEarly = false;
   }
 
-  /** Handles a watcher that the member canceled. Without a reason it is recreated; otherwise the subscription fails. */
+  /**
+   * Handles a watcher that the member canceled. If the member gave no reason, the watcher is recreated; otherwise the
+   * subscription fails.
+   */
   #ended(reason: string, endpoint: string): void {
     if (reason === "") {
       this.#streams.cluster.platform.timers.after(PAUSE_MS, () => {
@@ -316,7 +335,8 @@ export class Subscription implements Subscriber {
       } else this.#watch();
     } catch (error) {
       if (!this.#isRunning || this.#watcher !== null) return;
-      // If the check cannot be completed, the next watcher triggers it again.
+      // If the linearizable read timed out or found no member, create a new watcher, which triggers the same check
+      // again.
       if (error instanceof TimeoutError || error instanceof UnavailableError) this.#watch();
       else this.failed(error as StoreError);
     }
@@ -340,8 +360,8 @@ export function isOtherCluster({ clusterId }: ResponseHeader, store: ResponseHea
 }
 
 /**
- * True if `header` has a lower term than `store`. That means a lagging member or, for a linearizable read, a replaced
- * store.
+ * True if `header` has a lower Raft term than `store`, an earlier response header. A lower term means that the member
+ * is lagging or, for a linearizable read, that the store was restored or recreated.
  */
 export function isBefore({ raftTerm }: ResponseHeader, store: ResponseHeader | null): boolean {
   return store !== null && raftTerm < store.raftTerm;

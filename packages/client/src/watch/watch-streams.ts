@@ -1,6 +1,7 @@
 /**
  * Manages all watchers of a client. Watchers with the same staleness bound share one stream, which is open while it has
- * any. If the stream or its member fails, the watchers resume on a new stream, with backoff after repeated failures.
+ * at least one watcher. If the stream or its member fails, the watchers resume on a new stream, with backoff after
+ * repeated failures.
  */
 
 import {
@@ -50,7 +51,7 @@ export class WatchStreams {
     return watcher;
   }
 
-  // Called by streams.
+  // Callbacks for the shared watch streams.
 
   /** Resets the backoff, because a member has responded. */
   worked(): void {
@@ -159,7 +160,7 @@ class SharedStream implements StreamHandler {
   #revision = 0;
   #isOver = false;
 
-  /** `key` is one that the client may read. */
+  /** `key` is a key that the client has permission to read. */
   constructor(streams: WatchStreams, key: Uint8Array) {
     const { maxAgeMs } = streams;
     const age = maxAgeMs === Number.POSITIVE_INFINITY ? undefined : { maxAgeMs, key };
@@ -205,7 +206,7 @@ class SharedStream implements StreamHandler {
     this.#streams.retire(this);
   }
 
-  // Called by the cluster.
+  // Callbacks for the gRPC stream: incoming messages, and the end of the stream.
 
   message(buffer: Uint8Array, start: number, end: number): void {
     const response = WatchResponse.decode(buffer, start, end);
@@ -270,8 +271,8 @@ class SharedStream implements StreamHandler {
     const watcher = this.#created.get(response.watchId);
     if (watcher === undefined) return;
     this.#created.delete(watcher.id);
-    // A member keeps the ID of a compacted watcher, and sends no progress notifications until the client cancels it
-    // too.
+    // After a member cancels a watcher because of compaction, it keeps the watcher's ID and sends no progress
+    // notifications until the client cancels the watcher too.
     this.#cancel(watcher.id);
     const { subscriber } = watcher;
     watcher.subscriber = null;
@@ -283,7 +284,10 @@ class SharedStream implements StreamHandler {
     this.#call.send({ cancelRequest: { watchId } });
   }
 
-  /** Counts one watcher less. Closes the stream after the last, which releases its state on the member. */
+  /**
+   * Decrements the watcher count. Closes the stream when no watcher is left, which releases the stream's state on the
+   * member.
+   */
   #gone(): void {
     this.#count--;
     if (this.#count > 0 || this.#isOver) return;
@@ -293,9 +297,9 @@ class SharedStream implements StreamHandler {
   }
 
   /**
-   * Handles a progress response. Create responses can overtake it, so it may predate the newest watchers and not apply
-   * to them. It does apply to a watcher if the revision has advanced since its creation, or if all progress responses
-   * outstanding at that time have arrived.
+   * Handles a progress response. Create responses can overtake a progress response, so the progress response may be
+   * older than the newest watchers and not apply to them. It applies to a watcher if the revision has advanced since
+   * that watcher was created, or if all progress responses that were outstanding at its creation have arrived.
    */
   #progressed({ revision, memberId }: ResponseHeader): void {
     this.#isProgressOwed = false;
@@ -376,8 +380,8 @@ export interface Subscriber {
   /** The stream was lost. A new watcher can resume at the same position. */
   interrupted(): void;
   /**
-   * The watcher's future start revision blocks progress notifications for the stream. The subscriber must replace it
-   * with one that starts at the store's current revision.
+   * Called when this watcher's future start revision blocks progress notifications for the whole stream. The subscriber
+   * must replace the watcher with one that starts at the store's current revision.
    */
   hinders(): void;
   /** The watch has failed permanently. */
@@ -429,8 +433,8 @@ class ProgressOrder {
   }
 
   /**
-   * Requests the member's version, unless a request is in flight or has shown an old version. Calls `kept` if responses
-   * are ordered.
+   * Requests the member's version, unless such a request is in flight or has already shown an old version. Calls `kept`
+   * if that version sends progress responses in order with events.
    */
   find(memberId: bigint, kept: () => void): void {
     if (this.#isAsking) return;

@@ -297,13 +297,13 @@ export class Backlog {
   /** The estimated memory of all buffered changes, including those being read. */
   sizeBytes = 0;
   #changes: Changes[] = [];
-  /** The index of the changes that are being read. */
+  /** The index of the batch of changes that the consumer is reading. */
   #first = 0;
-  /** The index of the next event within those changes. */
+  /** The index of the next event within the batch that the consumer is reading. */
   #event = 0;
   /** The events collected for a revision that may be incomplete. */
   #open: EventMessage[] = [];
-  /** The revision of `#open`. */
+  /** The revision of the events collected in `#open`. */
   #openAt = 0;
 
   push(changes: Changes): void {
@@ -335,7 +335,8 @@ export class Backlog {
       for (; this.#event < events.length; this.#event++) {
         const event = events[this.#event]!;
         const revision = listedAt === 0 ? event.kv!.modRevision : listedAt;
-        // A listing is merged into an incomplete revision before it: only together are they a consistent state.
+        // If a full listing of the keys follows an incomplete revision, the two are delivered together, because only
+        // together do they form a consistent state.
         if (this.#open.length > 0 && revision !== this.#openAt && listedAt === 0)
           return this.#closeRevision(false, false);
         this.#openAt = revision;
