@@ -24,7 +24,10 @@ type Respond = (response: HttpResponse) => void;
 
 /** The smallest body worth compressing. A shorter one fits into one packet anyway. */
 const BODY_BYTES_MIN = 1400;
-/** zlib's fastest level. It shrinks the metrics to a fifteenth; one more percent would take twice as long. */
+/**
+ * zlib's fastest compression level. It shrinks the /metrics response to a fifteenth; saving one more percent would take
+ * twice as long.
+ */
 const LEVEL = 1;
 
 /**
@@ -66,7 +69,10 @@ export class Compression {
   }
 }
 
-/** True if an Accept-Encoding header gives gzip, or "*" when gzip is not listed, a weight above 0. */
+/**
+ * True if the Accept-Encoding header accepts gzip: "gzip" has a weight above 0, or is not listed and "*" has a weight
+ * above 0.
+ */
 export function acceptsGzip(acceptEncoding: string): boolean {
   const weights = new Map<string, number>();
   for (const part of acceptEncoding.toLowerCase().split(",")) {

@@ -1,6 +1,6 @@
 /**
- * Responds to probes on --listen-metrics-urls while the host waits to join a cluster, or converts or repairs its
- * database: live, so that it is not killed, but not ready.
+ * Responds to health probes on --listen-metrics-urls while the host waits to join a cluster, or converts or repairs its
+ * database. Liveness probes succeed, so that the process is not killed, and readiness probes fail.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 

@@ -35,13 +35,16 @@ import { JoinListener } from "./join-listener.ts";
 import { JoiningMember } from "./joining-member.ts";
 
 /**
- * The interval of the renewal check. A machine that was suspended for months, or whose clock changed, has a valid
- * certificate again within this time.
+ * How often the member checks whether its certificate needs renewal. A machine that was suspended for months, or whose
+ * clock changed, has a valid certificate again within this time.
  */
 const RENEW_EVERY_MS = 5_000;
 const KEY_TIMEOUT_MS = 5_000;
 const RETRY_MS = 200;
-/** A starting member usually learns of a leader within this time. If not, it asks its peers whether it was removed. */
+/**
+ * A starting member usually learns of a leader within this time. If the member does not, it asks its peers whether it
+ * was removed from the cluster.
+ */
 const LEADERLESS_POLL_MS = 3_000;
 
 interface JoinControllerDeps {
@@ -62,7 +65,7 @@ export class JoinController {
   readonly #deps: JoinControllerDeps;
   #hasWarned = false;
   #isServing = false;
-  /** Null without --join-secret, in which case the module is not loaded. */
+  /** The handler of discovery handshakes. Null without --join-secret, in which case its module is not loaded. */
   #handshakes: Handshakes | null = null;
   /**
    * Creates the scale-down controller when the member starts. Null without --follow-stateful-set, in which case the
@@ -151,15 +154,15 @@ export class JoinController {
   }
 
   /**
-   * Resolves with the identity and peers of a member that has no entries yet. Resolves with null if its WAL already has
-   * the identity, and the leader will contact it.
+   * Resolves with the identity and peers of a member that has no Raft entries yet. Resolves with null if the member's
+   * WAL already stores its identity, and the member only has to wait for the leader to contact it.
    */
   async enter(stored: WalIdentity | null, name: string): Promise<Bootstrap | null> {
     const { invitation: joinToken } = this.#ca;
     const entry = planEntry(stored, joinToken);
     if (entry === "bootstrap") {
-      // Use random IDs. IDs derived from the address would equal those of an earlier cluster here, whose members would
-      // mistake this member for their peer.
+      // Use random member and cluster IDs. IDs derived from the address would equal those of an earlier cluster at the
+      // same address, whose members would mistake this member for their peer.
       const { memberId, clusterId } = stored ?? { memberId: randomId(), clusterId: randomId() };
       const own = { id: memberId, name, peerUrls: [this.#peerUrl], clientUrls: [], isLearner: false };
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
@@ -169,8 +172,8 @@ export class JoinController {
   }
 
   /**
-   * Creates the listener that admits joining members once this member is serving. Until then, it only reports in
-   * discovery handshakes that a cluster exists.
+   * Creates the listener that admits joining members once this member is serving. Until then, the listener only tells
+   * machines in discovery handshakes that a cluster exists.
    */
   createJoinListener(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
     const { clock, timers, log } = this.#deps;
@@ -189,8 +192,8 @@ export class JoinController {
   }
 
   /**
-   * Call when the member has started, which may be long before it serves. `removed` is called if it will never serve,
-   * because it was removed from the cluster.
+   * Call when the member has started, which may be long before it serves clients. `removed` is called if the member
+   * will never serve because it was removed from the cluster.
    */
   start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
     this.#ca.markAsRun();
@@ -286,7 +289,8 @@ export class JoinController {
     const { timers, log } = this.#deps;
     const { invitation: joinToken } = this.#ca;
     try {
-      // After a rescue or restore, the member's ID differs from the one in its join token, and it is already a voter.
+      // Wait for promotion only if the stored join token is for this member's ID. After a rescue or restore the IDs
+      // differ, and the member is already a voter.
       if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id) {
         await new JoiningMember(joinToken, this.#peerUrl, {
           ...this.#deps,

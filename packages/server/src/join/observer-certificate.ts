@@ -13,8 +13,8 @@ import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 
 /**
- * The backoff after a renewal whose certificate is immediately due again, which happens if the voter runs an earlier
- * release or a clock is off by months. It doubles with each such renewal.
+ * The backoff after a renewal that returns a certificate which is already due for renewal. That happens if the signing
+ * voter runs an earlier release, or a clock is off by months. The backoff doubles with each such renewal.
  */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 
@@ -43,8 +43,8 @@ export class ObserverCertificate {
       const own = this.#files.ownCertificate;
       if (own === null) return null;
       if (!isObserverCertificate(own)) return "member";
-      // A crash may have occurred after writing a new CA certificate, but before writing the certificate that it
-      // signed.
+      // Verify the observer's certificate against the stored CA certificate. A crash may have occurred after a new CA
+      // certificate was written, but before the observer's new certificate was.
       const isSigned = own.verify(new X509Certificate(this.#files.certificatePem).publicKey);
       return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
     } catch (error) {
@@ -70,7 +70,10 @@ export class ObserverCertificate {
     return () => this.#files.accept(certificate, ca, null);
   }
 
-  /** If a renewal is due, makes one attempt at the members at `peerUrls`. A failure is only logged as a warning. */
+  /**
+   * If the certificate is due for renewal, makes one attempt to get a new one from the members at `peerUrls`. A failure
+   * is only logged as a warning.
+   */
   async renewIfDue(peerUrls: readonly string[]): Promise<void> {
     const { clock, log } = this.#deps;
     if (this.#isRenewing || clock.monotonicMs() < this.#backoffUntilMs) return;

@@ -68,7 +68,7 @@ export class StatefulSet implements StatefulSetView {
   async isBeingDeleted(): Promise<boolean> {
     const answers = await Promise.all([
       this.#hasDeletionTimestamp((namespace) => `/api/v1/namespaces/${namespace}`),
-      // A Scale does not have the deletionTimestamp of its StatefulSet.
+      // Fetch the StatefulSet itself, because its scale subresource does not include the deletionTimestamp.
       this.#hasDeletionTimestamp((namespace) => `/apis/apps/v1/namespaces/${namespace}/statefulsets/${this.name}`),
     ]);
     return answers.includes(true);
@@ -98,7 +98,7 @@ export class StatefulSet implements StatefulSetView {
   #get(pathIn: (namespace: string) => string, onStatus?: (status: number) => void): Promise<string> {
     const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port = "443" } = process.env;
     if (!host) throw new Error("KUBERNETES_SERVICE_HOST is not set, as it is in a pod");
-    // Reread the files for each request, because Kubernetes rotates the token every hour.
+    // Reread the service account files for each request, because Kubernetes rotates the token every hour.
     const read = (name: string): string => readFileSync(`${ACCOUNT}/${name}`, "utf8").trim();
     const path = pathIn(read("namespace"));
     const headers = { authorization: `Bearer ${read("token")}`, accept: "application/json" };
@@ -126,7 +126,7 @@ function replicasIn(text: string): number {
     readonly kind?: unknown;
     readonly spec?: { readonly replicas?: number };
   };
-  // Kubernetes omits the field if it is 0.
+  // Kubernetes omits `spec.replicas` if it is 0.
   const replicas = spec?.replicas ?? 0;
   if (kind !== "Scale" || !Number.isSafeInteger(replicas) || replicas < 0) throw new Error("the answer is no Scale");
   return replicas;

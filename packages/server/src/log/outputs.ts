@@ -27,7 +27,7 @@ export async function openOutputs(
       try {
         write(line, level, caller);
       } catch {
-        // A failure to log cannot be logged.
+        // Ignore the write error, because a failure to write the log output cannot itself be logged.
       }
     }
   };

@@ -69,7 +69,7 @@ export class RotatingFile {
     this.#sizeBytes = 0;
     try {
       const { mode, uid, gid } = fstatSync(this.#descriptor);
-      // The file is missing if another program has moved it.
+      // The log file may be missing, because another program may have moved it.
       if (existsSync(this.#path)) renameSync(this.#path, this.#freePath());
       const descriptor = openSync(this.#path, "a", mode);
       closeSync(this.#descriptor);
@@ -144,7 +144,8 @@ export function sortOldLogs(
     .filter(({ timeMs }) => !Number.isNaN(timeMs))
     .sort((a, b) => b.timeMs - a.timeMs);
   const oldestMs = maxAgeDays === 0 ? Number.NEGATIVE_INFINITY : wallMs - maxAgeDays * DAY_MS;
-  // During compression both the plain and the .gz file exist. They count as one.
+  // While a rotated file is being compressed, both its plain and its .gz version exist. The two count as one rotated
+  // file.
   const kept = new Set<string>();
   const remove: string[] = [];
   const compress: string[] = [];

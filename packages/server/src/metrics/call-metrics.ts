@@ -85,7 +85,7 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
     },
     messageSent(path, bytes, call) {
       const counters = countersAt(path);
-      // A unary call's response is accounted for when the call ends.
+      // Count the bytes of streaming responses only. A unary call's response is counted when the call ends.
       if (counters?.isUnary !== true) traffic.sent(call, bytes);
       counters?.sent.add();
       sentBytes.add(bytes);
@@ -94,8 +94,8 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
 }
 
 /**
- * Logs a call's statistics. It is a separate function because `callEnded` would otherwise allocate the closure's
- * context on every call, logged or not.
+ * Logs a call's statistics. This is a separate function because an inline closure would make `callEnded` allocate a
+ * closure context on every call, logged or not.
  */
 function logStats(
   level: "debug" | "warn",
@@ -178,7 +178,7 @@ interface RequestSeries {
 
 const RANGE = "Range";
 const READ_ONLY_TXN = "ReadonlyTxn";
-/** The request types whose label differs from the method's name. */
+/** The request type labels of the gRPC methods whose label differs from the method's name. */
 const TYPE_OF_METHOD: Readonly<Record<string, string>> = {
   "/etcdserverpb.KV/Compact": "Compaction",
 };
@@ -237,7 +237,9 @@ export class RequestTimes {
     return type === null ? null : this.#make(type);
   }
 
-  /** Records a finished call. Runs once per call. For `isRead`, see ServerCall. */
+  /**
+   * Records the latency of a finished call. Runs once per call. `isRead` marks a read-only transaction; see ServerCall.
+   */
   ended(series: RequestSeries, isRead: boolean, code: number, seconds: number): void {
     const { success, failure } = isRead ? this.#readOnlyTxns : series;
     if (code === StatusCode.Ok) success.observe(seconds);

@@ -171,7 +171,10 @@ function watchMembers(registry: MetricsRegistry, member: ServedMember): void {
   );
 }
 
-/** This member's alarms always have a series. Other members' alarms have one only while they are active. */
+/**
+ * Registers the alarm metrics. This member's alarms always have a series. Another member's alarm has a series only
+ * while the alarm is active.
+ */
 function watchAlarms(registry: MetricsRegistry, member: ServedMember): void {
   const types = Object.entries(AlarmType).filter(([, type]) => type !== AlarmType.NONE);
   registry.sampledFamily("gauge", "etcd_debugging_server_alarms", ALARMS_HELP, () => {
@@ -186,7 +189,10 @@ function watchAlarms(registry: MetricsRegistry, member: ServedMember): void {
   });
 }
 
-/** Every cluster version seen since startup keeps its series. The current version has the value 1. */
+/**
+ * Registers the cluster version metric. Every cluster version seen since startup keeps its series, and the current
+ * version has the value 1.
+ */
 function watchClusterVersion(registry: MetricsRegistry, member: ServedMember): void {
   const seen = new Set<string>();
   registry.sampledFamily(

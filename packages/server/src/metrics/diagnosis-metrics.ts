@@ -7,7 +7,7 @@ import type { MetricsRegistry } from "./exposition.ts";
 
 export interface DiagnosisSources {
   readonly selfReport: () => SelfReport;
-  /** Returns the findings that the member has logged and that are still active. */
+  /** Returns the findings (diagnosed problems) that the member has logged and that are still present. */
   readonly findings: () => readonly Finding[];
 }
 
@@ -48,7 +48,7 @@ const GAUGES: readonly (readonly [name: string, help: string, read: (report: Sel
 ];
 
 export function watchDiagnosis(registry: MetricsRegistry, { selfReport, findings }: DiagnosisSources): void {
-  // A scrape reads all metric families synchronously, so they can share one report.
+  // A scrape reads all metric families synchronously, so the families can share one status report of this member.
   let report: SelfReport | null = null;
   const reportNow = (): SelfReport => {
     if (report === null) {

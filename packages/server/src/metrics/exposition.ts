@@ -22,8 +22,8 @@ export interface Summary {
 
 interface OneSeries {
   /**
-   * The labels, replaced by their text at the first scrape. There are hundreds of series, and formatting them would
-   * slow down startup.
+   * The labels of the series. They are replaced by their formatted text only at the first scrape, because formatting
+   * hundreds of series would slow down startup.
    */
   labels: Labels | string;
   readonly series: Series;
@@ -125,7 +125,10 @@ function summaryText(name: string, { quantiles, sum, count }: Summary): string {
   return `${lines.join("")}${name}_sum ${sum}\n${name}_count ${count}\n`;
 }
 
-/** Formats a number as Go does. Bucket bounds are labels, so tools compare them as strings. */
+/**
+ * Formats a number as Go does. The format matters because histogram bucket bounds are labels, which tools compare as
+ * strings.
+ */
 function numberText(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
   const size = Math.abs(value);

@@ -53,7 +53,7 @@ type ServerMetricsMember = Pick<
 
 export class ServerMetrics {
   readonly hooks: RpcHooks;
-  /** The per-client traffic accounting that the hooks feed. Pass it to the member. */
+  /** The per-client traffic accounting, which the RPC hooks update. Pass it to the member. */
   readonly traffic: Traffic;
   readonly #registry = new MetricsRegistry();
   readonly #health = new HealthMetrics(this.#registry);
@@ -170,8 +170,8 @@ export class ServerMetrics {
   }
 
   /**
-   * Registers the promhttp metrics. A scrape is rendered synchronously, so exactly one is in flight when they are read,
-   * and none can have failed.
+   * Registers the promhttp metrics about scrapes. A scrape is rendered synchronously, so whenever these metrics are
+   * read, exactly one scrape is in flight and no scrape can have failed.
    */
   #watchScrapes(): void {
     const registry = this.#registry;

@@ -26,7 +26,10 @@ export function watchStore(registry: MetricsRegistry, member: ServedMember): voi
   registry.kept("etcd_debugging_lease_ttl_total", "Bucketed histogram of lease TTLs.", member.counters.leaseTtlSeconds);
 }
 
-/** Each reader looks up the member's store again, because installing a snapshot replaces the store. */
+/**
+ * Returns the metrics that are read from the key-value store. Each metric looks up the member's store at every scrape,
+ * because installing a snapshot replaces the store.
+ */
 function storeRows(member: ServedMember): Row[] {
   const { compaction } = member.counters;
   return [
@@ -223,7 +226,7 @@ function rangeSeries({
   success.add(getSeconds.histogram);
   success.add(rangeSeconds.histogram);
   const failure = new Histogram(OPERATION_BOUNDS);
-  // A range request fails only on its revision check, so record a duration of 0.
+  // A range request fails only on its revision check, before it reads any key, so record failures with a duration of 0.
   failure.observeMany(0, rangesRefused);
   const series: [{ success: string }, Histogram][] = [
     [{ success: "false" }, failure],
@@ -271,7 +274,8 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "Total size of the underlying database logically in use in bytes.",
     () => member.state.backend.sizeInUseBytes(),
   );
-  // An observer has no quota, and alerts would compare its database size with the default one.
+  // Omit the quota metric on an observer. An observer has no quota, and alerts would compare its database size with the
+  // default quota.
   if (member.upstream === null) {
     registry.sampled(
       "gauge",

@@ -37,8 +37,8 @@ type Call = <Request extends object, Response extends object>(
 const RESPONSE_TIMEOUT_MS = 10_000;
 
 /**
- * Creates the API client. For TLS it uses the certificate and CAs of the observer's client port, or else those of its
- * peer port. It does not log in with a password.
+ * Creates the client for etcd's Cluster API. For TLS it uses the certificate and CAs of the observer's client port, or
+ * else those of the observer's peer port. The client does not log in with a password.
  */
 export function membersApiOf(list: MemberList, config: TlsConfigs, deps: ApiDeps): MembersApi {
   return {

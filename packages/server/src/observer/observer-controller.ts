@@ -50,8 +50,8 @@ import { givenSeeds, seedsInDns } from "./seed-urls.ts";
 
 const POLL_INTERVAL_MS = 1000;
 /**
- * The interval of the renewal check. A machine that was suspended for months has a valid certificate again within this
- * time.
+ * How often the observer checks whether its certificate needs renewal. A machine that was suspended for months has a
+ * valid certificate again within this time.
  */
 const RENEW_EVERY_MS = 5000;
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -59,11 +59,14 @@ const RESPONSE_TIMEOUT_MS = 2000;
 export class ObserverController {
   readonly #config: Config;
   readonly #platform: Platform & RetryDeps;
-  /** Null unless the cluster uses the built-in CA. */
+  /** Manages the observer's certificate. Null unless the cluster uses the built-in CA. */
   readonly #certificate: ObserverCertificate | null;
   #state: ObserverState;
   #inDns: readonly string[] = [];
-  /** Null without --join-secret, in which case the module is not loaded. */
+  /**
+   * Requests a join token from the cluster with the join secret. Null without --join-secret, in which case the
+   * discovery module is not loaded.
+   */
   #askForJoinToken: (() => Promise<Decision>) | null = null;
   #hasEntered = false;
   #isCheckingReplacement = false;
@@ -127,7 +130,8 @@ export class ObserverController {
     };
     if (step === "redeemToken" || step === "resyncByToken") {
       const keep = await obtain(joinToken!);
-      // Quarantine the data first. Otherwise a crash could leave the old data with another cluster's certificate.
+      // Quarantine the old data before storing the new certificate. Otherwise a crash could leave the old data together
+      // with another cluster's certificate.
       if (step === "resyncByToken")
         await quarantineForResync(
           this.#config,
@@ -232,7 +236,8 @@ export class ObserverController {
   #saveMembersOf({ id, state: { membership } }: Member): void {
     const members = membership.members();
     try {
-      // This learner was promoted to voter, so its files must never again be treated as disposable.
+      // This observer ran as a learner and was promoted to voter. Remove the observer state file, because a voter's
+      // files must never be treated as disposable.
       if (membership.member(id)?.isLearner === false) removeObserverState(this.#config.dataDirectory);
       else if (members.length > 0 && !this.#isCheckingReplacement) {
         this.#saveState({
@@ -263,14 +268,16 @@ export class ObserverController {
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
-        // With --join TOKEN a resync would not help, because the observer would restart with the same certificate.
+        // With --join TOKEN, do not look for a cluster with another CA. Resyncing from scratch would not help, because
+        // the observer would restart with the same certificate.
         if (this.#config.builtInCa?.joinToken !== null) return false;
         const decision = await this.#askForJoinToken?.();
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
       },
     });
     if (found === null) return null;
-    // Store the new cluster ID, because members of the old cluster may still respond at some of the seeds.
+    // Store the replacement cluster's ID, because members of the old cluster may still respond at some of the seed
+    // URLs.
     if (found.clusterId !== null) this.#saveState({ clusterId: found.clusterId, peerUrls: seeds });
     return found.why;
   }

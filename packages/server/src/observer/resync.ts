@@ -46,8 +46,8 @@ export async function quarantineForResync(
 }
 
 /**
- * Throws {@link DataDirectoryError} if --wal-dir holds a WAL that this observer has never opened, because it may belong
- * to a member.
+ * Throws {@link DataDirectoryError} if --wal-dir holds a WAL that this observer has never opened, because that WAL may
+ * belong to a cluster member.
  */
 function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
   const { dataDirectory, walDirectory } = paths;

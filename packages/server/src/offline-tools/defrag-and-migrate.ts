@@ -23,7 +23,7 @@ interface StoppedMemberOptions {
   readonly directory: string;
   /** How long to wait for a process that is using the directory; 0 waits forever. */
   readonly timeoutMs: number;
-  /** True skips locking, for a directory that no other process knows about. Default: false. */
+  /** If true, the directory is not locked. Use it for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
   readonly log: Log;
 }
@@ -148,8 +148,8 @@ export async function defragmentDirectory(options: StoppedMemberOptions): Promis
 }
 
 /**
- * Verifies all files first. Defragmentation reads only the files that it rewrites, so it would miss corruption in the
- * others.
+ * Verifies all database files before a defragmentation. Defragmentation reads only the files that it rewrites, so it
+ * would miss corruption in the other files.
  */
 async function requireNotCorrupt(place: MemberPaths): Promise<void> {
   const { readDatabaseFiles, readMemberFiles } = await import("@quorate/member/salvage");
@@ -167,7 +167,7 @@ async function requireNotCorrupt(place: MemberPaths): Promise<void> {
 interface MigrateOptions extends StoppedMemberOptions {
   /** The target storage version, such as "3.6.0". At least 3.5. */
   readonly targetVersion: string;
-  /** True stores the version even if there is no migration path from the current one. */
+  /** If true, the target storage version is stored even if there is no migration path from the current version. */
   readonly isForced: boolean;
 }
 
@@ -209,7 +209,8 @@ function problemOf(current: Version, target: Version): string | null {
   if (current.major !== target.major) return "changing major storage version is not supported";
   const step = compareVersions(target, current) > 0 ? 1 : -1;
   for (let minor = current.minor; minor !== target.minor; minor += step) {
-    // etcd lists the schema changes between two versions under the higher one.
+    // etcd defines the schema changes between two adjacent minor versions under the higher version, so that version
+    // must be supported.
     const higher = step > 0 ? minor + 1 : minor;
     if (!KNOWN_MINORS.includes(higher)) return `version "${current.major}.${higher}.0" is not supported`;
   }

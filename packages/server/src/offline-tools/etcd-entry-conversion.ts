@@ -14,9 +14,10 @@ import { MalformedMessage, Reader } from "@quorate/protobuf";
 import { decodeConfChange, Entry, EntryType, MalformedMessage as MalformedRaft } from "@quorate/raft";
 
 /**
- * Returns the index of the last unknown entry up to `appliedIndex`, or 0 if there is none. The database has applied
- * these entries, but they must be dropped from the imported Raft log so that they are never sent to other members.
- * @throws RefusedError for an unknown entry after `appliedIndex`.
+ * Returns the index of the last entry up to `appliedIndex` whose type Quorate cannot apply, or 0 if there is none.
+ * etcd's database has already applied such entries, but they must be dropped from the imported Raft log so that they
+ * are never sent to other members.
+ * @throws RefusedError for such an entry after `appliedIndex`.
  */
 export function lastUnknownIndex(entries: readonly Entry[], appliedIndex: number): number {
   const view = new RaftRequestView();

@@ -100,7 +100,8 @@ export async function openForExport(
       throw new RefusedError(`${from} has no entries: this member has never run, start a new one instead`);
     });
   });
-  // Check again, because the member may have written a marker file while this process waited for the lock.
+  // Check again for marker files that forbid an export, because the member may have written one while this process
+  // waited for the directory lock.
   const marked = obstacle();
   if (marked === null && !member.parts.isObserver) return member;
   await close(member);

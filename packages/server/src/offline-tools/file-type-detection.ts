@@ -38,7 +38,7 @@ const FORMATS: readonly Format[] = [
   { name: "a zip archive", advice: extract("unzip"), fits: beginning("PK\x03\x04", "PK\x05\x06", "PK\x07\x08") },
   { name: "a 7z archive", advice: extract("7z x"), fits: beginning("7z\xbc\xaf\x27\x1c") },
   { name: "compressed with gzip", advice: unpack("gunzip"), fits: isGzipHead },
-  // pzstd begins with a skippable frame.
+  // A file compressed with pzstd begins with a skippable frame, whose magic number differs from zstd's.
   { name: "compressed with zstd", advice: unpack("zstd -d"), fits: beginning("\x28\xb5\x2f\xfd", "\x50\x2a\x4d\x18") },
   { name: "compressed with xz", advice: unpack("xz -d"), fits: beginning("\xfd7zXZ\x00") },
   { name: "compressed with bzip2", advice: unpack("bzip2 -d"), fits: (head) => /^BZh[1-9]/.test(head) },
@@ -71,7 +71,7 @@ export function isGzip(head: Uint8Array): boolean {
 }
 
 /**
- * Returns the predicate of an error message about a file that begins with `head`, such as "is a zip archive, not a
+ * Describes the format of a file that begins with `head`, as the end of an error message: "is a zip archive, not a
  * plain snapshot: extract it ...". Returns null for a database, and for an unknown format, which may be a corrupt
  * database. `head` is borrowed.
  */
@@ -86,8 +86,8 @@ function isDatabase(head: string): boolean {
 }
 
 /**
- * An OpenPGP message begins with the encrypted session key packet: a tag, a length and a version (RFC 9580, 4.2, 5.1,
- * 5.3).
+ * True if the file looks like an OpenPGP message, which begins with the encrypted session key packet: a tag, a length
+ * and a version (RFC 9580, 4.2, 5.1, 5.3).
  */
 function isOpenPgp(head: string): boolean {
   if (head.trimStart().startsWith("-----BEGIN PGP MESSAGE")) return true;
@@ -98,7 +98,10 @@ function isOpenPgp(head: string): boolean {
   return version >= 3 && version <= 6;
 }
 
-/** Almost any word is valid base64, so this checks whether the decoded bytes are a known format. */
+/**
+ * True if the file is a base64 encoding of a known format. The decoded bytes are checked because almost any word is
+ * valid base64.
+ */
 function isBase64(head: string): boolean {
   if (!/^[\w+/=\s-]{32,}$/.test(head)) return false;
   const decoded = Buffer.from(head, "base64").toString("latin1");

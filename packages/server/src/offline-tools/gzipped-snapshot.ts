@@ -10,8 +10,8 @@ import { foreignFormatOf, HEAD_BYTES, isGzip } from "./file-type-detection.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 /**
- * Decompression leaves 10% of the free space unused, but at most this much, because a member may be running on the same
- * disk.
+ * Decompression leaves 10% of the free disk space unused, up to this many bytes, because a member may be running on the
+ * same disk.
  */
 const RESERVE_BYTES_MAX = 256 * 1024 * 1024;
 

@@ -80,7 +80,7 @@ async function importMember(options: ImportOptions): Promise<MigrationSummary> {
   const ours = await stagingDirectory(to, walDirectory, platform.disk);
   try {
     const summary = await writeMember(source, `${ours.directory}/member`, ours.walDirectory, platform);
-    // An etcd may have been started meanwhile.
+    // Check etcd's file locks again, because an etcd may have been started on the directory during the import.
     requireNotInUse(etcd, silentLog);
     ours.commit();
     return summary;
@@ -148,8 +148,8 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
       `${path} has applied entry ${appliedIndex} of term ${appliedTerm}, but in the WAL that entry has term ${term}: they do not belong together`,
     );
   }
-  // If any entry has been applied, the imported Raft log must not start at entry 1. Otherwise startup could mistake a
-  // missing database for one that merely lags.
+  // If etcd has applied any entry, the imported Raft log must not start at entry 1. Otherwise startup could mistake a
+  // missing database for an empty database that only has to catch up from the Raft log.
   const ourStart = Math.max(start.index, Math.min(1, appliedIndex), lastUnknownIndex(entries, appliedIndex));
   return {
     databasePath: path,
@@ -181,7 +181,10 @@ function checkSnapFile({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, dis
   throw new EtcdLogDamagedError(path, 0, `it is of entry ${metadata.index} of term ${metadata.term}`);
 }
 
-/** Selects the member's database, or the snapshot received from the leader if etcd crashed before installing it. */
+/**
+ * Selects the etcd database to import: the member's own, or the snapshot received from the leader if etcd crashed
+ * before installing that snapshot.
+ */
 function chooseDatabase(
   etcd: EtcdDirectory,
   startIndex: number,

@@ -35,7 +35,7 @@ import { etcdDirectoryOf, type MigrationSummary, readSource, requireNotInUse, wr
 import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 
 const REPORT_MS = 5000;
-/** The free space that must remain for the member to start after the conversion. */
+/** The free disk space that must remain for the member to start after the conversion. */
 const START_BYTES = 20e6;
 
 /**
@@ -198,7 +198,8 @@ async function exportMember(
         for (const name of readdirSync(directory, { recursive: true })) giveToOwner(join(directory, String(name)));
         return summary;
       },
-      // Nothing to verify, because the member's locks are held throughout.
+      // No need to verify that the old files are unchanged, because the member's directory locks are held throughout
+      // the export.
       verify: () => {},
     });
   } finally {
@@ -210,7 +211,7 @@ async function exportMember(
 interface Conversion<Summary> {
   /** Writes the new contents of member/ into the directory, durably. */
   build(directory: string): Promise<Summary>;
-  /** See `commitConversion`. */
+  /** Throws if the old files have been used since they were read. See `commitConversion`. */
   verify(): void;
 }
 
@@ -293,7 +294,7 @@ function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: 
   const locked = [paths.walDirectory, `${paths.dataDirectory}/member`].filter((each) => disk.exists(each));
   try {
     for (const directory of inspect(disk, paths).kind === "etcd" ? locked : []) {
-      // Reversed, so that the main lock file is removed last.
+      // Remove the lock files in reverse order, so that the main lock file is removed last.
       for (const name of disk.readDirectory(directory).filter(isLockName).reverse()) rmSync(`${directory}/${name}`);
     }
   } finally {
@@ -326,7 +327,8 @@ function chownLike(path: string, model: string): void {
   try {
     lchownSync(path, uid, gid);
   } catch (error) {
-    // Root without CAP_CHOWN, as in a container, is also the user that ran the member, so no chown is needed.
+    // Ignore EPERM. If root lacks CAP_CHOWN, as in a container, root is also the user that ran the member, so no chown
+    // is needed.
     if ((error as NodeJS.ErrnoException).code !== "EPERM") throw error;
   }
 }

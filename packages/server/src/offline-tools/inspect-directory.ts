@@ -71,7 +71,10 @@ export class InspectedDirectory {
     return this.#files.database.holes.map(revisionsOf);
   }
 
-  /** The counts of the data that was read and passed verification. */
+  /**
+   * The latest revision, and the numbers of database records, manifest commits and WAL entries that were read and
+   * passed verification.
+   */
   get totals(): {
     readonly revision: number;
     readonly records: number;
@@ -93,8 +96,8 @@ export class InspectedDirectory {
   }
 
   /**
-   * Visits the keys that `cluster rescue` would recover, in ascending order, and returns the salvage result. Uses the
-   * system's temporary directory.
+   * Visits the keys that `cluster rescue` would recover, in ascending order, and returns the salvage result. Writes
+   * temporary files to the system's temporary directory.
    */
   dumpKeys(visit: (row: DumpRow) => void): SalvagedCopy {
     const directory = mkdtempSync(`${tmpdir()}/quorate-dump-`);
@@ -109,8 +112,8 @@ export class InspectedDirectory {
       );
       source = new SnapshotFile(copy.snapshotPath);
     } finally {
-      // Remove the files right away: the open file stays readable, and nothing is left behind if a closed output pipe
-      // kills the process.
+      // Remove the temporary files right away. The open file stays readable, and nothing is left behind if a closed
+      // output pipe kills the process.
       remove();
     }
     try {
@@ -139,8 +142,8 @@ export class InspectedDirectory {
   }
 
   /**
-   * Visits each readable record of the revision files: first those that the manifest references, then those found
-   * without it.
+   * Visits each readable key-value record in the database's revision files: first the records that the manifest
+   * references, then the records found without the manifest.
    */
   dumpRecords(visit: (row: DumpRow) => void): void {
     const { database } = this.#files;

@@ -40,7 +40,10 @@ interface CopyLocation {
   readonly scratch: string;
 }
 
-/** A few attempts are enough, because a member stops writing shortly after it loses quorum. */
+/**
+ * The number of attempts to copy the files of a running member without any of them changing. A few are enough, because
+ * a member stops writing shortly after it loses quorum.
+ */
 const COPY_ATTEMPTS = 5;
 const PAUSE_MS = 500;
 

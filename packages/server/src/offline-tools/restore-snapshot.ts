@@ -49,13 +49,18 @@ export interface RestoreOptions {
   readonly initialClusterToken: string;
   readonly initialAdvertisePeerUrls: string;
   readonly skipsHashCheck: boolean;
-  /** Added to the latest revision, after which all earlier revisions are compacted. 0 disables both. */
+  /**
+   * The number added to the snapshot's latest revision. All earlier revisions are then compacted. 0 disables both the
+   * bump and the compaction.
+   */
   readonly bumpRevision: number;
   /** The size of the WAL's segments. Default: see packages/wal. */
   readonly segmentBytes?: number;
-  /** False skips all fsyncs, for a temporary directory that is only inspected and removed. Default: true. */
+  /**
+   * If false, nothing is fsynced. Use that for a temporary directory that is only inspected and removed. Default: true.
+   */
   readonly isSynced?: boolean;
-  /** True skips locking, for a directory that no other process knows about. Default: false. */
+  /** If true, the directory is not locked. Use it for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
 }
 

@@ -30,7 +30,10 @@ export interface SalvagedCopy extends Copy, Omit<Salvage, "lastEntry"> {
   readonly isLogIntact: boolean;
   /** The newly generated password of the root user, or null if the salvage did not reset it. */
   readonly rootPassword: string | null;
-  /** The TTL of {@link Loss.recreatedLeases}. */
+  /**
+   * The TTL of the leases that the salvage granted again because their records were lost
+   * ({@link Loss.recreatedLeases}).
+   */
   readonly recreatedTtlSeconds: number;
 }
 
@@ -69,7 +72,7 @@ export function salvageCopy(
     memberIds: memberIds.map(idText),
     scratchDirectory,
     snapshotPath,
-    // etcd's hashes begin with $2a$.
+    // Replace the bcrypt hash prefix $2b$ with $2a$, which etcd's password hashes use.
     newRootPasswordHash: () => Buffer.from(hashSync(password, genSaltSync(BCRYPT_COST).replace("$2b$", "$2a$"))),
   });
   rmSync(scratchDirectory, { recursive: true });

@@ -145,7 +145,7 @@ export async function snapshotStatus(path: string, log: Log): Promise<SnapshotSt
     const { kind } = error as { kind?: string };
     const isCorruption = error instanceof BboltDamagedError || kind === "RecordCorrupt" || kind === "SnapshotKey";
     if (!isCorruption) throw error;
-    // etcdutl counts all errors; we stop at the first.
+    // The message always reports 1 error, because we stop at the first error, whereas etcdutl counts them all.
     const text = `snapshot file integrity check failed. 1 errors found.\n${(error as Error).message}`;
     throw new IntegrityError(text, { cause: error });
   } finally {
@@ -167,7 +167,7 @@ interface KeysHashOptions {
   readonly revision: number;
   /** How long to wait for a member that is using the directory; 0 waits forever. */
   readonly timeoutMs: number;
-  /** True skips locking, for a directory that no other process knows about. Default: false. */
+  /** If true, the directory is not locked. Use it for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
   readonly log: Log;
 }
@@ -206,7 +206,7 @@ function hashOf(storage: Storage, revision: number): KeysHash {
   });
   const task = store.startHash(revision);
   while (task.step(Number.MAX_SAFE_INTEGER)) {
-    // Each step hashes more keys, until none are left.
+    // Each call of `step` hashes more keys, and returns false when all keys are hashed.
   }
   return { hash: task.hash, hashRevision: task.revision, compactRevision: task.compactRevision };
 }

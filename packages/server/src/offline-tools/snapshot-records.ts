@@ -61,7 +61,8 @@ export async function outlineOfSnapshot(path: string): Promise<SnapshotOutline> 
   try {
     const storage = new BboltStorage(path, source);
     const compactRevision = storedCompactions(storage).scheduled;
-    // A compaction may have removed the record of the last revision.
+    // The latest revision is at least the compaction revision, even if the compaction has removed that revision's
+    // record.
     let revision = Math.max(1, compactRevision);
     storage.scanRecords(0, 0, {
       visit(main) {

@@ -37,7 +37,7 @@ interface StagingDirectoryOptions {
   readonly walTarget: string | null;
   /** True if the WAL directory may already exist, provided that it is empty. */
   readonly allowsEmptyWal: boolean;
-  /** True skips locking, for a directory that no other process knows about. Default: false. */
+  /** If true, the directory is not locked. Use it for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
   readonly disk: Disk;
   /** Creates the error to throw if a target directory is already in use. */
@@ -132,13 +132,16 @@ export class StagingDirectory {
     this.#removeTempDirectories();
   }
 
-  /** Removes all directories, renamed or not. */
+  /** Removes all staged directories, including those that were already renamed to their final names. */
   discard(): void {
     for (const path of this.#placed) rmSync(path, { recursive: true, force: true });
     this.#removeTempDirectories();
   }
 
-  /** Uses a silent log, because a warning that a parent directory cannot be fsynced would only confuse here. */
+  /**
+   * The disk and a silent logger. A warning that a parent directory cannot be fsynced would only confuse the user of an
+   * offline tool.
+   */
   get #platform(): { disk: Disk; log: Log } {
     return { disk: this.#options.disk, log: silentLog };
   }
@@ -148,8 +151,8 @@ export class StagingDirectory {
   }
 
   /**
-   * Returns the WAL directory that a killed process renamed without its member. Returns null if there is none, or if a
-   * different directory is at that path.
+   * Returns the WAL directory that a killed process renamed to its final path before it could rename the data
+   * directory. Returns null if there is none, or if a different directory is at that path.
    */
   #leftoverWal(): string | null {
     if (this.#walMove === null || !existsSync(this.#walMarkerPath)) return null;
@@ -209,7 +212,8 @@ export class StagingDirectory {
       try {
         rmSync(tempDirectory, { recursive: true, force: true });
       } catch {
-        // Leftovers do not affect the member, and the next attempt removes them.
+        // Ignore the error: leftover temporary directories do not affect the member, and the next import, export or
+        // restore removes them.
       }
     }
     for (const lock of this.#locks) lock.release();
@@ -237,7 +241,7 @@ function removeIfEmpty(directory: string): void {
   try {
     rmdirSync(directory);
   } catch {
-    // Another process is using the directory.
+    // The directory cannot be removed because another process is using it, so leave it in place.
   }
 }
 

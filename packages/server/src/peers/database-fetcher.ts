@@ -43,7 +43,7 @@ export function databaseHeaders(local: LocalIdentity, leastIndex: number): Outgo
 export async function fetchDatabase(http: HttpClient, request: DatabaseRequest): Promise<SavedDatabase> {
   const { urls, local, leastIndex, path, signal } = request;
   const headers = databaseHeaders(local, leastIndex);
-  // The donor writes the file before it responds.
+  // The timeout is long because the sending member writes the whole database file before it responds.
   const spec: RequestSpec = {
     method: "POST",
     path: ROUTES.database.path,

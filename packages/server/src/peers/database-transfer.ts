@@ -115,7 +115,7 @@ export class DatabaseDonor {
   async handleCheckpoint({ response, respond }: PeerCall): Promise<void> {
     if (this.#checkpointPath === null || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
     this.#checkpointCount++;
-    // A newer checkpoint replaces this file by a rename, so the open file never changes.
+    // A newer key index checkpoint replaces this file by a rename, so the file never changes while it is open here.
     const handle = await open(this.#checkpointPath).catch(() => null);
     try {
       const sizeBytes = (await handle?.stat())?.size ?? 0;

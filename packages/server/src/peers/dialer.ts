@@ -104,7 +104,9 @@ export class Dialer {
     return agent;
   }
 
-  /** Only plain connections use `onread`; those over TLS emit "data" events. */
+  /**
+   * Opens a connection to the URL. Only plaintext connections use `onread`; TLS connections emit "data" events instead.
+   */
   #connect(url: ServiceUrl, onread?: OnReadOpts): Socket {
     const target = url.path === "" ? { host: hostOf(url), port: url.port, ...this.#from } : { path: url.path };
     let socket: Socket;

@@ -82,7 +82,7 @@ export class IncomingBody {
   readonly #message: IncomingMessage;
   readonly #chunks: AsyncIterator<Buffer>;
   #timer: Timer;
-  /** The number of ticks spent waiting for the next chunk, or null while no read is pending. */
+  /** The number of timer ticks spent waiting for the next chunk of the body, or null while no read is pending. */
   #idleSteps: number | null = null;
   #checksum = 0;
 

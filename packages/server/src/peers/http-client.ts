@@ -26,7 +26,7 @@ export interface RequestSpec {
   readonly timeoutMs: number;
   /** The maximum response size. Default: 4 MiB, which is enough for a list of thousands of members. */
   readonly limitBytes?: number;
-  /** If true, the connection is kept alive and reused by later such requests. Default: false. */
+  /** If true, the connection is kept alive and reused by later requests that also set this option. Default: false. */
   readonly isFrequent?: boolean;
   /** Aborts the request, even while its response is being read. */
   readonly signal?: AbortSignal | undefined;
@@ -119,8 +119,8 @@ export class HttpClient {
         timer.cancel();
         timer = this.timers.after(timeoutMs, timedOut);
       };
-      // Connecting, the handshake and the request each take a round trip and get their own timeout, so that a member on
-      // a slow link does not appear to be down.
+      // Connecting, the TLS handshake and the request each take a round trip and each get their own timeout, so that a
+      // member on a slow link does not appear to be down.
       if (!spec.isFrequent)
         request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
       // Once the response has started, `read` detects a broken connection itself, and closes its files before it
@@ -151,7 +151,7 @@ export class HttpClient {
     const agent = this.#agents.get(url.text) ?? this.dialer.keepAlive(url, RENEWAL_CONNECTIONS);
     this.#agents.delete(url.text);
     this.#agents.set(url.text, agent);
-    // The connections of an evicted agent are closed by their idle timeout.
+    // Evict the least recently used keep-alive agent. Its connections are closed by their idle timeout.
     if (this.#agents.size > AGENTS) this.#agents.delete(this.#agents.keys().next().value!);
     return agent;
   }

@@ -60,8 +60,8 @@ interface Queue {
 }
 
 /**
- * A request carries this many times as many leases as the previous response covered, so that few renewals wait in vain
- * on a leader that renews only one per request.
+ * A lease renewal request carries at most this multiple of the number of leases that the previous response renewed. So
+ * if the leader renews only one lease per request, few renewals are sent in vain.
  */
 const GROWTH = 4;
 
@@ -70,8 +70,8 @@ export class LeaseRenewals {
   readonly #timers: Timers;
   readonly #timeoutMs: number;
   /**
-   * One queue per leader, keyed by its URLs, while requests are in flight. Requests to a dead leader thus do not delay
-   * those to the new leader.
+   * One queue of lease renewals per leader, keyed by the leader's URLs, while requests are in flight. Requests to a
+   * dead leader thus do not delay requests to the new leader.
    */
   readonly #queues = new Map<string, Queue>();
   #idsMax: number = GROWTH;
@@ -111,7 +111,7 @@ export class LeaseRenewals {
     const ids = taken.flatMap((each) => each.ids).slice(0, this.#idsMax);
     queue.inFlight++;
     const outcome = await this.#send(queue.urls, ids);
-    // Any outcome other than "renewed" applies to the first lease only.
+    // If the outcome is not "renewed", it applies only to the first lease of the batch.
     let completedCount = 1;
     if (outcome.kind === "renewed") {
       const ttls = [outcome.ttlSeconds, ...(outcome.furtherTtlsSeconds ?? [])].slice(0, ids.length);

@@ -18,7 +18,7 @@ export function linkHeartbeatMs({ readMs }: LinkTimeouts): number {
   return readMs / 3;
 }
 
-/** The minimum interval between two dials of a stream reader. */
+/** The minimum interval between two connection attempts for a peer's Raft message stream. */
 export const DIAL_INTERVAL_MS = 100;
 /** The dial interval for a peer that reports this member as removed while the other peers do not. */
 export const REMOVED_INTERVAL_MS = 5_000;
@@ -30,30 +30,31 @@ export const TLS_HANDSHAKE_MS = 10_000;
 /** The maximum number of messages queued for one stream. */
 export const STREAM_QUEUE_MESSAGES = 4096;
 /**
- * The maximum size of the messages queued for one stream. Most of that memory is shared with the Raft log, so a slow
- * follower costs less.
+ * The maximum total size of the Raft messages queued for one stream. Most of that memory is shared with the Raft log,
+ * so a slow follower uses less additional memory than this.
  */
 export const STREAM_QUEUE_BYTES: number = 64 * 1024 * 1024;
 /**
- * The maximum size of one encoded write: about what a busy leader produces per event-loop turn, and the most that a
- * stream holds as a copy.
+ * The maximum size of one write of encoded Raft messages to a stream. It is about what a busy leader produces per
+ * event-loop turn, and bounds the message bytes that a stream copies at a time.
  */
 export const STREAM_WRITE_BYTES: number = 1024 * 1024;
 /** Entries of at least this size are sent without copying their data for each peer. */
 export const LARGE_ENTRY_BYTES: number = STREAM_WRITE_BYTES;
-/** Encoding pauses while the socket has this many unsent bytes. */
+/** A stream stops encoding queued Raft messages while its socket has this many unsent bytes. */
 export const STREAM_BACKLOG_BYTES: number = 2 * STREAM_WRITE_BYTES;
 
 /** The maximum number of messages queued for one peer's pipeline, and the number of concurrent POST requests. */
 export const PIPELINE_QUEUE_MESSAGES = 64;
 export const PIPELINE_CONNECTIONS = 4;
 /**
- * The response timeout of a posted message. etcd has no timeout here, so there a lost response blocks a connection
- * forever.
+ * The response timeout for a Raft message sent as a POST request. etcd has no such timeout, so in etcd a lost response
+ * blocks a connection forever.
  */
 export const PIPELINE_RESPONSE_TIMEOUT_MS = 10_000;
 /**
- * Shorter than the 5 s after which etcd closes idle connections, because a request that races with that close is lost.
+ * The idle timeout of pooled connections to a peer. It is shorter than the 5 s after which etcd closes idle
+ * connections, because a request that races with etcd's close is lost.
  */
 export const IDLE_CONNECTION_MS = 3_500;
 
@@ -67,7 +68,10 @@ export const MESSAGE_BYTES: number = ENTRY_BYTES_MAX;
  * send one.
  */
 export const POSTED_MESSAGE_BYTES: number = 64 * 1024 * 1024;
-/** The maximum total size of posted messages being read concurrently. Further requests get status 503. */
+/**
+ * The maximum total size of the POST /raft request bodies that are being read concurrently. Further requests get status
+ * 503.
+ */
 export const POSTED_BYTES: number = 4 * POSTED_MESSAGE_BYTES;
 /**
  * The maximum size of the message that precedes the file in a snapshot body. This is etcd's limit; it bounds the
@@ -104,7 +108,10 @@ export const SNAPSHOT_PIECE_CHUNKS = 1024;
 export const CHECKPOINT_BYTES: number = 256 * 1024 * 1024;
 export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
 
-/** The maximum number of remotes: senders that are not known members, but have sent their URLs so that we can reply. */
+/**
+ * The maximum number of remotes. A remote is a sender that is not in our member list, but has sent its URLs so that we
+ * can reply.
+ */
 export const REMOTES = 128;
 
 export const PROBE_INTERVAL_MS = 4_000;

@@ -201,8 +201,8 @@ export class AppendEncoder implements FrameEncoder {
   }
 
   /**
-   * An entry's framing takes at least two bytes in a protobuf message and eight in a type 01 frame, hence six extra
-   * bytes per entry.
+   * Returns an upper bound on the frame size. Each entry's framing takes at least two bytes in a protobuf message and
+   * eight bytes in a type 01 frame, so a frame needs at most six extra bytes per entry.
    */
   maxBytes(message: Message, messageBytes: number): number {
     return 17 + messageBytes + 6 * message.entries.length;
@@ -290,7 +290,8 @@ export class AppendDecoder implements FrameDecoder {
         return LINK_HEARTBEAT;
       case FrameType.Entries:
         if (received.length < 9) return null;
-        // Each entry takes at least the eight bytes of its length prefix.
+        // Reject an entry count that cannot fit into a message: each entry takes at least the eight bytes of its length
+        // prefix.
         if (received.peekUint64(1) > MESSAGE_BYTES / 8) throw new FrameTooLarge();
         this.#missing = received.peekUint64(1);
         this.#frameBytes = 0;

@@ -86,8 +86,8 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       const cancel = new AbortController();
       // Members recognize an observer's request by the member ID 0.
       const requester = { ...local, memberId: 0n };
-      // Only an empty observer fetches a checkpoint: parsing one blocks the event loop, and an observer with data may
-      // be serving clients.
+      // Only an observer without data fetches the key index checkpoint. Parsing a checkpoint blocks the event loop, and
+      // an observer with data may be serving clients.
       const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
       const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, requester, cancel.signal);
       const failed = (error: Error): void => {
@@ -116,7 +116,7 @@ function rejectionReasonOf(status: number | undefined, body: Buffer | null): str
 }
 
 class HttpReplicationStream implements ReplicationStream {
-  /** Null once the stream is closed. */
+  /** The listener for the replication stream's events, or null once the stream is closed. */
   #listener: ReplicationStreamListener | null = null;
   readonly #out: ClientRequest | ServerResponse;
   readonly #received = new ReceiveBuffer();

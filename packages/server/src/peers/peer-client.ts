@@ -75,11 +75,14 @@ export interface PeerClientOptions {
   readonly tls: Credentials;
   readonly electionTimeoutMs: number;
   readonly timers: Timers;
-  /** Notified of every request. Default: requests are not tracked. */
+  /** The tracker that is notified of every peer request. Default: requests are not tracked. */
   readonly followed?: RequestTracker;
-  /** See {@link Dialer}. Default null. */
+  /**
+   * The source address of outgoing connections; see {@link Dialer}. Default: null, which lets the operating system
+   * choose.
+   */
   readonly localAddress?: string | null;
-  /** See {@link Dialer}. Default false. */
+  /** If true, outgoing connections are marked as an observer's; see {@link Dialer}. Default: false. */
   readonly isObserver?: boolean;
 }
 
@@ -216,8 +219,8 @@ export class PeerClient {
   ): Promise<
     { readonly kind: "answered"; readonly summary: Summary } | { readonly kind: "unsupported" } | Unreachable
   > {
-    // This header lets a cluster that has replaced the caller's cluster reject the request, so that neither side
-    // reports a split brain.
+    // If the receiver's cluster has replaced the caller's cluster in a rescue or restore, this header lets the receiver
+    // reject the request, so that neither side reports a split brain.
     const headers = { "X-Etcd-Cluster-ID": own.clusterId };
     const spec: RequestSpec = {
       method: "POST",
@@ -234,7 +237,10 @@ export class PeerClient {
     });
   }
 
-  /** Implements `Inquire` of lifecycle/src/identity/identity-protocol.ts. */
+  /**
+   * Sends an identity request to the process at `url`. Implements `Inquire` of
+   * lifecycle/src/identity/identity-protocol.ts.
+   */
   async inquire(url: string, question: IdentityRequest, timeoutMs: number): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
@@ -254,7 +260,10 @@ export class PeerClient {
     });
   }
 
-  /** Acquires a member's recovery lock for the command that runs on the machine of the member at `holderUrl`. */
+  /**
+   * Acquires a member's disaster recovery lock on behalf of a CLI command. `holderUrl` is the peer URL of the member on
+   * whose machine the command runs.
+   */
   recoveryLock(
     peerUrls: readonly string[],
     clusterId: bigint,
@@ -274,8 +283,8 @@ export class PeerClient {
   }
 
   /**
-   * Notifies a member that `memberId` holds entries which the cluster has lost, or, with `isMerged`, that they have
-   * been merged (recovery/diverged-member-route.ts).
+   * Notifies a member that the member `memberId` holds Raft entries which the cluster has lost. With `isMerged`, it
+   * reports instead that those entries have been merged (recovery/diverged-member-route.ts).
    */
   async announceDivergence(
     urls: readonly string[],
@@ -288,7 +297,10 @@ export class PeerClient {
     return { isRemoved: (await this.http.request(urls, spec, ({ status }) => status)) === 410 };
   }
 
-  /** Asks whether a member could send `local` a database that has applied `leastIndex` (database-transfer.ts). */
+  /**
+   * Asks whether a member could send this member (`local`) a database that has applied at least the Raft index
+   * `leastIndex` (database-transfer.ts).
+   */
   databaseOffer(urls: readonly string[], local: LocalIdentity, leastIndex: number): Promise<DatabaseOffer> {
     const spec: RequestSpec = {
       method: "GET",

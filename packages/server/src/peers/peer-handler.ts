@@ -51,7 +51,7 @@ export class PeerHandler {
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
   readonly #donor: DatabaseDonor;
-  /** The memory reserved for the posted messages that are currently being read. */
+  /** The memory reserved for the POST /raft request bodies that are currently being read. */
   #reservedBytes = 0;
 
   constructor(
@@ -121,8 +121,8 @@ export class PeerHandler {
       }
       let message: Message;
       try {
-        // Copy the body: decoded entries keep views into it, and would pin a slab of Buffer's pool if the body is
-        // short.
+        // Copy the request body. Decoded entries keep views into the body, and a short body would keep a whole slab of
+        // Buffer's shared pool in memory.
         message = decodeMessage(new Uint8Array(body));
       } catch (error) {
         if (!(error instanceof MalformedMessage)) throw error;
@@ -188,8 +188,8 @@ export class PeerHandler {
   }
 
   /**
-   * Returns the rejection response, or null if the identity gate admits the caller as member `from`. etcd and earlier
-   * releases retry after a 409.
+   * Verifies that the caller really is member `from`. Returns null if so, and otherwise the rejection response. etcd
+   * and earlier releases retry after a 409.
    */
   #rejectionOf({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): HttpResponse | null {
     const { gate } = this.#deps;

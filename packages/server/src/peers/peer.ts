@@ -49,7 +49,7 @@ export class Peer {
     this.#prober = new Prober(id, deps, this.picker);
   }
 
-  /** The link status according to the latest probes. */
+  /** The status of the connection to this peer, according to the latest probes. */
   get link(): Link {
     return this.#prober.results.link(idText(this.id), this.status.activeSinceMs !== null);
   }

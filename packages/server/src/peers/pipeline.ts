@@ -126,7 +126,7 @@ export class Pipeline {
 
   #agentFor(url: ServiceUrl): Agent {
     if (this.#agent?.url === url) return this.#agent.agent;
-    // The old agent's connections are closed by their idle timeout.
+    // Replace the keep-alive agent. The old agent's connections are closed by their idle timeout.
     const agent = this.#deps.dialer.keepAlive(url, PIPELINE_CONNECTIONS);
     this.#agent = { url, agent };
     return agent;

@@ -21,7 +21,8 @@ export class ProbeResults {
   answered(roundTripMs: number, aheadMs: number): void {
     this.#failureCount = 0;
     if (this.#roundTripsMs.push(roundTripMs) > ROUND_TRIPS_KEPT) this.#roundTripsMs.shift();
-    // The peer may have read its clock at any point in the round trip, so latency alone must not count as clock skew.
+    // Subtract half the round-trip time. The peer may have read its clock at any point in the round trip, and latency
+    // alone must not count as clock skew.
     const certainMs = Math.round(Math.abs(aheadMs) - roundTripMs / 2);
     this.#clockAheadMs = certainMs <= 0 ? 0 : Math.sign(aheadMs) * certainMs;
   }

@@ -14,9 +14,9 @@ export class FrameTooLarge extends Error {
   }
 }
 
-/** Ranges of at least this size are assembled incrementally as they arrive. */
+/** Byte ranges of at least this size are copied into one buffer incrementally as their chunks arrive. */
 const LARGE_BYTES = 1024 * 1024;
-/** Assembly starts once 1/LARGE_SHARE of a range has arrived. */
+/** The buffer for a large byte range is allocated once 1/LARGE_SHARE of the range has arrived. */
 const LARGE_SHARE = 16;
 const TWO_TO_32 = 0x1_0000_0000;
 
@@ -26,7 +26,8 @@ export class ReceiveBuffer {
   #at = 0;
   #length = 0;
   /**
-   * The buffer of a large range that is still arriving, which is also the first chunk, and the number of bytes filled.
+   * The buffer into which a large, partly received byte range is being copied, and the number of bytes filled so far.
+   * That buffer is also the first chunk.
    */
   #assembled: Buffer | null = null;
   #filled = 0;
@@ -118,7 +119,7 @@ export class ReceiveBuffer {
       this.skip(count);
       return view;
     }
-    // Avoid Buffer's pool: a retained part of a message would pin an entire slab.
+    // Avoid Buffer's shared pool, because a retained part of a message would keep an entire pool slab in memory.
     const whole = Buffer.allocUnsafeSlow(count);
     this.#copyTo(whole, count);
     this.skip(count);

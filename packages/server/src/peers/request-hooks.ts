@@ -29,7 +29,7 @@ export interface PeerRequest {
   trace: unknown;
 }
 
-/** Called synchronously; must be quick and must not throw. */
+/** Hooks that observe peer requests. They are called synchronously, must be quick and must not throw. */
 export interface PeerHooks {
   requestStarted?(request: PeerRequest): void;
   /** Called once, whether the request succeeded or failed. `status` is 0 if there was no response. */
@@ -56,7 +56,7 @@ export class RequestTracker {
     if (!this.isTracking) return;
     const { socket, method = "", url = "" } = request;
     const tracked = this.#begin("incoming", method, url, remoteOf({ socket }));
-    // The request headers have already been read, so they are not counted.
+    // Start counting the socket's bytes. The request headers have already been read, so they are not counted.
     tracked.over(socket);
     response.once("close", () => {
       tracked.status = response.headersSent ? response.statusCode : 0;

@@ -43,7 +43,7 @@ type State = "head" | "undecided" | "taken" | "leaving" | "left";
 export class ResponseSocket extends Duplex {
   readonly #socket: Socket;
   #state: State = "head";
-  /** The number of bytes of CR LF CR LF that the most recent input has matched. */
+  /** The number of bytes of the header terminator CR LF CR LF that the most recent input has matched. */
   #matched = 0;
   /** Body bytes that arrived before the caller chose who reads the body. */
   #waiting: Buffer[] = [];
@@ -68,7 +68,7 @@ export class ResponseSocket extends Duplex {
     });
     this.#socket = socket;
     for (const event of ["connect", "secureConnect", "timeout"]) socket.on(event, () => this.emit(event));
-    // Only sockets that do not support `onread`, such as TLS ones, emit this.
+    // Only sockets that do not support `onread`, such as TLS sockets, emit "data" events.
     socket.on("data", (bytes: Buffer) => this.#received(bytes));
     socket.on("end", () => this.#ended());
     socket.on("error", (error) => this.destroy(error));

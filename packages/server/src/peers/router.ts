@@ -37,8 +37,8 @@ export interface PeerPort {
   /** Called when a request to this route is rejected because of its credential, method or headers. */
   readonly rejected: (name: RouteName) => void;
   /**
-   * Returns the response for a fenced caller, regardless of the route, or null for any other caller. Default: no caller
-   * is fenced.
+   * Returns the rejection for a fenced caller, which is a member of a cluster that a rescue or restore has replaced. It
+   * applies to every route. Returns null for any other caller. Default: no caller is fenced.
    */
   readonly fence?: (call: PeerCall) => HttpResponse | null;
   /**
@@ -56,8 +56,8 @@ export interface AnonymousPort {
 }
 
 /**
- * If we respond before the request body is complete, the rest is read and discarded for this long, and then the
- * connection is closed.
+ * If we respond before the request body is complete, the rest of the body is read and discarded for this long, and then
+ * the connection is closed.
  */
 const LINGER_MS = 500;
 export const NOT_FOUND: HttpResponse = text(404, "404 page not found\n");

@@ -37,7 +37,7 @@ export interface Route {
   readonly path: string;
   readonly credential: Credential;
   readonly match: Match;
-  /** The facts about this member that each response carries in its headers, as in etcd. Default: none. */
+  /** The headers about this member that each response of the route carries, as in etcd. Default: none. */
   readonly responseHeaders?: "cluster ID and version" | "cluster ID";
 }
 
@@ -74,7 +74,8 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   checkpoint: route("GET HEAD", "/members/key-index", "peer certificate", RAFT),
   observe: route("POST", "/members/observe", "peer certificate", RAFT),
   stopState: route("GET", "/members/stop-state", "peer certificate"),
-  // This route has no handler. Only members of a replaced cluster get a response, which comes from PeerPort.fence.
+  // This route has no handler. Only members of a cluster that a rescue or restore has replaced get a response, which
+  // comes from PeerPort.fence.
   lineage: route("GET", "/members/lineage", "peer certificate"),
   identity: route("POST", "/members/identity", "member certificate"),
   leave: route("POST", "/members/leave", "member certificate"),

@@ -134,7 +134,7 @@ export class SnapshotReceiver {
         metrics.databaseReceivedSeconds.observe((endedMs - startedMs) / 1000);
         return { status: 204, headers: {}, body: "" };
       }
-      // A member that stopped during the transfer never took ownership of the file.
+      // This member stopped during the transfer and never took ownership of the snapshot file, so remove the file.
       await process.getBuiltinModule("node:fs/promises").rm(saved.path, { force: true });
       this.#warn("failed to process Raft message", message, problem.message);
       return text(500, `failed to process raft message (${problem.message})\n`);
@@ -162,7 +162,7 @@ export class SnapshotReceiver {
     const { directory } = this.#options;
     const temporary = `${directory}/tmp${process.pid}-${this.#files++}`;
     try {
-      // etcd sends no checksum.
+      // The checksum is optional, because etcd sends none.
       const sizeBytes = await body.saveTo(temporary, "optional", first);
       const path = `${directory}/${index.toString(16).padStart(16, "0")}.snap.db`;
       await rename(temporary, path);

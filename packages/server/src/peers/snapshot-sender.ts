@@ -77,7 +77,10 @@ export class SnapshotSender {
     });
   }
 
-  /** Asks the peer whether it supports the native format. Any other response, or a failure, selects bbolt. */
+  /**
+   * Asks the peer whether it accepts snapshots in Quorate's native storage format. Any other response, or a failure,
+   * selects etcd's bbolt format.
+   */
   async #formFor(peer: Peer): Promise<SnapshotForm> {
     const { dialer, local, timeouts } = this.#deps;
     const headers = requestHeaders(local);

@@ -62,7 +62,8 @@ async function exchangeWithoutCertificates(
 ): Promise<Summary | null> {
   const url = parseUrl(own.claimedUrl);
   if (url.path !== "") return null;
-  // An earlier release does not respond, but its certificate shows that it is a member of another cluster.
+  // A member of an earlier release does not respond with a cluster summary, but its certificate shows that it belongs
+  // to another cluster.
   let fallback: Summary | null = null;
   const check: ServerCheck = ([shown]) => {
     if (!shown?.subject.endsWith(`CN=${MEMBER_NAME}`)) return { text: "no member", code: "CERT_REJECTED" };

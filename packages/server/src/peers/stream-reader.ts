@@ -49,7 +49,7 @@ export class StreamReader {
    * stream afterwards.
    */
   #onEnd: (reason: string) => void = () => {};
-  /** True if the identity gate has accepted the stream of the current request. */
+  /** True if the current request's stream is open and the peer's identity has been verified. */
   #isOpen = false;
   #isStopped = false;
 
@@ -137,7 +137,8 @@ export class StreamReader {
         request.destroy();
       } else {
         this.#isOpen = true;
-        // The identity gate may have learned a new URL for the peer, which cancels this request.
+        // While verifying the peer's identity, we may have learned a new URL for the peer, which cancels this request.
+        // Read only if the request is still current.
         if (this.#request === request) this.#read(request, response, answer);
         else this.#noteClosed();
       }
@@ -153,7 +154,8 @@ export class StreamReader {
       const idleMs = this.#deps.clock.monotonicMs() - this.#lastActivityMs;
       const isConnecting = request.socket === null || request.socket.connecting;
       if (isConnecting || idleMs < readMs) {
-        // While the socket is still connecting, the dialer's own timeout applies.
+        // Not timed out yet, so restart the timer. While the socket is still connecting, the dialer's connect timeout
+        // applies instead.
         this.#watchIdleTime(request, url, isConnecting ? readMs : readMs - idleMs);
       } else {
         request.destroy(new Error("i/o timeout"));

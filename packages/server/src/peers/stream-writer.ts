@@ -45,7 +45,8 @@ export class StreamWriter {
   #queuedBytes = 0;
 
   /**
-   * The sizes of the unfinished socket writes, in order; then their sum, and the time at which a write last finished.
+   * The sizes of the unfinished socket writes, in order. The following fields hold their sum, and the time at which a
+   * write last finished.
    */
   readonly #pending: number[] = [];
   #pendingBytes = 0;

@@ -29,8 +29,8 @@ export interface TransportDeps {
    */
   readonly gate?: PeerGate | undefined;
   /**
-   * Returns this member's data position, which is sent to peers in case a recovered cluster has replaced this one
-   * (unmerged-writes.ts). Default: none is sent.
+   * Returns how far this member's data has advanced. That position is sent to peers in case a disaster recovery has
+   * replaced this cluster (unmerged-writes.ts). Default: no position is sent.
    */
   readonly position?: (() => string) | undefined;
 }
@@ -61,8 +61,8 @@ export interface PeerEvents {
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
   ): void;
   /**
-   * The peer `by` rejected our stream with 410. `supersession` is the header with which a replacing cluster identifies
-   * itself, or "".
+   * The peer `by` rejected our Raft stream with status 410. `supersession` is the response header that identifies the
+   * cluster which has replaced ours in a rescue or restore, or "" if there is none.
    */
   streamRejected(by: NodeId, supersession: string): void;
   /** The peer `by` reported that this member was removed from the cluster. */

@@ -65,20 +65,26 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly snapshotDirectory: string;
   /** The key index checkpoint file, which new observers download. Default: none. */
   readonly checkpointPath?: string;
-  /** Notified of every peer request. Default: requests are not tracked. */
+  /** The tracker that is notified of every peer request. Default: requests are not tracked. */
   readonly followed?: RequestTracker;
-  /** See {@link PeerEvents.streamRejected}. Default: the event is ignored. */
+  /**
+   * Called when a peer rejects our Raft stream with status 410; see {@link PeerEvents.streamRejected}. Default: the
+   * event is ignored.
+   */
   readonly streamRejected?: PeerEvents["streamRejected"];
-  /** See {@link PeerSurroundings.gate}. */
+  /** Verifies the identity of the process behind each peer request and stream; see {@link TransportDeps.gate}. */
   readonly gate?: TransportDeps["gate"];
-  /** See {@link PeerSurroundings.position}. */
+  /** Returns how far this member's data has advanced, which is sent to peers; see {@link TransportDeps.position}. */
   readonly position?: () => string;
   /**
    * Called for a follower whose commit index is beyond this leader's Raft log. Default: the follower's message is
    * logged as rejected.
    */
   readonly followerAhead?: (id: NodeId) => void;
-  /** See {@link Dialer}. Default null. */
+  /**
+   * The source address of outgoing connections; see {@link Dialer}. Default: null, which lets the operating system
+   * choose.
+   */
   readonly localAddress?: string | null;
 }
 
@@ -219,7 +225,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     }
     const known = this.#peers.get(id);
     if (known !== undefined) {
-      // Known peers are added again at every start, after every snapshot, and when a peer's URLs change.
+      // Adding a known peer only updates its URLs. Known peers are added again at every start, after every snapshot,
+      // and when their URLs change.
       if (known.move(parsed)) log.info("updated remote peer", fields);
       return;
     }
@@ -291,8 +298,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     if (this.#isStopped) return "refused";
     const { local, log } = this.#deps;
     if (this.#owner.isRemoved(message.from)) {
-      // Logged only once: after --force-new-cluster, the old members that still run keep sending heartbeats to this
-      // one.
+      // Log only once per removed member: after --force-new-cluster, the old members that still run keep sending
+      // heartbeats to this member.
       if (!this.#rejected.has(message.from)) {
         this.#rejected.add(message.from);
         log.warn("rejected Raft message from removed member", {
@@ -456,7 +463,8 @@ function problemOf(message: Message, via: NodeId | null, local: NodeId): string 
   if (type === MessageType.Snap) return "a snapshot came without its file";
   if (from === NO_NODE) return "the message names no sender";
   if (from === local) return "the message names us as its sender";
-  // Members forward these types on behalf of others, so `from` names the original member and not the forwarder.
+  // Members forward these message types on behalf of other members, so `from` names the original sender and not the
+  // forwarder.
   const isForwarded =
     type === MessageType.Prop || type === MessageType.ReadIndex || type === MessageType.TransferLeader;
   if (via !== null && from !== via && !isForwarded) return "the message names another sender than sent it";

@@ -146,7 +146,10 @@ export class BuiltInCa {
     this.#become(other.certificatePem, other.keyPem);
   }
 
-  /** Installs a CA. The key is written last, so that its presence implies that the other files belong to it. */
+  /**
+   * Stores a CA certificate and its key. The key file is written last, so that its presence implies that the other
+   * files belong to the same CA.
+   */
   #become(certificatePem: string, keyPem: string): void {
     const isAnother = !this.exists || !this.#isSameAs(certificatePem);
     for (const name of isAnother ? ["invitation", "member.pem"] : []) rmSync(this.#path(name), { force: true });
@@ -168,9 +171,9 @@ export class BuiltInCa {
   }
 
   /**
-   * Returns the CA certificate to distribute. That is the stored one, unless an earlier release created it: then it is
-   * reissued with the same name and key. Join tokens and issued certificates are valid with both versions. Requires the
-   * CA key, and writes nothing.
+   * Returns the CA certificate to distribute, which is normally the stored one. A CA certificate that an earlier
+   * release created is reissued with the same name and key. Join tokens and issued certificates are valid with both
+   * versions. Requires the CA key, and writes nothing.
    */
   #currentCertificatePem(clock: Clock): string {
     const pem = this.certificatePem;
@@ -259,8 +262,8 @@ export class BuiltInCa {
   }
 
   /**
-   * Returns the validity period of this machine's certificate, or null if it is missing or corrupt. A requested renewal
-   * replaces a corrupt one.
+   * Returns the validity period of this machine's certificate, or null if the certificate is missing or corrupt. A
+   * requested renewal replaces a corrupt certificate.
    */
   #ownValidity(): Validity | null {
     try {
@@ -285,8 +288,8 @@ export class BuiltInCa {
 
   /**
    * Stores a certificate that another member has signed. `certificatePem` is this member's certificate followed by the
-   * CA's. The join token is written last, so that its presence implies that the other files belong to it. An observer
-   * stores no token.
+   * CA's. The join token is written last, so that its presence implies that the certificate files belong to that token.
+   * An observer stores no token.
    */
   accept(certificatePem: string, caPem: string, joinToken: string | null): void {
     for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });

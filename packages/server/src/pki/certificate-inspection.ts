@@ -60,7 +60,8 @@ export function rejectionApartFromDates(
   authorities: readonly X509Certificate[],
   purpose: "client" | "server",
 ): string | null {
-  // Verify at a time when the leaf is valid, so that the verifier proceeds to its signature.
+  // Verify at a time when the leaf certificate is valid, so that the verifier gets past the date check and checks the
+  // signature.
   const wallMs = Date.parse(presented[0]!.validTo);
   const verdict = verifyPeer(
     presented,

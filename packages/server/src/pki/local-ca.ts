@@ -32,8 +32,8 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
     .filter(hasCa);
   const found = here.filter(isOfThisMachine);
   if (hasCa(INSTALLED)) found.push(INSTALLED);
-  // Behind NAT, a member's certificate has no local address. The lock identifies the running member, because a copy of
-  // another member's directory is not locked.
+  // Behind NAT, a member's certificate has no local address, so look for the directory whose lock is held. A copy of
+  // another member's directory is never locked.
   const running =
     found.length > 0 ? [] : here.filter((directory) => lockedFiles([`${directory}/member/lock`])?.length === 1);
   if (running.length === 1) return running[0]!;
@@ -60,7 +60,10 @@ export function directoryWithData(workingDirectory: string): string | undefined 
   return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
 }
 
-/** The data directory, `given` or found as by {@link directoryWithData}, if its member is diverged; otherwise null. Does not throw. */
+/**
+ * Returns the data directory if its member has diverged, that is, holds committed entries that its cluster has lost;
+ * otherwise null. The directory is `given`, or found as by {@link directoryWithData}. Does not throw.
+ */
 export function divergedDirectory(given: string | undefined, workingDirectory: string): string | null {
   try {
     const directory = given ?? directoryWithData(workingDirectory);
@@ -121,7 +124,8 @@ function isOfThisMachine(directory: string): boolean {
     const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
     return addresses.some(({ internal, address }) => !internal && certificate.checkIP(address) !== undefined);
   } catch {
-    // The directory probably belongs to another user, who can name it explicitly.
+    // The certificate is unreadable, probably because the directory belongs to another user. That user can name the
+    // directory explicitly.
     return false;
   }
 }

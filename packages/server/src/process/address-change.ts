@@ -9,8 +9,8 @@ import { peerUrlOf } from "../config/join-flags.ts";
 import { BuiltInCa, isValidForHost } from "../pki/built-in-ca.ts";
 
 /**
- * Creates the {@link Move}. If the member has the CA key, call this after its certificate has been renewed for the new
- * address.
+ * Creates the {@link Move} that changes the member's address. If the member has the CA key, call this after its
+ * certificate has been renewed for the new address.
  */
 export function moveOf(
   { directory, autoBootstrap, host, joinToken, newPeerUrls }: BuiltInCaConfig,

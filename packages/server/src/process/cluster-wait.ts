@@ -4,7 +4,7 @@
  */
 import type { Platform } from "@quorate/member";
 
-/** An unchanged reason is logged again after this time. */
+/** If the reason for waiting for the cluster has not changed, it is logged again after this time. */
 const REPEAT_MS = 30_000;
 
 type ClusterWaitDeps = Pick<Platform, "clock" | "log" | "timers">;

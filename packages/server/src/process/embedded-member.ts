@@ -74,7 +74,8 @@ class EmbeddedMember {
       if (this.#phase === "serving") failed(withAdvice(error));
       throw error;
     });
-    // A member that leaves the cluster while stopping also exits as removed, which is not a failure.
+    // A member that leaves the cluster during a requested shutdown exits with the reason "removed", which is not a
+    // failure.
     if (this.#phase === "stopping" || exit.kind === "stopped") return;
     const reason =
       exit.kind === "superseded"
@@ -90,7 +91,7 @@ class EmbeddedMember {
   async #serving(server: SupervisedServer): Promise<void> {
     if (this.#phase !== "starting") return;
     this.#phase = "serving";
-    // Wait for the promotion: the program is about to write, and a learner rejects writes.
+    // Wait until the member is promoted to voter: the host program is about to write, and a learner rejects writes.
     await server.current.untilVoter();
     if (this.#phase !== "serving") return;
     const { advertiseClientUrls: clientUrls, listenClientUrls, dataDirectory: dataDir } = server.current.config;
@@ -149,8 +150,8 @@ function messageOf(error: unknown): string {
 }
 
 /**
- * Like {@link embeddedConfig}, but a member without a configured directory or name finds its data after an address
- * change, as with `quorate serve`.
+ * Like {@link embeddedConfig}, but also chooses the data directory as `quorate serve` does. A member without a
+ * configured directory or name thus finds its data after an address change.
  */
 async function withChosenDirectory(given: Settings): Promise<Config> {
   const config = embeddedConfig(given);
