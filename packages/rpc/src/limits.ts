@@ -25,7 +25,10 @@ export interface RpcLimits {
    * `maxHeaderListBytes` is fully decoded, so that only its request is rejected. The default matches grpc-go's servers.
    */
   readonly maxHeaderBlockBytes: number;
-  /** CONTINUATION frames in one block. The default suffices for the largest block in frames of 1 KiB; clients send 16 KiB. */
+  /**
+   * The maximum number of CONTINUATION frames in one header block. The default suffices for the largest allowed block
+   * in frames of 1 KiB; real clients send frames of 16 KiB.
+   */
   readonly maxContinuations: number;
   /** The longest time from a HEADERS frame to the end of its header block. */
   readonly headerTimeoutMs: number;
@@ -39,11 +42,14 @@ export interface RpcLimits {
    * The connection's receive window. It is replenished when half is used, so 16 MiB needs one WINDOW_UPDATE per 8 MiB.
    */
   readonly connectionWindowBytes: number;
-  /** Receive window of a stream; at least 65535, so that announcing it never makes a window in use smaller. */
+  /**
+   * The receive window of each stream. It is at least HTTP/2's default of 65535, so that announcing it never shrinks a
+   * window that the peer is already using.
+   */
   readonly streamWindowBytes: number;
   /**
-   * The total bytes of messages larger than the stream window that may be in flight concurrently. Further messages
-   * wait.
+   * The memory budget for reassembling messages that are larger than the stream window: the total bytes of such
+   * messages that may be in flight concurrently. Further large messages wait.
    */
   readonly assemblyBudgetBytes: number;
 
@@ -82,13 +88,16 @@ export interface RpcLimits {
   /** How many SETTINGS frames a peer may send. Clients that measure their bandwidth send up to twenty at the beginning. */
   readonly settingsBurst: number;
   readonly settingsPerSecond: number;
-  /** Entries in one SETTINGS frame. */
+  /** The maximum number of entries in one SETTINGS frame. */
   readonly maxSettingsEntries: number;
-  /** WINDOW_UPDATE frames allowed: base + perStream × (streams opened + perData × DATA frames sent). */
+  /**
+   * The base term in the number of WINDOW_UPDATE frames that a peer may send: base + perStream × (streams opened +
+   * perData × DATA frames sent).
+   */
   readonly windowUpdateBase: number;
   readonly windowUpdatePerStream: number;
   readonly windowUpdatePerData: number;
-  /** The most acknowledgements of PING and SETTINGS that may wait while the peer does not read. */
+  /** The maximum number of PING and SETTINGS acknowledgements that may be queued while the peer is not reading. */
   readonly maxPendingAcks: number;
 
   /** The longest time until the client's preface and first SETTINGS have arrived (server). */
@@ -99,13 +108,20 @@ export interface RpcLimits {
    * slots.
    */
   readonly idleTimeoutMs: number;
-  /** A ping that comes sooner than this after the last one is a strike: etcd's --grpc-keepalive-min-time (server). */
+  /**
+   * The minimum interval between a client's pings: etcd's --grpc-keepalive-min-time. An earlier ping counts as a strike
+   * against `maxPingStrikes` (server).
+   */
   readonly keepaliveMinTimeMs: number;
   /**
-   * Whether keepaliveMinTimeMs also holds for clients without open streams. If not, these may ping every two hours (server).
+   * True if `keepaliveMinTimeMs` also applies to clients without open streams. If false, such clients may ping only
+   * every two hours (server).
    */
   readonly keepaliveWithoutStream: boolean;
-  /** The number of ping strikes allowed. One more closes the connection with "too_many_pings" (server). */
+  /**
+   * The number of too-early pings (strikes) that are tolerated. One more strike closes the connection with
+   * "too_many_pings" (server).
+   */
   readonly maxPingStrikes: number;
   /** A peer that has been silent for this long is sent a ping: etcd's --grpc-keepalive-interval. Infinity turns that off. */
   readonly keepaliveIntervalMs: number;
@@ -167,7 +183,8 @@ export function resolveLimits(overrides: Partial<RpcLimits> = {}): RpcLimits {
   if (limits.maxMessageBytes + 5 > WINDOW_BYTES_MAX) {
     throw new InvalidLimit("maxMessageBytes", limits.maxMessageBytes, "at most 2147483642");
   }
-  // A message larger than a budget could never be received.
+  // Each memory budget must fit the largest message with its 5-byte prefix; otherwise that message could never be
+  // received.
   const largestBytes = limits.maxMessageBytes + 5;
   return {
     ...limits,

@@ -334,7 +334,7 @@ export class ClientStream extends GrpcStream {
 
   #ended(trailers: ResponseHead): void {
     this.isRemoteClosed = true;
-    // The server has responded, so it does not need the rest of the request.
+    // The server has sent its response, so the client does not need to send the rest of the request.
     if (this.isLocalClosed) this.connection.forgetStream(this);
     else this.connection.resetStream(this, ErrorCode.Cancel);
     const code = trailers.grpcStatus;

@@ -29,22 +29,25 @@ export interface RpcClientOptions {
   readonly scheme?: "http" | "https";
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The defaults are higher than a server's: see `CLIENT_LIMITS`. */
+  /** Overrides for the connection limits. A client's defaults (`CLIENT_LIMITS`) are higher than a server's. */
   readonly limits?: Partial<RpcLimits>;
   readonly userAgent?: string;
 }
 
 export interface CallOptions {
   /**
-   * Must not be mutated after its first use. Encoded headers are cached by object identity, so reuse the object across
-   * calls.
+   * The call's gRPC metadata. The object must not be mutated after its first use. Encoded headers are cached by object
+   * identity, so reuse the same object across calls.
    */
   readonly metadata?: Metadata;
   /** The monotonic time at which the call fails with DEADLINE_EXCEEDED. Default: no deadline. */
   readonly deadlineMs?: number;
 }
 
-/** A client's limits are higher than a server's, because it chose the server and requested the responses. */
+/**
+ * A client's default limits are higher than a server's, because the client chose the server and requested the
+ * responses.
+ */
 const CLIENT_LIMITS: Partial<RpcLimits> = {
   maxMessageBytes: 0x7fff_ff00,
   streamWindowBytes: 4 * 1024 * 1024,
@@ -64,7 +67,7 @@ export class RpcClient {
   #isClosed = false;
   #isDispatching = false;
 
-  /** Throws InvalidLimit. */
+  /** Throws InvalidLimit if `options.limits` is invalid. */
   constructor(options: RpcClientOptions) {
     this.#options = options;
     this.#limits = resolveLimits({ ...CLIENT_LIMITS, ...options.limits });
@@ -108,7 +111,9 @@ export class RpcClient {
     return this.#begin(path, options, null, null, handler);
   }
 
-  /** Writes queued data to the socket. Otherwise it is written in the next event-loop turn. */
+  /**
+   * Writes queued data to the socket immediately. Without this call, the data is written in the next event-loop turn.
+   */
   flush(): void {
     this.#connections.flush();
   }
@@ -162,7 +167,7 @@ export class RpcClient {
     retry: (call: ClientCall): boolean => {
       if (this.#isClosed) return false;
       this.#waiting.add(call);
-      // Deferred, because the connection is still closing the old stream.
+      // Dispatch the retry in the next event-loop turn, because the connection is still closing the call's old stream.
       this.#options.timers.nextTurn(() => this.#dispatch());
       return true;
     },
@@ -227,7 +232,10 @@ const INITIAL_MAX_STREAMS = 100;
 export class ClientConnection extends Connection {
   /** Why the connection is closing. Used as the error message of its calls. */
   closeMessage = "connection closed";
-  /** True once the server's SETTINGS have arrived. Later errors are not failures to connect. */
+  /**
+   * True once the server's SETTINGS frame has arrived. An error after that point does not count as a failure to
+   * connect.
+   */
   isEstablished = false;
   readonly neverConnected: boolean;
   protected readonly isServer = false;

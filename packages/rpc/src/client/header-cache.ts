@@ -25,12 +25,12 @@ export class RequestHead {
   }
 
   /**
-   * Returns the header block for the next request on the encoder's connection, valid until the next call. A `leftMs` of
-   * Infinity means no timeout.
+   * Returns the header block for the next request on the encoder's connection. The block is valid until `encode` is
+   * called again. `leftMs` is the time left until the call's deadline, or Infinity if there is no deadline.
    */
   encode(encoder: HpackEncoder, leftMs: number): Buffer {
-    // Timeouts of similar calls differ by microseconds. Rounding makes their header blocks equal, so both client and
-    // server can cache them.
+    // The timeouts of similar calls differ by microseconds. Rounding the timeout makes their header blocks identical,
+    // so that both client and server can cache the block.
     const timeoutMs = leftMs > ROUNDED_MS ? Math.ceil(leftMs) : leftMs;
     const version = encoder.tableVersion;
     if (this.#encoder === encoder && this.#tableVersion === version && this.#timeoutMs === timeoutMs)
@@ -103,12 +103,12 @@ const NO_BLOCK: Buffer = Buffer.alloc(0);
 /** Timeouts longer than this are sent in whole milliseconds, rounded up. */
 const ROUNDED_MS = 1000;
 /**
- * A client needs only a few metadata objects: with and without require-leader, and with the current and the previous
- * auth token.
+ * The number of metadata objects whose encoded headers are cached. A client needs only a few: with and without
+ * require-leader, and with the current and the previous auth token.
  */
 const KEPT_METADATA = 8;
 const KEPT_PATHS = 64;
-/** Scratch buffer for a header block until it is copied into a frame. */
+/** Temporary buffer that holds an encoded header block until the block is copied into a frame. */
 const scratch = new Scratch(4096);
 
 /** The parsed headers of a response, its trailers, or both in one block. */
@@ -121,7 +121,9 @@ export class ResponseHead implements FieldSink {
   grpcMessage = "";
   isMalformed = false;
   isTooLarge = false;
-  /** All other header fields. If a name repeats, only the first value is kept. */
+  /**
+   * The header fields that have no dedicated property in this class. If a name repeats, only the first value is kept.
+   */
   metadata: ReadonlyMap<string, string> = NO_FIELDS;
   readonly #limits: RpcLimits;
   #isPastPseudo = false;
@@ -179,7 +181,7 @@ export class ResponseHead implements FieldSink {
  * These objects are therefore immutable once decoded.
  */
 export class ResponseHeadReader {
-  /** The result of the last `begin` call. */
+  /** The ResponseHead that the last `begin` call created, for a header block that spans several frames. */
   begun: ResponseHead;
   readonly #decoder: HpackDecoder;
   readonly #limits: RpcLimits;
@@ -191,13 +193,15 @@ export class ResponseHeadReader {
     this.begun = new ResponseHead(limits);
   }
 
-  /** Creates an empty head for a multi-frame block, which the caller decodes. */
+  /**
+   * Creates an empty ResponseHead for a header block that spans several frames. The caller decodes the fields into it.
+   */
   begin(): ResponseHead {
     this.begun = new ResponseHead(this.#limits);
     return this.begun;
   }
 
-  /** Decodes a whole block. Throws HpackError. */
+  /** Decodes a complete response header block. Throws HpackError if the block is malformed. */
   read(block: Buffer, start: number, end: number): ResponseHead {
     const version = this.#decoder.tableVersion;
     const seen = this.#seen.find(block, start, end, version);
@@ -210,6 +214,9 @@ export class ResponseHeadReader {
 }
 
 const NO_FIELDS: ReadonlyMap<string, string> = new Map();
-/** Enough cache entries for the headers and trailers of a successful response, and a few errors. */
+/**
+ * The number of decoded header blocks to cache: enough for the headers and trailers of a successful response, and for a
+ * few errors.
+ */
 const SEEN_BLOCKS = 8;
 const SEEN_BLOCK_BYTES = 128;

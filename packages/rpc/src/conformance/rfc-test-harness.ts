@@ -18,7 +18,10 @@ import { CountingObserver, testMethods } from "../testing/services.ts";
 
 export type Fields = readonly (readonly [name: string, value: string])[];
 
-/** One conformance test. The server reads and responds to each buffer of `sent` separately. */
+/**
+ * One conformance test: its name, the bytes to send, and the expected transcript of the server's frames. The server
+ * reads and responds to each buffer of `sent` separately.
+ */
 export type Rule = readonly [claim: string, sent: readonly Buffer[], said: string];
 
 const { EndStream, EndHeaders } = FrameFlag;
@@ -92,7 +95,7 @@ function transcript(frames: readonly WireFrame[]): string {
   return words.join(", ");
 }
 
-/** Describes one frame, or returns "" if the transcript omits it. */
+/** Returns the text for one frame in a test's transcript, or "" if transcripts omit that frame. */
 function wordOf(one: WireFrame): string {
   const { type, flags, streamId, payload, fields } = one;
   const isAck = (flags & FrameFlag.Ack) !== 0;

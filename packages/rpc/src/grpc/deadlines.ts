@@ -25,11 +25,11 @@ export interface Timed {
 
 const SLOT_MS = 8;
 const SLOT_COUNT = 1024;
-/** The slot for expired calls that have not been notified yet. */
+/** The extra slot of the timer wheel that lists the calls that have expired but have not been notified yet. */
 const DUE_SLOT: number = SLOT_COUNT;
 /**
- * The maximum number of calls expired per event-loop turn. The cost of each depends on its service, so the time is
- * limited too.
+ * The maximum number of calls that are expired per event-loop turn. The cost of expiring a call depends on its service,
+ * so the time spent per turn is limited too.
  */
 const EXPIRIES_PER_TURN = 1000;
 const EXPIRIES_PER_CLOCK_CHECK = 50;
@@ -43,7 +43,9 @@ export class Deadlines {
   readonly #slots: (Timed | null)[] = new Array<Timed | null>(SLOT_COUNT + 1).fill(null);
   #timer: Timer | null = null;
   #timerTick = 0;
-  /** All slots up to this tick have been processed. */
+  /**
+   * The last tick of the timer wheel that has been processed. The slots of all earlier ticks have been processed too.
+   */
   #doneTick: number;
   #isExpiring = false;
 
@@ -103,7 +105,7 @@ export class Deadlines {
     this.#timer = null;
     const nowMs = this.#clock.monotonicMs();
     const nowTick = Math.floor(nowMs / SLOT_MS);
-    // After a long pause, each slot is scanned only once, not once per missed rotation.
+    // After a long process pause, scan each slot of the timer wheel only once, not once per missed rotation.
     let tick = Math.max(this.#doneTick + 1, nowTick - SLOT_COUNT + 1);
     this.#doneTick = Math.max(this.#doneTick, nowTick);
     for (; tick <= nowTick; tick++) this.#collect(tick % SLOT_COUNT, nowMs);
@@ -114,7 +116,7 @@ export class Deadlines {
     if (this.count > 0 && this.#timer === null) this.#armNext();
   };
 
-  /** Moves the expired calls of a slot to the due list. */
+  /** Moves the expired calls of one timer wheel slot to the list of calls that are due for notification. */
   #collect(slot: number, nowMs: number): void {
     let call: Timed | null = this.#slots[slot] ?? null;
     while (call !== null) {
@@ -128,8 +130,8 @@ export class Deadlines {
   }
 
   /**
-   * Notifies expired calls one at a time, always from the head of the list, because a callback may remove other calls
-   * from it.
+   * Notifies the expired calls one at a time. Always takes the first call of the due list, because a call's callback
+   * may remove other calls from the list.
    */
   readonly #expireDue = (): void => {
     if (!this.#isExpiring) return;

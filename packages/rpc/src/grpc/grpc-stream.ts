@@ -22,7 +22,7 @@ export const MESSAGE_PREFIX_BYTES = 5;
 
 /** A partially received message. */
 interface PartialMessage {
-  /** Prefix and message, in [0, filled). */
+  /** The bytes of the length prefix and message received so far, in [0, filled). */
   bytes: Buffer;
   filled: number;
   /** The total length of prefix and message; 0 while the prefix is incomplete. */
@@ -41,8 +41,8 @@ export abstract class GrpcStream extends Stream {
   }
 
   /**
-   * Handles a received message, valid only during the call. `isLast` is true if the peer half-closed the stream with
-   * it.
+   * Handles a received message. The buffer is valid only until this method returns. `isLast` is true if the peer
+   * half-closed the stream together with this message.
    */
   protected abstract message(buffer: Buffer, start: number, end: number, isLast: boolean): void;
   /** Handles an unacceptable message from the peer. Must fail the call. */
@@ -150,8 +150,8 @@ export abstract class GrpcStream extends Stream {
   }
 
   /**
-   * Allocates a buffer for a partial message, replacing one of `oldBytes`. If the memory budget is exhausted, fails the
-   * call and returns null.
+   * Allocates a buffer of `bytes` for a partially received message, to replace a buffer of `oldBytes`. If the memory
+   * budget is exhausted, fails the call and returns null.
    */
   #allocate(bytes: number, oldBytes: number): Buffer | null {
     const { torn } = this.connection;
@@ -236,7 +236,7 @@ export abstract class GrpcStream extends Stream {
     this.#queued(framed);
   }
 
-  /** Sends one message whose tail is not copied if it is large. */
+  /** Sends one message that consists of a head and a tail. The tail is not copied if it is large. */
   protected writeShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): void {
     const headLength = headEnd - headStart;
     const length = headLength + tail.length;

@@ -14,7 +14,10 @@ import { FieldKind, HeaderField, STATIC_FIELDS, STATIC_TABLE_SIZE } from "./head
 import { huffmanDecode } from "./huffman.ts";
 
 export interface FieldSink {
-  /** `listBytes`: the size of the header list up to this field, as SETTINGS_MAX_HEADER_LIST_SIZE counts it. */
+  /**
+   * Receives one decoded header field. `listBytes` is the size of the header list up to this field, as
+   * SETTINGS_MAX_HEADER_LIST_SIZE counts it.
+   */
   field(field: HeaderField, listBytes: number): void;
 }
 
@@ -28,16 +31,19 @@ export class HpackError extends Error {
 }
 
 export class HpackDecoder {
-  /** The announced SETTINGS_HEADER_TABLE_SIZE. */
+  /** The SETTINGS_HEADER_TABLE_SIZE that this side announced to the peer. */
   readonly #announcedBytes: number;
   #limitBytes: number;
-  /** The dynamic table as a ring: its entry i (0 is the newest) is at (#newest + i) & #mask. */
+  /** The HPACK dynamic table, as a ring buffer. Entry i (0 is the newest) is at index (#newest + i) & #mask. */
   readonly #ring: (HeaderField | undefined)[];
   readonly #mask: number;
   #newest = 0;
   #count = 0;
   #sizeBytes = 0;
-  /** Incremented on every table change, so blocks with the same bytes and version decode to the same fields. */
+  /**
+   * Incremented whenever the dynamic table changes. Two header blocks with the same bytes and the same table version
+   * decode to the same fields.
+   */
   tableVersion = 0;
   /** The offset after the last integer or string read: a second return value of the read methods. */
   #at = 0;
@@ -98,7 +104,8 @@ export class HpackDecoder {
         at = this.#at;
         this.#insert(field);
       } else if (first >= 0x20) {
-        // Size updates must begin a block, and an encoder needs at most two: the lowest size and the final one (section 4.2).
+        // Dynamic table size updates must come at the start of a header block. An encoder needs at most two updates:
+        // the lowest size and the final size (RFC 7541, section 4.2).
         if (listBytes > 0) throw new HpackError("table size update after a field");
         if (++updates > 2) throw new HpackError("more than two table size updates in a block");
         const limit = this.#integer(buffer, at, end, 0x1f);
@@ -120,8 +127,9 @@ export class HpackDecoder {
   }
 
   /**
-   * Consumes a literal field without decoding its value, which must be larger than the table. `buffer[start, end)`
-   * holds the field up to the value's bytes. Returns the field with a placeholder value. Throws {@link HpackError}.
+   * Consumes a literal header field without decoding its value. The value must be larger than the dynamic table.
+   * `buffer[start, end)` holds the part of the field before the value's bytes. Returns the field with a placeholder
+   * value. Throws {@link HpackError}.
    */
   skipValue(buffer: Buffer, start: number, end: number): HeaderField {
     const isForTable = buffer[start]! >= 0x40;
@@ -184,7 +192,8 @@ export class HpackDecoder {
 
   #insert(field: HeaderField): void {
     this.tableVersion++;
-    // A field larger than the table empties it and is not kept, which is not an error (section 4.4).
+    // A field that is larger than the dynamic table empties the table and is not stored. This is not an error (RFC
+    // 7541, section 4.4).
     if (field.sizeBytes > this.#limitBytes) {
       this.#evict(0);
       return;
@@ -205,7 +214,10 @@ export class HpackDecoder {
     }
   }
 
-  /** Reads an integer (section 5.1) of at most five continuation bytes and 2^31-1, so that it cannot overflow. Sets `#at`. */
+  /**
+   * Reads an HPACK integer (RFC 7541, section 5.1) and sets `#at` to the offset after it. To prevent overflow, the
+   * integer is limited to five continuation bytes and to 2^31-1.
+   */
   #integer(buffer: Buffer, start: number, end: number, prefixMask: number): number {
     let value = buffer[start]! & prefixMask;
     let at = start + 1;
@@ -225,7 +237,7 @@ export class HpackDecoder {
     return value;
   }
 
-  /** Reads a string (section 5.2). Sets `#at`. */
+  /** Reads an HPACK string (RFC 7541, section 5.2) and sets `#at` to the offset after it. */
   #string(buffer: Buffer, start: number, end: number): string {
     if (start >= end) throw new HpackError("string cut short");
     const first = buffer[start]!;
@@ -292,12 +304,15 @@ interface CachedBlock<Head> {
 }
 
 interface PathMemo {
-  /** The encoded string, with its length in front. */
+  /** The `:path` value as the peer encoded it, including its length prefix. */
   readonly encoded: Uint8Array;
   readonly field: HeaderField;
 }
 
-/** Most connections use only a few methods. If the path cache is full, the oldest entry is replaced. */
+/**
+ * The number of `:path` values to cache; most connections call only a few methods. If the cache is full, the oldest
+ * entry is replaced.
+ */
 const MEMO_PATHS_MAX = 8;
 const MEMO_PATH_BYTES_MAX = 128;
 

@@ -8,8 +8,8 @@ import { STATIC_FIELD_INDEX, STATIC_NAME_INDEX, STATIC_TABLE_SIZE } from "./head
 import { huffmanEncode, huffmanLength } from "./huffman.ts";
 
 /**
- * A block of fields from the static table and literals "without indexing". Values hold one character per byte.
- * Such a block means the same on every connection, whatever its tables hold.
+ * Encodes a header block that uses only the static table and literals "without indexing". Such a block decodes to the
+ * same fields on every connection, whatever the connection's dynamic table holds. Values have one character per byte.
  */
 export function literalBlock(fields: readonly (readonly [name: string, value: string])[]): Buffer {
   let size = 0;
@@ -26,23 +26,29 @@ export function literalBlock(fields: readonly (readonly [name: string, value: st
   return block.subarray(0, at);
 }
 
-/** The encoder's table never grows beyond this, even if the peer allows more. */
+/** The maximum size of the encoder's dynamic table, even if the peer allows a larger table. */
 const TABLE_BYTES_MAX = 4096;
 
 export class HpackEncoder {
-  /** Incremented on every table change. At the same version, equal fields encode to equal bytes. */
+  /** Incremented whenever the dynamic table changes. At the same table version, equal fields encode to equal bytes. */
   tableVersion = 0;
   #limitBytes = TABLE_BYTES_MAX;
-  /** The lowest limit since the last block; -1 if it has not changed. The next block must begin with it (section 4.2). */
+  /**
+   * The lowest size limit that the dynamic table has had since the last header block, or -1 if the limit has not
+   * changed. The next block must begin with a size update to this value (RFC 7541, section 4.2).
+   */
   #lowestBytes = -1;
   #sizeBytes = 0;
-  /** Entries are numbered as they are inserted: the newest is #inserted - 1, and its index on the wire is 62. */
+  /**
+   * The number of entries ever inserted into the dynamic table. Entries are numbered in insertion order: the newest has
+   * the number #inserted - 1, and the index 62 on the wire.
+   */
   #inserted = 0;
   #evicted = 0;
   readonly #byField = new Map<string, number>();
   readonly #entries = new Map<number, { key: string; sizeBytes: number }>();
 
-  /** The peer's SETTINGS_HEADER_TABLE_SIZE. Takes effect with the next block. */
+  /** Applies the peer's SETTINGS_HEADER_TABLE_SIZE, starting with the next header block. */
   setPeerTableSize(bytes: number): void {
     const limit = Math.min(bytes, TABLE_BYTES_MAX);
     if (limit === this.#limitBytes) return;
@@ -112,7 +118,7 @@ export class HpackEncoder {
 
 export interface EncodableField {
   readonly name: string;
-  /** One character per byte. */
+  /** The header's value, with one character per byte. */
   readonly value: string;
   readonly sensitive?: boolean;
 }
@@ -136,7 +142,10 @@ function writeLiteral(
   return writeString(into, position, value);
 }
 
-/** Writes an integer (RFC 7541, section 5.1). `pattern` has the bits of the first byte above the prefix. */
+/**
+ * Writes an HPACK integer (RFC 7541, section 5.1). `pattern` holds the first byte's high bits, which are not part of
+ * the integer's prefix.
+ */
 export function writeInteger(into: Uint8Array, at: number, value: number, pattern: number, prefixMask: number): number {
   if (value < prefixMask) {
     into[at] = pattern | value;

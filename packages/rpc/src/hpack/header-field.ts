@@ -17,7 +17,9 @@ export class HeaderField {
   readonly isWellFormed: boolean;
   /** The field's size in tables and header lists (RFC 7541, section 4.1). */
   readonly sizeBytes: number;
-  /** A value cached by the receiver. Must not be set on fields of the static table. */
+  /**
+   * A value that the receiver derived from this field and caches here. Must not be set on fields of the static table.
+   */
   memo: object | null = null;
 
   /** `named` is an existing field with the same name, if any, so that the name need not be validated again. */
@@ -38,7 +40,7 @@ export const FieldKind = {
   Authority: 3,
   Path: 4,
   Status: 5,
-  /** An unknown name that begins with ":". */
+  /** A pseudo-header (a name that begins with ":") that is not known. */
   UnknownPseudo: 6,
   ContentType: 7,
   ContentLength: 8,
@@ -80,7 +82,10 @@ function kindOf(name: string): FieldKind {
   return KINDS.get(name) ?? (name.startsWith(":") ? FieldKind.UnknownPseudo : FieldKind.Other);
 }
 
-/** No control characters, no upper case, nothing above 0x7e, and a colon only at the beginning (RFC 9113, section 8.2.1). */
+/**
+ * True if the header name is valid: no control characters, no upper case, nothing above 0x7e, and a colon only as the
+ * first character (RFC 9113, section 8.2.1).
+ */
 function isName(name: string): boolean {
   if (name.length === 0) return false;
   for (let i = 0; i < name.length; i++) {
@@ -90,7 +95,10 @@ function isName(name: string): boolean {
   return true;
 }
 
-/** No NUL, CR or LF anywhere, and no space or tab at either end (RFC 9113, section 8.2.1). */
+/**
+ * True if the header value is valid: no NUL, CR or LF anywhere, and no space or tab at either end (RFC 9113, section
+ * 8.2.1).
+ */
 function isValue(value: string): boolean {
   const length = value.length;
   if (length === 0) return true;
@@ -174,7 +182,7 @@ const PAIRS: readonly (readonly [string, string])[] = [
  */
 export const STATIC_TABLE_SIZE = 61;
 
-/** All decoders share these fields, so their `memo` must never be set. */
+/** The fields of the HPACK static table. All decoders share these objects, so their `memo` must never be set. */
 export const STATIC_FIELDS: readonly HeaderField[] = [
   new HeaderField("", "", null),
   ...PAIRS.map(([name, value]) => new HeaderField(name, value, null)),
@@ -185,7 +193,7 @@ export const STATIC_NAME_INDEX: ReadonlyMap<string, number> = new Map(
   PAIRS.map(([name], position) => [name, position + 1] as const).reverse(),
 );
 
-/** The index of a field, by `name\0value`. */
+/** Maps `name\0value` to the field's index in the static table. */
 export const STATIC_FIELD_INDEX: ReadonlyMap<string, number> = new Map(
   PAIRS.map(([name, value], position) => [`${name}\0${value}`, position + 1] as const),
 );

@@ -11,7 +11,9 @@
  * No code is shorter than five bits, so four bits never emit two symbols, and 256 inner nodes number 0..255.
  */
 
-/** Symbols by code length, in code order; 256 is EOS. */
+/**
+ * The symbols of the Huffman code, grouped by code length and listed in code order. Symbol 256 is EOS (end of string).
+ */
 const SYMBOLS_BY_LENGTH: readonly (readonly [bits: number, symbols: readonly number[]])[] = [
   [5, [48, 49, 50, 97, 99, 101, 105, 111, 115, 116]],
   [
@@ -57,7 +59,10 @@ const FAILED = 1 << 17;
 
 const CODES = new Uint32Array(257);
 const LENGTHS = new Uint8Array(257);
-/** 1 for states in which a string may end: the root, and up to seven 1-bits below it, which are padding. */
+/**
+ * Holds 1 for each decoder state in which a string may end: the root of the code tree, and the nodes reached from the
+ * root by up to seven 1-bits, which are padding.
+ */
 const MAY_END = new Uint8Array(256);
 const transitions: Uint32Array = buildTransitions();
 
@@ -68,7 +73,10 @@ export function huffmanLength(text: string): number {
   return (bits + 7) >>> 3;
 }
 
-/** Writes `text` (one byte per character) at `at`; returns the position after it. Needs `huffmanLength` bytes. */
+/**
+ * Writes the Huffman encoding of `text` (one byte per character) at `at`, and returns the offset after it. `into` must
+ * have space for `huffmanLength` bytes.
+ */
 export function huffmanEncode(text: string, into: Uint8Array, at: number): number {
   let pending = 0;
   let pendingBits = 0;
@@ -77,7 +85,8 @@ export function huffmanEncode(text: string, into: Uint8Array, at: number): numbe
     const symbol = text.charCodeAt(i);
     let bits = LENGTHS[symbol]!;
     const code = CODES[symbol]!;
-    // At most 30 code bits on top of 7 pending ones: take them in halves that fit 32-bit arithmetic.
+    // A code has up to 30 bits, and up to 7 bits are still pending. Write a long code in two parts, so that each part
+    // fits 32-bit arithmetic.
     if (bits > 16) {
       bits -= 16;
       pending = (pending << bits) | (code >>> 16);
@@ -100,8 +109,9 @@ export function huffmanEncode(text: string, into: Uint8Array, at: number): numbe
 }
 
 /**
- * Decodes `from[start, end)` into `into` from position 0. Returns how many bytes it wrote, or -1 for what RFC 7541 forbids: EOS
- * within the string, more than seven bits of padding, or padding of other bits than 1. `into` needs 8/5 of the encoded length.
+ * Huffman-decodes `from[start, end)` to the start of `into`, which must have space for 8/5 of the encoded length.
+ * Returns the number of bytes written. Returns -1 for input that RFC 7541 forbids: EOS within the string, more than
+ * seven bits of padding, or a 0-bit in the padding.
  */
 export function huffmanDecode(from: Uint8Array, start: number, end: number, into: Uint8Array): number {
   let state = 0;
@@ -130,7 +140,8 @@ function span(first: number, last: number): number[] {
 function buildTransitions(): Uint32Array {
   let code = 0;
   let previousBits = 0;
-  // The tree: children of node n at [2n] and [2n+1]; an inner node's number, or ~symbol for a leaf.
+  // The Huffman code tree. The children of node n are at [2n] and [2n+1]. Each element is an inner node's number, or
+  // ~symbol for a leaf.
   const children: number[] = [0, 0];
   let nodes = 1;
   for (const [bits, symbols] of SYMBOLS_BY_LENGTH) {
@@ -169,9 +180,9 @@ function buildTransitions(): Uint32Array {
 }
 
 /**
- * Builds the transitions for twice as many bits: those of `table[at]`, followed by each of the `width` entries of its
- * next state. Walking the tree for every entry would trigger V8's optimizing compiler, which costs 5 MB in a process
- * that otherwise does not need it.
+ * Builds the decoder's state transitions for twice as many input bits. It combines the transition `table[at]` with each
+ * of the `width` transitions of the state that it leads to. Walking the code tree for every entry instead would trigger
+ * V8's optimizing compiler, which costs 5 MB in a process that does not otherwise need it.
  */
 function join(table: Uint32Array, at: number, width: number, into: Uint32Array): void {
   const first = table[at]!;

@@ -31,8 +31,8 @@ export interface HttpRequest {
 }
 
 /**
- * True if a response with this status has no body. A Content-Length would describe a different response (RFC 9110,
- * section 8.6).
+ * True if a response with this HTTP status has no body. For such a status, a Content-Length header would describe a
+ * different response (RFC 9110, section 8.6).
  */
 export function isBodiless(status: number): boolean {
   return status === 204 || status === 304;
@@ -40,7 +40,7 @@ export function isBodiless(status: number): boolean {
 
 /** Receives the body of a request. */
 export interface BodyReader {
-  /** Receives a chunk of the body, valid only during the call. */
+  /** Receives a chunk of the request body. The bytes are valid only until this callback returns. */
   received(bytes: Buffer): void;
   /** Called once when the whole body has arrived, unless the client disconnects first. */
   ended(): void;
@@ -51,8 +51,9 @@ export interface ExchangeOwner {
   /** Called at most once, when the client has disconnected. Nothing more can be sent. */
   cancelled(): void;
   /**
-   * Called when the client half-closes after its request (HTTP/1.1 only). Usually the client has disconnected, which is
-   * detected 90 s later; a few clients still wait for the response. May be called more than once.
+   * Called when the client half-closes the connection after its request (HTTP/1.1 only). Usually this means that the
+   * client has disconnected, which the server detects 90 s later. However, a few clients half-close and still wait for
+   * the response. May be called more than once.
    */
   sideClosed?(): void;
   /** Called when the send queue has drained enough after `send` returned false. */
@@ -66,7 +67,9 @@ export interface HttpExchange {
   /** False once the response is complete or the client has disconnected. */
   readonly isOpen: boolean;
   owner: ExchangeOwner | null;
-  /** Headers added to those passed to `respond` or `begin`. Initially empty. */
+  /**
+   * Extra response headers, which are sent in addition to the headers passed to `respond` or `begin`. Initially empty.
+   */
   commonHeaders: HeaderFields;
 
   /**

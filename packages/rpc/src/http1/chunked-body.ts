@@ -6,9 +6,14 @@
  * Rejects line endings other than CR LF, and chunk sizes that another parser might interpret differently.
  */
 const [LF, CR, SEMICOLON] = [10, 13, 59] as const;
-/** The maximum by which chunk extensions and trailers, which are ignored, may exceed the data bytes. */
+/**
+ * The maximum number of bytes by which ignored input (chunk extensions and trailers) may exceed the body's data bytes.
+ */
 const IGNORED_BYTES_MAX = 16 * 1024;
-/** Allows chunk sizes up to 2^48 bytes, far above any body. */
+/**
+ * The maximum number of hexadecimal digits in a chunk size. It allows chunks of up to 2^48 bytes, far larger than any
+ * body.
+ */
 const SIZE_DIGITS_MAX = 12;
 
 type Step = "size" | "extension" | "sizeEnd" | "data" | "dataEnd" | "dataEndLf" | "trailer" | "trailerEnd" | "lastLf";
@@ -22,12 +27,12 @@ export class ChunkedBody {
   #digits = 0;
   #leftBytes = 0;
   #ignoredBytes = 0;
-  /** The trailer line being read has no bytes yet. */
+  /** True if no byte of the current trailer line has been read yet. */
   #isLineEmpty = true;
 
   /**
-   * Reads to the end of the next run of data, of the body, or of `bytes`. Returns the offset reached, or -1 if the
-   * encoding is malformed.
+   * Reads until the end of the next run of body data, the end of the body, or the end of `bytes`, whichever comes
+   * first. Returns the offset reached, or -1 if the encoding is malformed.
    */
   read(bytes: Buffer, start: number): number {
     this.pieceStart = start;
@@ -39,8 +44,8 @@ export class ChunkedBody {
         at = Math.min(bytes.length, at + this.#leftBytes);
         this.pieceEnd = at;
         this.#leftBytes -= at - this.pieceStart;
-        // Data offsets the ignored bytes, because streams between members are endless and a proxy might add an
-        // extension to each chunk.
+        // Subtract the data bytes from the count of ignored bytes. Streams between members never end, and a proxy might
+        // add an extension to every chunk, so a fixed limit would eventually be exceeded.
         this.#ignoredBytes = Math.max(0, this.#ignoredBytes - (at - this.pieceStart));
         if (this.#leftBytes === 0) this.#step = "dataEnd";
         return at;

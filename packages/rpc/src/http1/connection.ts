@@ -38,7 +38,10 @@ export interface AcceptedHttp1 extends AcceptedSocket {
   readonly handler: HttpHandler;
   /** The underlying TCP socket, if the connection uses TLS. */
   readonly carrier?: Duplex;
-  /** The timeout for receiving the request headers. A body of known length may stall for three times as long. */
+  /**
+   * The timeout for receiving the request headers. A request body of known length times out if it stalls for three
+   * times this duration.
+   */
   readonly headMs: number;
   readonly hooks?: Http1Hooks;
 }
@@ -50,8 +53,8 @@ export interface Http1Hooks {
   /** Called when a streamed response begins, which may last indefinitely. */
   streams(): void;
   /**
-   * Called when the client half-closes with responses outstanding. It may have disconnected, which only a write can
-   * reveal.
+   * Called when the client half-closes the connection while responses are outstanding. The client may have
+   * disconnected, but only a write to the socket can reveal that.
    */
   mayHaveGone(): void;
   /** Called when all responses are complete and written to the socket. */
@@ -72,11 +75,11 @@ export interface Http1Context {
   connectionClosed(connection: Http1Connection, reason: CloseReason): void;
 }
 
-/** How long a client has to close its side after the last response. */
+/** How long the server waits, after its last response, for the client to close its side of the connection. */
 const LINGER_MS = 5000;
-/** The socket is paused while this many bytes are buffered. */
+/** Reading from the socket is paused while this many received bytes are waiting to be processed. */
 const HELD_BYTES_MAX = 64 * 1024;
-/** An unwanted request body is drained up to this size, so that the connection can be reused. */
+/** The server reads and discards an unneeded request body up to this size, so that the connection can be reused. */
 const DROPPED_BYTES_MAX = 256 * 1024;
 
 const HEAD_END = Buffer.from("\r\n\r\n");
@@ -99,7 +102,10 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #commonName: string | null | undefined = undefined;
 
   #exchange: Http1Exchange | null = null;
-  /** The remaining bytes of the request body; {@link CHUNKED} while `#chunks` decodes it. */
+  /**
+   * The number of request body bytes that remain to be read, or {@link CHUNKED} while `#chunks` is decoding a chunked
+   * body.
+   */
   #bodyBytes = 0;
   #chunks: ChunkedBody | null = null;
   /** True once the body reader's `ended` has been called. */
@@ -112,11 +118,13 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   /** Received bytes that have not been processed, starting at `#at`. */
   #unread: Buffer | null = null;
   #at = 0;
-  /** How many bytes of incomplete headers in `#unread` have been searched for the terminating empty line. */
+  /**
+   * The number of bytes in `#unread` that have already been searched for the empty line that ends the request headers.
+   */
   #searchedBytes = 0;
   #isReading = false;
   #isPaused = false;
-  /** True if a `readOn` call is scheduled. */
+  /** True while this connection waits for the read scheduler to call `readOn`. */
   #isWaiting = false;
   /** True while further requests are deferred until the client reads its responses. */
   #isHeld = false;
@@ -124,7 +132,10 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #hasEnded = false;
 
   #isDirty = false;
-  /** True between the `asked` and `answered` hooks. */
+  /**
+   * True while the connection is reported as busy: after the `asked` hook has been called, and until the `answered`
+   * hook is.
+   */
   #isBusy = false;
   /** True if the connection closes after the current response. */
   #isLast = false;
@@ -136,7 +147,10 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #hasFinished = false;
   #isEvicted = false;
   #closeReason: CloseReason | null = null;
-  /** When the connection became idle, a request began, or a body or response last made progress. */
+  /**
+   * The time from which timeouts are measured: when the connection became idle, a request began, or a request body or
+   * response last made progress.
+   */
   #sinceMs: number;
 
   constructor(socket: Duplex, context: Http1Context, accepted: AcceptedHttp1) {
@@ -172,7 +186,10 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
 
   readonly #onData = (chunk: Buffer): void => this.receive(chunk);
 
-  /** Processes bytes from the client, now or when the time budget allows. The chunk must not be mutated afterwards. */
+  /**
+   * Processes bytes from the client, either immediately or when the time budget for reading allows. The chunk must not
+   * be mutated afterwards.
+   */
   receive(chunk: Buffer): void {
     if (this.#isClosing) return;
     if (this.#unread === null) this.#unread = chunk;
@@ -348,7 +365,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #finishExchange(nowMs: number): void {
     this.#exchange = null;
     this.#sinceMs = nowMs;
-    // Triggers the `answered` hook, in case the response was flushed before the request body was fully read.
+    // Schedule a flush so that the `answered` hook is called, even if the response was flushed before the request body
+    // was fully read.
     this.touched();
     if (this.#isLast) this.#beginClosing("local");
   }
@@ -448,7 +466,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     else if (outbox.isEmpty && !outbox.isBlocked) this.#allLeft();
     if (this.#isHeld && !this.#isFull()) {
       this.#isHeld = false;
-      // Queue with low priority, so that clients with small requests are served first.
+      // Resume reading with low priority, so that clients with small requests are served first.
       this.#wait(false);
     }
     const exchange = this.#exchange;
@@ -537,21 +555,21 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     if (this.#isClosing) {
       if (this.#hasFinished && this.socket.writableLength === 0 && sinceMs >= LINGER_MS) this.destroy("local");
     } else if (this.#isWaiting || this.#isHeld) {
-      // No timeout applies while the server itself defers reading.
+      // No timeout applies while it is the server, not the client, that delays the reading of requests.
     } else if (exchange === null) {
       if (this.#searchedBytes > 0 && sinceMs >= headMs) this.#reject(HEAD_TOO_SLOW);
     } else if (this.#waitsForBody(exchange)) {
       if (sinceMs >= 3 * headMs) this.#reject(BODY_TOO_SLOW);
     } else if (this.#hasEnded) {
-      // Notify again, because the exchange's owner may have been set after the half-close.
+      // Report the client's half-close again, because the exchange's `owner` may have been set after the first report.
       if (this.#bodyBytes === 0) exchange.sideClosed();
       if (!this.isClosed && !this.outbox.isBlocked) (this.#accepted.carrier ?? this.socket).write(NO_BYTES);
     }
   }
 
   /**
-   * True if the body timeout applies: the client still owes a body of known length, or one whose response is complete.
-   * Other bodies may stall indefinitely.
+   * True if the timeout for the request body applies. It applies while the client has yet to finish a body of known
+   * length, or a body whose response is already complete. Other request bodies may stall indefinitely.
    */
   #waitsForBody({ isOpen, reader, isBodyPaused }: Http1Exchange): boolean {
     if (!isOpen) return true;

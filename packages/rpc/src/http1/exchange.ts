@@ -17,7 +17,7 @@ import type { ServerPeer } from "../server/method.ts";
 import type { Http1Request } from "./request-head.ts";
 import type { ResponseHeadCache } from "./response-head.ts";
 
-/** The connection as seen by an exchange. */
+/** The parts of an HTTP/1.1 connection that an exchange (one request and its response) uses. */
 export interface ExchangeCarrier extends ServerPeer {
   readonly outbox: Outbox;
   readonly answerHeads: ResponseHeadCache;
@@ -28,7 +28,7 @@ export interface ExchangeCarrier extends ServerPeer {
    * the body.
    */
   connectionLines(mustClose: boolean): string;
-  /** Schedules a flush after a write to the outbox. */
+  /** Schedules a flush. Called after a write to the connection's write buffer (`Outbox`). */
   touched(): void;
   /** Starts or resumes delivery of the request body. */
   bodyWanted(): void;
@@ -57,11 +57,11 @@ export class Http1Exchange implements HttpExchange {
   /** Receives the request body; null until `readBody` is called. */
   reader: BodyReader | null = null;
   isBodyPaused = false;
-  /** True if `send` returned false and the owner is waiting for `drained`. */
+  /** True if `send` returned false and the exchange's `owner` is waiting for its `drained` callback. */
   isOwnerWaiting = false;
   #hasBegun = false;
   #framing: Framing = "none";
-  /** The bytes still to be sent of a response with a content-length. */
+  /** The number of body bytes that remain to be sent, if the response has a content-length. */
   #leftBytes = 0;
 
   constructor(request: Http1Request, connection: ExchangeCarrier) {
@@ -245,7 +245,10 @@ export class Outbox {
   /** Created lazily, when output first has to be queued. */
   #queue: SendQueue | null = null;
 
-  /** For `keepsNothing`, see `Output.flush`. `onEvicted` is called if the memory budget evicts this connection. */
+  /**
+   * `keepsNothing` is true if the socket holds no reference to bytes that it has written (see `Output.flush`).
+   * `onEvicted` is called if the memory budget evicts this connection.
+   */
   constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, unsent: MemoryBudget, onEvicted: () => void) {
     this.#socket = socket;
     this.#keepsNothing = keepsNothing;
@@ -289,13 +292,13 @@ export class Outbox {
     output.used += output.slab.write(text, output.used);
   }
 
-  /** Appends a copy. */
+  /** Appends a copy of the bytes to the write buffer. */
   putCopy(bytes: Uint8Array): void {
     if (this.#mustQueue()) this.#append(bytes);
     else this.#output.append(bytes, 0, bytes.length);
   }
 
-  /** Appends bytes that must never change afterwards. */
+  /** Appends the bytes without copying them, so they must never change afterwards. */
   putShared(bytes: Uint8Array): void {
     if (bytes.length < SHARED_PIECE_BYTES) {
       this.putCopy(bytes);
@@ -306,7 +309,10 @@ export class Outbox {
     else this.#queued().appendShared(shared);
   }
 
-  /** Writes up to `turnBytes`. Returns false if more remains that the socket can accept in the next event-loop turn. */
+  /**
+   * Writes up to `turnBytes` to the socket. Returns false if another flush is needed in the next event-loop turn,
+   * because data remains and the socket is not full.
+   */
   flush(): boolean {
     const output = this.#output;
     const queue = this.#queue;

@@ -17,7 +17,10 @@ const refusal = (status: number, reason: string): Refusal => ({ status, reason }
 const BAD_LINE: Refusal = refusal(400, "the request line is not METHOD TARGET HTTP/1.1");
 const BAD_VERSION: Refusal = refusal(505, "only HTTP/1.0, HTTP/1.1 and HTTP/2 are spoken here");
 const BAD_FIELD: Refusal = refusal(400, "a header line is malformed");
-/** A common mistake when users copy a header value from a response into their next request. */
+/**
+ * The rejection for a stray carriage return in a header. This is a common mistake when users copy a header value from a
+ * response into their next request.
+ */
 const EXTRA_RETURN: Refusal = refusal(
   400,
   "a header's value ends with a carriage return, as lines of curl -I do; tr -d '\\r' removes it",
@@ -47,7 +50,10 @@ function table(isIn: (byte: number) => boolean): Uint8Array {
 export const CHUNKED = -1;
 
 export class HeadReader {
-  /** Why `read` returned null. Null if the headers are merely incomplete. */
+  /**
+   * The reason why `read` rejected the request and returned null. Null if `read` returned null only because the headers
+   * are incomplete.
+   */
   refusal: Refusal | null = null;
   /** The offset after the headers in the parsed buffer. */
   end = 0;
@@ -79,7 +85,8 @@ export class HeadReader {
     if (bytes[at] !== SPACE || at === targetStart) return this.#reject(BAD_LINE);
     const targetEnd = at++;
     if (at + 10 > end) return bytes.indexOf(LF, at) < 0 ? null : this.#reject(BAD_LINE);
-    // "HTTP/1.1\r\n"
+    // The request line must continue with the HTTP version, as in "HTTP/1.1\r\n". The four bytes compared here spell
+    // "HTTP".
     if (bytes[at] !== 72 || bytes[at + 1] !== 84 || bytes[at + 2] !== 84 || bytes[at + 3] !== 80) {
       return this.#reject(BAD_LINE);
     }
@@ -166,7 +173,10 @@ export class HeadReader {
     }
   }
 
-  /** "close" wins over "keep-alive", in whatever order they come (RFC 9112, section 9.3). */
+  /**
+   * Interprets the options of a Connection header. "close" overrides "keep-alive", regardless of their order (RFC 9112,
+   * section 9.3).
+   */
   #noticeOptions(value: string): void {
     for (const option of value.toLowerCase().split(",")) {
       const name = option.trim();
@@ -177,7 +187,7 @@ export class HeadReader {
   }
 
   #noticeLength(value: string): Refusal | null {
-    // A JavaScript number represents 15 digits exactly.
+    // Content-Length is limited to 15 digits, which a JavaScript number represents exactly.
     if (this.#hasLength || !/^\d{1,15}$/.test(value)) return BAD_LENGTH;
     this.#hasLength = true;
     this.bodyBytes = Number(value);

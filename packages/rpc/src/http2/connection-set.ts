@@ -13,11 +13,15 @@ export interface ManagedConnection {
 }
 
 const SWEEP_INTERVAL_MS = 1000;
-/** A sweep delayed this long means that the process was paused, so that sweep enforces no timeouts. */
+/**
+ * If the once-per-second timeout check (the sweep) runs this long after the previous check, the process was paused, and
+ * the late check enforces no timeouts.
+ */
 const LATEST_SWEEP_MS = 3 * SWEEP_INTERVAL_MS;
 /**
- * The maximum number of streams of closed connections aborted per event-loop turn. The cost of each depends on its
- * service, so the time is limited too, and checked every {@link ABORTS_PER_CLOCK_CHECK} streams.
+ * The maximum number of streams of closed connections that are aborted per event-loop turn. The cost of an abort
+ * depends on the stream's service, so the time per turn is limited too. The clock is checked every
+ * {@link ABORTS_PER_CLOCK_CHECK} streams.
  */
 const ABORTS_PER_TURN = 1000;
 const ABORTS_PER_CLOCK_CHECK = 50;
@@ -98,7 +102,8 @@ export class ConnectionSet<C extends ManagedConnection> {
       while (connection.streamCount > 0) {
         if (this.#endingsLeft <= 0 || this.#endingMsLeft <= 0) return;
         const beganMs = this.#clock.monotonicMs();
-        // Decrement first: aborting streams may close other connections, whose streams count against the same turn.
+        // Decrement the allowance before aborting: aborting streams may close other connections, whose streams count
+        // against the same event-loop turn's limit.
         this.#endingsLeft -= ABORTS_PER_CLOCK_CHECK;
         connection.endStreams(ABORTS_PER_CLOCK_CHECK);
         this.#endingMsLeft -= this.#clock.monotonicMs() - beganMs;
@@ -133,8 +138,8 @@ export class ConnectionSet<C extends ManagedConnection> {
     const sinceMs = nowMs - this.#sweptMs;
     this.#sweptMs = nowMs;
     this.spares.sweep();
-    // After a process pause, timers run before sockets are read, so the peers' responses may have arrived but still be
-    // unread.
+    // Skip the timeout checks after a process pause. Timers run before sockets are read, so the peers' responses may
+    // have arrived but still be unread.
     if (sinceMs >= LATEST_SWEEP_MS) return;
     for (const connection of this.members) connection.sweep(nowMs);
     this.flush();
@@ -152,11 +157,11 @@ export class ConnectionSet<C extends ManagedConnection> {
  * protect other clients, the connection that holds the most is then closed.
  */
 export class MemoryBudget {
-  /** A connection that holds at most this much may evict larger consumers. */
+  /** A connection that holds at most this many bytes may evict connections that hold more. */
   readonly littleBytes: number;
   readonly #maxBytes: number;
   #heldBytes = 0;
-  /** The shares that currently hold memory. */
+  /** The per-connection shares of this memory budget that currently hold memory. */
   readonly #holders: Set<BudgetShare> = new Set();
 
   constructor(maxBytes: number) {
@@ -175,7 +180,10 @@ export class MemoryBudget {
     else if (share.heldBytes === bytes) this.#holders.add(share);
   }
 
-  /** Frees `bytes` by evicting shares that hold more than that, largest first. Returns false if that is not enough. */
+  /**
+   * Frees `bytes` of the memory budget by evicting connections that each hold more than `bytes`, largest first. Returns
+   * false if not enough memory could be freed.
+   */
   evictFor(bytes: number): boolean {
     while (this.freeBytes < bytes) {
       let largest: BudgetShare | null = null;
@@ -191,7 +199,7 @@ export class MemoryBudget {
   }
 }
 
-/** The part of a budget that one connection holds. */
+/** The part of a {@link MemoryBudget} that one connection holds. */
 export class BudgetShare {
   heldBytes = 0;
   readonly #budget: MemoryBudget;
@@ -199,20 +207,24 @@ export class BudgetShare {
   #isEvicted = false;
 
   /**
-   * `onEvicted` is called once, if other connections need this share's memory. The memory is then no longer counted and
-   * must be released soon, but not synchronously, because another connection makes the call in the middle of its work.
+   * `onEvicted` is called once, if other connections need this connection's memory. The budget then stops counting the
+   * memory, so the callback must release it soon. It must not do so synchronously, because it is called in the middle
+   * of another connection's work.
    */
   constructor(budget: MemoryBudget, onEvicted: () => void) {
     this.#budget = budget;
     this.#onEvicted = onEvicted;
   }
 
-  /** True if `bytes` more fit without evicting other connections. */
+  /** True if `bytes` more fit in the memory budget without evicting other connections. */
   mayHold(bytes: number): boolean {
     return !this.#isEvicted && this.heldBytes + bytes <= this.#budget.freeBytes;
   }
 
-  /** Returns true if `bytes` more fit. A share that holds little evicts larger consumers if necessary. */
+  /**
+   * Returns true if `bytes` more fit in the memory budget. If this connection holds little memory, connections that
+   * hold more are evicted as needed.
+   */
   ensureCapacity(bytes: number): boolean {
     if (this.mayHold(bytes)) return true;
     if (this.#isEvicted || this.heldBytes > this.#budget.littleBytes) return false;
@@ -226,7 +238,7 @@ export class BudgetShare {
     if (!this.#isEvicted) this.#budget.change(this, bytes);
   }
 
-  /** Called when the budget evicts this share and stops counting it. */
+  /** Called when the memory budget evicts this connection and stops counting its memory. */
   giveUp(): void {
     this.#isEvicted = true;
     this.#onEvicted();
@@ -234,15 +246,18 @@ export class BudgetShare {
 }
 
 export interface Reader {
-  /** Called when the time budget allows reading to continue. */
+  /** Called when the time budget for reading allows this reader to continue. */
   readOn(): void;
 }
 
-/** Chunks of at least this size are read with low priority. */
+/** Chunks received from a socket count as long from this size on, and are processed with low priority. */
 export const LONG_CHUNK_BYTES = 4096;
 
 const LONG_MS_PER_TURN = 10;
-/** A short chunk that arrives within this time of the start of a time slice needs no new slice, which saves a timer. */
+/**
+ * A short chunk that arrives within this time after the start of a time slice is read in that time slice. Not starting
+ * a new time slice saves a timer.
+ */
 const LITTLE_MS = 1;
 
 /**
@@ -262,7 +277,7 @@ export class ReadScheduler {
   readonly #longMs: number;
   #short: Reader[] = [];
   #long: Reader[] = [];
-  /** Whether `#next` will be called in the next turn. */
+  /** True if `#next` is scheduled for the next event-loop turn. */
   #isScheduled = false;
   /** When the current time slice began: in this event-loop turn, or just before it. */
   #beganMs = Number.NEGATIVE_INFINITY;
@@ -274,7 +289,10 @@ export class ReadScheduler {
     this.#longMs = longMs;
   }
 
-  /** Whether there is time left to read in this turn. `isShort`: the chunk is shorter than {@link LONG_CHUNK_BYTES}. */
+  /**
+   * True if time for reading is left in this event-loop turn. `isShort` is true if the chunk to be read is shorter than
+   * {@link LONG_CHUNK_BYTES}.
+   */
   hasTime(isShort = false, nowMs: number = this.#clock.monotonicMs()): boolean {
     if (this.#isScheduled) return nowMs - this.#beganMs < (isShort ? 2 * this.#longMs : this.#longMs);
     if (!isShort || nowMs - this.#beganMs >= LITTLE_MS) this.#begin(nowMs);
@@ -308,7 +326,7 @@ export class ReadScheduler {
     this.#begin(this.#clock.monotonicMs());
     const shortRead = this.#readSome(short);
     const longRead = this.#readSome(long);
-    // Readers that were requeued meanwhile go behind those that have not run yet.
+    // Readers that queued themselves again during this event-loop turn go behind the readers that have not run yet.
     if (shortRead < short.length) this.#short = [...short.slice(shortRead), ...this.#short];
     if (longRead < long.length) this.#long = [...long.slice(longRead), ...this.#long];
   };

@@ -72,7 +72,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   get heldBytes(): number {
     return this.#reader.heldBytes + this.scheduler.queuedBytes + this.output.bytes + this.#block.heldBytes;
   }
-  /** The bytes of the message reassembly budget in use. For tests. */
+  /** The number of bytes in use of the memory budget for reassembling large messages. For tests. */
   get admittedBytes(): number {
     return this.#windows.admittedBytes;
   }
@@ -143,7 +143,10 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     }
   }
 
-  /** Resets a stream. Does not call the stream's `aborted`, because the caller acts on its behalf. */
+  /**
+   * Resets a stream with RST_STREAM. Does not call the stream's `aborted` callback, because the caller is acting for
+   * the stream itself.
+   */
   resetStream(stream: Stream, code: ErrorCode): void {
     if (stream.isGone) return;
     this.writeReset(stream.id, code);
@@ -357,7 +360,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     } else if (this.closedStreams.isLingering(streamId)) {
       if (endsStream) this.closedStreams.stopLingering(streamId);
     } else if (this.isServer && this.closedStreams.wasClosedRecently(streamId)) {
-      // Only servers treat this as a protocol error. Clients tolerate it.
+      // Only servers treat DATA on a closed stream as a protocol error. Clients tolerate it.
       this.fail(ErrorCode.StreamClosed, "protocol", "DATA on a closed stream");
     }
     // Otherwise this side closed the stream too long ago to remember it, so the frame is ignored.
@@ -439,12 +442,13 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     const stream = this.#find(streamId);
     if (stream === undefined) {
       if (this.isIdle(streamId)) this.#protocolError("RST_STREAM on an idle stream");
-      // This is legal: at a call's deadline, the client's reset can race with the server's response.
+      // RST_STREAM on a closed stream is legal: at a call's deadline, the client's reset can race with the server's
+      // response.
       else this.closedStreams.stopLingering(streamId);
       return;
     }
-    // Resets are not rate-limited. They cost the server no more than the calls did, and ReadScheduler limits the time
-    // spent on both.
+    // RST_STREAM frames are not rate-limited. A reset costs the server no more than the call that it cancels, and
+    // ReadScheduler limits the time spent on both calls and resets.
     this.forgetStream(stream);
     stream.aborted("cancelled", code);
   }
@@ -543,7 +547,8 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     }
     const stream = this.#find(streamId);
     if (stream === undefined) {
-      // Legal on a closed stream, since the frame may have raced with END_STREAM, but not on an idle stream.
+      // WINDOW_UPDATE is legal on a closed stream, since it may have raced with END_STREAM, but not on an idle (never
+      // opened) stream.
       if (this.isIdle(streamId)) this.#protocolError("WINDOW_UPDATE on an idle stream");
       return;
     }

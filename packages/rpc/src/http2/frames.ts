@@ -25,7 +25,7 @@ export const FrameType = {
 
 export const FrameFlag = { EndStream: 0x1, Ack: 0x1, EndHeaders: 0x4, Padded: 0x8, Priority: 0x20 } as const;
 
-/** RFC 9113, section 7. */
+/** The HTTP/2 error codes of RST_STREAM and GOAWAY frames (RFC 9113, section 7). */
 export const ErrorCode = {
   NoError: 0x0,
   ProtocolError: 0x1,
@@ -54,9 +54,12 @@ export const SettingId = {
 } as const;
 
 export const FRAME_HEADER_BYTES = 9;
-/** The default of SETTINGS_MAX_FRAME_SIZE. This package neither announces another nor sends larger frames. */
+/**
+ * The default of SETTINGS_MAX_FRAME_SIZE. This package never announces a different value, and never sends larger
+ * frames.
+ */
 export const FRAME_BYTES_MAX = 16_384;
-/** The size of every window until SETTINGS or WINDOW_UPDATE change it. */
+/** The size of every flow-control window until a SETTINGS or WINDOW_UPDATE frame changes it. */
 export const DEFAULT_WINDOW_BYTES = 65_535;
 export const STREAM_ID_MAX = 0x7fff_ffff;
 
@@ -109,7 +112,10 @@ export interface FrameSink {
   frame(type: number, flags: number, streamId: number, buffer: Buffer, start: number, end: number): boolean;
   /** Called when a frame header is invalid. The reader has stopped. */
   frameRejected(code: ErrorCode, reason: string): void;
-  /** Polled periodically within a chunk. If it returns false, the rest of the chunk is deferred. */
+  /**
+   * Called periodically while the frames of a received chunk are being read. If it returns false, the rest of the chunk
+   * is read later.
+   */
   mayReadOn(): boolean;
 }
 
@@ -125,7 +131,7 @@ export interface FrameSink {
  */
 export class FrameReader {
   readonly #sink: FrameSink;
-  /** The received part of an incomplete frame, in [0, #tornBytes). */
+  /** The bytes received so far of a frame that spans several chunks, in [0, #tornBytes). */
   #torn: Buffer = NO_BYTES;
   #tornBytes = 0;
   #stopped = false;
@@ -176,8 +182,8 @@ export class FrameReader {
   }
 
   /**
-   * Reads the frames of a chunk, polling `mayReadOn` from offset `lookAt` onward. Returns the offset where it yielded,
-   * or `end`.
+   * Reads the frames of a chunk. From offset `lookAt` onward, periodically calls `mayReadOn` and stops if it returns
+   * false. Returns the offset at which reading stopped, or `end`.
    */
   #cut(chunk: Buffer, start: number, end: number, lookAt: number): number {
     if (this.#stopped) return end;
@@ -205,7 +211,8 @@ export class FrameReader {
       at = next;
       if (at >= nextLookAt && at < end) {
         nextLookAt = at + BYTES_PER_CLOCK_CHECK;
-        // Do not yield if reentrant chunks are queued, because this chunk must be finished before them.
+        // Do not stop early if other chunks arrived reentrantly and are queued, because this chunk must be finished
+        // before those chunks.
         if (this.#waiting === null && !this.#sink.mayReadOn()) return at;
       }
     }
@@ -314,7 +321,8 @@ export class FrameReader {
 }
 
 /**
- * The number of bytes read between clock checks. A check costs a thousandth of the work that this many bytes can cause.
+ * The number of bytes read between checks of the clock. One check costs a thousandth of the work that this many bytes
+ * of frames can cause.
  */
 const BYTES_PER_CLOCK_CHECK = 4096;
 /** A partial-frame buffer larger than this is released once the frame is complete. */

@@ -18,13 +18,13 @@ export class HeaderBlock {
   sinceMs = 0;
   /** The number of CONTINUATION frames received. */
   frames = 0;
-  /** Size of the header list so far. A value that was skipped counts with its encoded length. */
+  /** The size of the header list decoded so far. A skipped (oversized) value counts with its encoded length. */
   listBytes = 0;
   readonly #decoder: HpackDecoder;
   readonly #maxListBytes: number;
   readonly #maxFieldBytes: number;
   #sink: FieldSink | null = null;
-  /** The incomplete field, in `#buffer[0, #length)`. */
+  /** The bytes received so far of an incomplete header field, in `#buffer[0, #length)`. */
   #buffer: Buffer = NO_BYTES;
   #length = 0;
   /** The remaining bytes of a value that is being skipped. */
@@ -68,7 +68,7 @@ export class HeaderBlock {
   /** Completes the block after its last fragment. Throws HpackError if a field is incomplete. */
   finish(): void {
     if (this.#bytesToSkip > 0) throw new HpackError("string cut short");
-    // The remainder may consist of table size updates. Anything else is an error.
+    // The bytes still buffered at the end of the block may be dynamic table size updates. Anything else is an error.
     this.#decodeWhole(this.#buffer, 0, this.#length);
   }
 
@@ -133,9 +133,15 @@ const LEAST_BYTES = 1024;
 interface FieldExtent {
   /** The offset of the field, after any table size updates. */
   readonly at: number;
-  /** Where the bytes of its value begin; null if the field is only an index, or its name is incomplete. */
+  /**
+   * The offset at which the bytes of the field's value begin. Null if the field is only a table index, or if its name
+   * is incomplete.
+   */
   readonly valueAt: number | null;
-  /** Where the field ends, or the part of it whose length is known. May be beyond the given piece. */
+  /**
+   * The end offset of the field, or of the part of the field whose length is known so far. May lie beyond the bytes
+   * that have arrived.
+   */
   readonly end: number;
 }
 

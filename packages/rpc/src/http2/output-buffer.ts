@@ -18,18 +18,24 @@ import { copyBytes, NO_BYTES } from "@quorate/platform";
  * times slower (bench/echo.ts -c 1000). Free slabs of the largest size return to the {@link SlabPool}.
  */
 export class Output {
-  /** To write a frame, call `reserve`, put it at `slab[used]`, and advance `used`. */
+  /**
+   * The buffer in which frames are built. To write a frame, call `reserve`, write the frame at `slab[used]`, and
+   * advance `used`.
+   */
   slab: Buffer = NO_BYTES;
   used = 0;
   #parts: Buffer[] = [];
   #partBytes = 0;
-  /** The size of the next slab, based on the last slab handed to the socket. */
+  /** The size of the next slab (write buffer) to allocate, based on the last slab that was handed to the socket. */
   #slabBytes: number = SMALLEST_SLAB_BYTES;
   readonly #spares: SlabPool | null;
-  /** The slabs of the largest size among `#parts`. */
+  /** The slabs (write buffers) in `#parts` that have the largest slab size. */
   readonly #sealed: Buffer[] = [];
 
-  /** Without a `spares` pool, the buffer retains its last slab, whatever its size. */
+  /**
+   * `spares` is the pool of free slabs (write buffers). Without a pool, this object retains its last slab, whatever the
+   * slab's size.
+   */
   constructor(spares: SlabPool | null = null) {
     this.#spares = spares;
   }
@@ -138,7 +144,10 @@ export class Output {
 const SMALLEST_SLAB_BYTES = 2048;
 const LARGEST_SLAB_BYTES = 65_536;
 const COPIED_FLUSH_BYTES = 8192;
-/** Enough slabs for one event-loop turn's watch events, even if each connection fills half a slab. */
+/**
+ * The maximum number of free slabs (write buffers) in the pool. This is enough for the watch events of one event-loop
+ * turn, even if each connection fills half a slab.
+ */
 const SPARE_SLABS_MAX = 256;
 
 /**
@@ -190,13 +199,19 @@ export interface BodySource {
  *    chunks │ open block being filled │ source ─ ─ ─ ─ │ trailers
  */
 export class SendQueue {
-  /** Bytes in chunks, without those that the source has yet to produce. */
+  /** The number of queued bytes, excluding bytes that the body source has yet to produce. */
   bytes = 0;
-  /** An upper bound of the memory held for this queue alone: chunks that are not shared, and what the source holds. */
+  /**
+   * An upper bound on the memory that only this queue holds: the chunks that are not shared with other streams, plus
+   * the body source's memory.
+   */
   ownBytes = 0;
   source: BodySource | null = null;
   sourceBytes = 0;
-  /** True if the source returned null. It is not read again until `resume`. */
+  /**
+   * True if the body source returned null because it had no data ready. The source is not read again until `resume` is
+   * called.
+   */
   isSourceWaiting = false;
   /**
    * True if the stream closes once the queue is empty: with `trailers`, or with an empty DATA frame if `trailers` is
@@ -216,7 +231,7 @@ export class SendQueue {
   #openStart = 0;
   #openEnd = 0;
 
-  /** Copies `from[start, end)`. */
+  /** Appends a copy of `from[start, end)` to the queue. */
   append(from: Uint8Array, start: number, end: number): void {
     const length = end - start;
     this.bytes += length;
@@ -275,7 +290,9 @@ export class SendQueue {
     }
   }
 
-  /** Makes the filled part of the open block a chunk. The rest of the block can still be filled. */
+  /**
+   * Turns the filled part of the current block into a queued chunk. Later appends can still fill the rest of the block.
+   */
   #seal(): void {
     if (this.#open === null || this.#openStart === this.#openEnd) return;
     this.#chunks.push(this.#open.subarray(this.#openStart, this.#openEnd));

@@ -28,7 +28,7 @@ export class ReceiveWindows {
   #left: number;
   #used = 0;
   #assemblyLeft: number;
-  /** Streams whose large message is waiting for admission, in FIFO order. */
+  /** The streams whose large incoming message is waiting for space in the reassembly memory budget, in FIFO order. */
   readonly #awaitingAdmission: Set<Stream> = new Set();
 
   constructor(limits: RpcLimits, granter: WindowGranter) {
@@ -57,8 +57,8 @@ export class ReceiveWindows {
   }
 
   /**
-   * Called after DATA on a stream that stays open. Replenishes the stream's window, or requests admission for a large
-   * message.
+   * Called after a DATA frame on a stream that stays open. Replenishes the stream's receive window. For a message
+   * larger than the window, requests space in the reassembly memory budget instead.
    */
   topUp(stream: Stream): void {
     const initial = this.#limits.streamWindowBytes;
@@ -85,7 +85,7 @@ export class ReceiveWindows {
     this.#granter.grantWindow(stream.id, grant);
   }
 
-  /** Releases the admission state of a closed stream. */
+  /** Releases a closed stream's share of the reassembly memory budget, or its position in the queue for that budget. */
   forget(stream: Stream): void {
     if (stream.isAwaitingAdmission) {
       stream.isAwaitingAdmission = false;
@@ -95,7 +95,8 @@ export class ReceiveWindows {
   }
 
   /**
-   * Releases the budget of a completed or abandoned large message, and admits waiting messages in order while they fit.
+   * Releases the reassembly memory budget that a completed or abandoned large message held. Then admits waiting
+   * messages in order, as long as they fit.
    */
   #release(stream: Stream): void {
     this.#assemblyLeft += stream.admittedBytes;
@@ -110,9 +111,9 @@ export class ReceiveWindows {
 }
 
 /**
- * The number of stream windows that the peer's SETTINGS may change in a burst: about 50 ms of work. Clients that
- * estimate their bandwidth double their windows up to eight times, so eight changes are allowed regardless of the
- * stream count.
+ * The number of per-stream window changes that the peer's SETTINGS frames may cause in one burst: about 50 ms of work.
+ * Clients that estimate their bandwidth double their windows up to eight times, so eight such SETTINGS frames are
+ * allowed regardless of the number of streams.
  */
 const WINDOW_CHANGE_BURST = 1_000_000;
 const WINDOW_CHANGE_PER_SECOND = 200_000;
@@ -138,8 +139,8 @@ export class FloodLimiter {
   }
 
   /**
-   * Counts a legal but useless frame. One per opened stream is free, since some clients send a PRIORITY for each
-   * stream.
+   * Counts a legal but useless frame. One such frame per opened stream is exempt from the rate limit, since some
+   * clients send a PRIORITY frame for each stream.
    */
   glitch(nowMs: number, streamsOpened: number): boolean {
     if (this.#freeGlitches < streamsOpened) {
@@ -165,7 +166,7 @@ export class FloodLimiter {
     return ++this.#windowUpdates <= allowed;
   }
 
-  /** Counts an acknowledgement that was queued while the peer is not reading. */
+  /** Counts a PING or SETTINGS acknowledgement that was queued while the peer is not reading. */
   unreadAck(): boolean {
     return ++this.#unreadAcks <= this.#limits.maxPendingAcks;
   }
@@ -177,8 +178,8 @@ export class FloodLimiter {
 }
 
 /**
- * A rate limiter that allows a burst of `burst`, then `perSecond`. A connection has one for each kind of frame that is
- * legal in small numbers but an attack in large numbers.
+ * A rate limiter that allows `burst` events at once, and then `perSecond` events per second. A connection has one
+ * limiter for each kind of frame that is legal in small numbers but an attack in large numbers.
  */
 class TokenBucket {
   readonly #burst: number;

@@ -14,8 +14,9 @@ import { type BodySource, SendQueue } from "./output-buffer.ts";
 import type { Stream } from "./streams.ts";
 
 /**
- * Smaller frames are inefficient while more data is queued and the window may grow. A few are allowed, because the
- * remainder of a window is often that small. A peer that only grants tiny windows receives one small frame per second.
+ * DATA frames below this size count as small. Small frames are inefficient while more data is queued and the
+ * flow-control window may grow. A few are allowed, because the remainder of a window is often that small. A peer that
+ * grants only tiny windows receives one small frame per second.
  */
 const EFFICIENT_FRAME_BYTES = 1024;
 const LEAST_FRAME_BYTES = 64;
@@ -23,8 +24,8 @@ const SMALL_FRAMES_MAX = 32;
 
 export interface SchedulerOwner {
   /**
-   * Called when `queue` has been fully sent and the stream's `sending` is null again. Must close the stream if the
-   * queue requires it.
+   * Called when all data in `queue` has been sent and `stream.sending` is null again. The callback must close the
+   * stream if `queue.endsStream` is set.
    */
   queueEmptied(stream: Stream, queue: SendQueue): void;
   /** Called when the queue of a stream with `isPeerWaiting` has drained, so the peer may be granted more window. */
@@ -34,19 +35,25 @@ export interface SchedulerOwner {
 export class SendScheduler {
   /** The connection's send window. */
   window: number;
-  /** Bytes in all queues, not counting what sources have yet to produce. */
+  /** The number of bytes in the send queues of all streams, excluding bytes that body sources have yet to produce. */
   queuedBytes = 0;
   /** The number of HEADERS and DATA frames sent. Determines how many WINDOW_UPDATEs and pings the peer may send. */
   framesSent = 0;
   readonly #output: Output;
   readonly #owner: SchedulerOwner;
-  /** Accounts for memory held only by these queues. Bytes shared with other streams are not counted. */
+  /**
+   * This connection's share of the memory budget for unsent data. It counts memory that only the send queues hold, and
+   * not bytes shared with other streams.
+   */
   readonly #unsent: BudgetShare;
   readonly #highWaterBytes: number;
   #head: Stream | null = null;
   #tail: Stream | null = null;
   #efficientBytes: number = EFFICIENT_FRAME_BYTES;
-  /** The remaining allowance of small frames. Each larger frame adds one; at zero, one is added per second. */
+  /**
+   * The number of small DATA frames that may still be sent. Sending a larger frame raises the allowance by one. At
+   * zero, the allowance is raised by one per second.
+   */
   #smallFrames: number = SMALL_FRAMES_MAX;
   /** Streams whose window fits only a small frame, waiting because the small-frame allowance is used up. */
   readonly #throttled: Set<Stream> = new Set();
@@ -77,14 +84,14 @@ export class SendScheduler {
     return this.#head !== null && this.window > 0 && !this.#waitsForWindow(this.#head);
   }
 
-  /** Whether there is memory for `bytes` more in the queues. */
+  /** True if the memory budget allows `bytes` more in the send queues. */
   mayHold(bytes: number): boolean {
     return this.#unsent.mayHold(bytes);
   }
 
   /**
-   * Returns true if `bytes` fit in the memory budget, evicting larger connections if necessary. For responses that
-   * would otherwise be rejected.
+   * Returns true if `bytes` fit in the memory budget, after evicting connections that hold more memory if necessary.
+   * Used for responses that would otherwise be rejected.
    */
   ensureCapacity(bytes: number): boolean {
     return this.#unsent.ensureCapacity(bytes);
@@ -123,11 +130,14 @@ export class SendScheduler {
     this.#tail = stream;
   }
 
-  /** Lets streams send in turn until `budgetBytes` are written, the connection's window is used up, or nothing is left. */
+  /**
+   * Sends frames from the ready streams in round-robin order. Stops when `budgetBytes` are written, the connection's
+   * flow-control window is used up, or no stream has data left.
+   */
   pump(budgetBytes: number): void {
     let budget = budgetBytes;
     while (budget > 0 && this.#head !== null) {
-      // No source is read, and no trailers are sent, while the connection has no window.
+      // While the connection's flow-control window is used up, no body source is read and no trailers are sent.
       if (this.window <= 0) return;
       const stream = this.#head;
       if (this.#waitsForWindow(stream)) return;
@@ -140,7 +150,10 @@ export class SendScheduler {
     }
   }
 
-  /** Called once a second: allows one more small frame if none is left. Returns whether `pump` would now send something. */
+  /**
+   * Called once per second. If the allowance of small DATA frames is used up, allows one more small frame. Returns true
+   * if `pump` would then send something.
+   */
   secondPassed(): boolean {
     if (this.#smallFrames === 0 && (this.#head !== null || this.#throttled.size > 0)) this.#smallFrames = 1;
     for (const stream of this.#throttled) {
@@ -152,7 +165,7 @@ export class SendScheduler {
     return this.canPump;
   }
 
-  /** Drops what the stream had queued. */
+  /** Discards the stream's queued data. */
   forget(stream: Stream): void {
     const queue = stream.sending;
     if (queue === null) return;
@@ -240,7 +253,7 @@ export class SendScheduler {
       queue.isOwnerWaiting = false;
       if (!stream.isGone) stream.queueDrained();
     }
-    // If the owner has refilled the queue meanwhile, the peer keeps waiting.
+    // If the call's owner has meanwhile refilled the send queue, the peer is still granted no flow-control window.
     if (isPeerWaiting && !stream.isGone && stream.sending?.isPeerWaiting !== true) this.#owner.peerMaySend(stream);
   }
 
@@ -256,7 +269,7 @@ function releaseSource(queue: SendQueue): void {
   if (source?.released !== undefined) source.released();
 }
 
-/** The flags of a HEADERS frame that is a whole block. */
+/** Returns the flags for a HEADERS frame that holds a complete header block. */
 export function headersFlags(endStream: boolean): number {
   return endStream ? FrameFlag.EndHeaders | FrameFlag.EndStream : FrameFlag.EndHeaders;
 }

@@ -29,9 +29,9 @@ export abstract class Stream {
   isGone = false;
   /** Bytes of the declared content-length that have not arrived; -1 if none was declared. */
   contentLeft = -1;
-  /** Bytes that have not arrived of the message being received; 0 between messages. */
+  /** The number of bytes still missing from the message that is being received; 0 between messages. */
   missingBytes = 0;
-  /** Bytes of the assembly budget that this stream uses (see peer-limits.ts). */
+  /** The bytes that this stream uses of the memory budget for reassembling large messages (see peer-limits.ts). */
   admittedBytes = 0;
   isAwaitingAdmission = false;
   /** True if the receiver has paused the stream, so the peer is granted no more window. */
@@ -94,7 +94,10 @@ export class StreamTable {
   size = 0;
   #ids: Int32Array = new Int32Array(MIN_SLOTS);
   #streams: (Stream | null)[] = new Array<Stream | null>(MIN_SLOTS).fill(null);
-  /** The streams are in [#first, #end), with gaps between them but not at either end. */
+  /**
+   * The index of the first occupied slot. The streams are in slots [#first, #end), and only slots in the interior of
+   * that range can be empty.
+   */
   #first = 0;
   #end = 0;
 
@@ -150,7 +153,7 @@ export class StreamTable {
     const ids = this.#ids;
     let high = this.#end - 1;
     if (high < this.#first || id > ids[high]!) return -1;
-    // IDs increase by at least two, which gives a lower bound for the slot.
+    // Consecutive stream IDs differ by at least two, which gives a lower bound for the slot that holds `id`.
     let low = Math.max(this.#first, high - ((ids[high]! - id) >>> 1));
     if (ids[low] === id) return low;
     while (low < high) {
@@ -193,7 +196,10 @@ const MIN_SLOTS = 64;
 /** An empty table of up to this many slots is not shrunk, because the next requests will need the slots. */
 const RETAINED_SLOTS = 512;
 
-/** How many lingering streams are remembered. */
+/**
+ * The maximum number of lingering streams to remember: streams that this side closed while the peer could still be
+ * sending.
+ */
 const LINGERING_MAX = 1000;
 /** How many closed streams are remembered. */
 const RECENTLY_CLOSED_MAX = 64;
@@ -239,8 +245,8 @@ export class ClosedStreams {
   }
 
   /**
-   * Frames on a formerly lingering stream are legal, so a stream evicted from the lingering set must not count as
-   * recently closed.
+   * Removes the stream from the recently closed streams. Called when a stream is evicted from the lingering set: the
+   * peer's frames on that stream are still legal, but would be errors on a recently closed stream.
    */
   #forgetRecentlyClosed(id: number): void {
     const at = this.#recentlyClosed.indexOf(id);

@@ -71,7 +71,7 @@ export interface TransportOwner {
   readonly reading: ReadScheduler;
   readonly spares: SlabPool;
   scheduleFlush(connection: Transport): void;
-  /** Calls the connection's `endStreams`, now and in later turns, until no streams are left. */
+  /** Calls the connection's `endStreams`, immediately and in later event-loop turns, until no streams are left. */
   scheduleEnding(connection: Transport): void;
 }
 
@@ -94,7 +94,7 @@ export abstract class Transport implements SchedulerOwner {
   isBlocked = false;
   /** The connection is being closed: nothing is read any more, and its streams are being aborted. */
   isClosing = false;
-  /** No new streams are accepted or opened, after a GOAWAY of either side. */
+  /** True after either side has sent GOAWAY. No new streams are then accepted or opened. */
   isDraining = false;
   /** Why the socket broke, if it did. */
   socketError: Error | null = null;
@@ -126,7 +126,10 @@ export abstract class Transport implements SchedulerOwner {
   #closeReason: CloseReason = "peer";
   #closeAtMs = Number.POSITIVE_INFINITY;
   #pingSentMs = -1;
-  /** 0 not draining; 1 first GOAWAY sent, ping under way; 2 final GOAWAY sent. */
+  /**
+   * The stage of a graceful shutdown: 0 = not started; 1 = first GOAWAY sent, waiting for the ping's acknowledgement; 2
+   * = final GOAWAY sent.
+   */
   #drainStep = 0;
   #drainSinceMs = 0;
 
@@ -229,8 +232,8 @@ export abstract class Transport implements SchedulerOwner {
       if (this.output.bytes > 0 && !this.output.flush(this.socket, this.socketKeepsNothing)) this.isBlocked = true;
     }
     this.#isFlushing = false;
-    // Remaining output, including any that a synchronous peer caused meanwhile, waits for the next event-loop turn, for
-    // fairness to other connections.
+    // For fairness to other connections, write the remaining output in the next event-loop turn. This includes output
+    // that a synchronous peer triggered during this flush.
     if (!this.isBlocked && (this.output.bytes > 0 || this.scheduler.canPump)) this.touched();
   }
 
@@ -291,7 +294,7 @@ export abstract class Transport implements SchedulerOwner {
     this.close(reason);
   }
 
-  /** Aborts all streams, writes out what is in the output, and closes the socket. */
+  /** Aborts all streams, writes the output buffer to the socket, and closes the socket. */
   close(reason: CloseReason): void {
     if (this.isClosing) return;
     if (reason === "local" || reason === "idle") this.#writeGoAway(this.lastPeerStreamId, ErrorCode.NoError, "");
@@ -354,8 +357,8 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   /**
-   * Aborts up to `count` streams of a closed connection, newest first, so a service that keeps them in an array in
-   * arrival order can remove each from the end.
+   * Aborts up to `count` streams of a closed connection. The newest stream is aborted first, so that a service that
+   * keeps its calls in an array in arrival order always removes the array's last element.
    */
   endStreams(count: number): void {
     for (let ended = 0; ended < count; ended++) {
@@ -379,8 +382,8 @@ export abstract class Transport implements SchedulerOwner {
   };
 
   /**
-   * Processes bytes from the peer, now or when the time budget allows. The chunk is retained only if `isOurs` transfers
-   * ownership.
+   * Processes bytes from the peer, either immediately or when the time budget for reading allows. The chunk is retained
+   * only if `isOurs` is true, which transfers its ownership to this connection.
    */
   receive(chunk: Buffer, isOurs = false): void {
     const nowMs = this.#owner.clock.monotonicMs();
@@ -456,7 +459,8 @@ export abstract class Transport implements SchedulerOwner {
     this.destroy("socket-error");
   };
   readonly #onEnd = (): void => {
-    // A closing connection still has its last bytes to send.
+    // The peer has half-closed the socket. Destroy the connection, unless it is already closing and still has its last
+    // bytes to send.
     if (!this.isClosing) this.destroy("peer");
   };
   readonly #onClose = (): void => {
@@ -485,7 +489,7 @@ export abstract class Transport implements SchedulerOwner {
         return;
       }
     }
-    // Servers close the connection of a client that pings without active calls.
+    // A client without active calls sends no keepalive pings, because servers disconnect clients that do.
     if (!this.isServer && this.streams.size === 0) return;
     if (this.#pingSentMs < 0 && nowMs - this.#lastReceivedMs >= this.limits.keepaliveIntervalMs) {
       this.#pingSentMs = nowMs;

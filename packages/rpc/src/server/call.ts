@@ -47,7 +47,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   deadlineAfter: Timed | null = null;
   readonly #head: RequestHead;
   readonly #method: Method;
-  /** Null unless the method is client-streaming or bidirectional. */
+  /** The buffer for messages streamed by the client. Null unless the method is client-streaming or bidirectional. */
   #inbox: Inbox | null = null;
   /** A copy of a unary call's message that arrived before END_STREAM. */
   #held: Buffer | null = null;
@@ -168,7 +168,8 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     if (!this.isOpen) return;
     if (this.sending === null) this.fail(StatusCode.DeadlineExceeded, "context deadline exceeded");
     else {
-      // Trailers would wait behind messages that the client does not read.
+      // Reset the stream instead of sending trailers, which would be queued behind messages that the client is not
+      // reading.
       this.#answered(StatusCode.DeadlineExceeded, "context deadline exceeded");
       this.connection.resetStream(this, ErrorCode.Cancel);
     }
@@ -239,7 +240,8 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   cutOff(): void {
-    // Clients map only REFUSED_STREAM to UNAVAILABLE, and may assume that such a call had no effect.
+    // REFUSED_STREAM is the only reset code that clients map to UNAVAILABLE. But clients may assume that a refused call
+    // had no effect, so a call that had an effect is reset with INTERNAL_ERROR.
     const code = this.isCarriedOut ? ErrorCode.InternalError : ErrorCode.RefusedStream;
     if (!this.isGone) this.connection.resetStream(this, code);
   }
@@ -387,7 +389,10 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
 }
 
 const TOO_MANY_UNREAD = "grpc: too many responses are waiting to be read";
-/** Messages up to this size skip the memory budget check, because an error would hardly be shorter. */
+/**
+ * Responses up to this size skip the memory budget check, because the error sent in their place would hardly be
+ * shorter.
+ */
 const SMALL_MESSAGE_BYTES = 1024;
 /** The bytes of headers, frame header and trailers around the message in a fast-path response. */
 const RESPONSE_OVERHEAD_BYTES = responseHeadersFrame.length + FRAME_HEADER_BYTES + okTrailersFrame.length;

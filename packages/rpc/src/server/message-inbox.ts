@@ -34,7 +34,7 @@ const FIRST_BYTES = 256;
 export class Inbox implements StreamHandler {
   readonly #call: ServerCall;
   readonly #source: InboxSource | null;
-  /** Null before `open` has returned, and after `close`. */
+  /** The service's handler for the client's messages. Null before `open` has returned, and after `close`. */
   #handler: StreamHandler | null = null;
   #pauseCount = 0;
   /** The buffered messages are in [#start, #end). */

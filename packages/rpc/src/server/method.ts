@@ -52,20 +52,26 @@ export interface ServerCall {
   /** False once the call has completed, failed or been cancelled, or its connection is lost. */
   readonly isOpen: boolean;
   owner: CallOwner | null;
-  /** For the service's own use. */
+  /** Per-call state that the service may use for any purpose. */
   state: unknown;
-  /** Per-call state for client usage accounting, by a service or by hooks. */
+  /** Per-call state that a service or the server's hooks use to account for the client's usage. */
   usage: unknown;
-  /** Set by the service, for hooks, if this call is read-only although its method can write. */
+  /**
+   * The service sets this flag if the call is read-only although its method can write. The server's hooks read the
+   * flag.
+   */
   isRead: boolean;
   /** Set by the service once the call has had an effect, so that the client is never prompted to retry it. */
   isCarriedOut: boolean;
   /**
-   * The first value of a header, by lower-case name; also ":authority". It has one character per byte, so text that is not
-   * ASCII must be read by {@link metadataBytes}.
+   * Returns the first value of a request header, given its lower-case name or ":authority". The value has one character
+   * per byte, so use {@link metadataBytes} to read non-ASCII text.
    */
   metadata(name: string): string | undefined;
-  /** The bytes of a header. Those of names ending in "-bin" are decoded from base64; undefined if they are not base64. */
+  /**
+   * Returns the value of a request header as bytes. If the name ends in "-bin", the value is decoded from base64, and
+   * invalid base64 yields undefined.
+   */
   metadataBytes(name: string): Uint8Array | undefined;
 
   /**
@@ -94,12 +100,14 @@ export interface ServerCall {
    */
   send(buffer: Uint8Array, start: number, end: number): boolean;
   /**
-   * Sends one message made of two parts: a head, which is copied, and a tail that many calls share, which is not copied if it
-   * is large, so its bytes must never change afterwards. Returns what `send` does.
+   * Sends one message that consists of a head and a tail. The head is copied. The tail is shared by many calls and is
+   * not copied if it is large, so its bytes must never change afterwards. Returns false if the queue is full, like
+   * `send`.
    */
   sendShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): boolean;
   /**
-   * Smaller tails are copied anyway, so `send` with the whole message is equally fast. Default 0: sharing always helps.
+   * The smallest tail that `sendShared` sends without copying. For a smaller tail, `send` with the whole message is
+   * equally fast. The default of 0 means that sharing always helps.
    */
   readonly sharedTailBytesMin?: number;
   /**
@@ -112,7 +120,7 @@ export interface ServerCall {
     tail: readonly Uint8Array[],
     tailBytes: number,
   ): boolean;
-  /** Bytes queued for this call, which wait for the client's window or the socket. */
+  /** The number of bytes queued for this call, waiting for the client's flow-control window or for the socket. */
   readonly queuedBytes: number;
   /** Makes the server call `owner.drained` once, as if `send` had returned false. */
   awaitDrain(): void;
@@ -174,11 +182,14 @@ export interface AcceptedSocket {
    * "grpc+http".
    */
   readonly traffic?: "grpc" | "http" | "grpc+http";
-  /** Called at most once, at the first use of {@link ServerPeer.peerCommonName}. Default: there is no name. */
+  /**
+   * Returns the common name of the client's certificate. Called at most once, at the first use of
+   * {@link ServerPeer.peerCommonName}. By default, the client has no common name.
+   */
   readonly commonName?: () => string | null;
 }
 
-/** A call as hooks see it. */
+/** The view of a call that the metrics and tracing hooks ({@link RpcHooks}) receive. */
 export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   readonly path: string;
   readonly connection: ServerPeer;
@@ -191,7 +202,7 @@ export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   readonly isRead: boolean;
   /** The first value of a header, "traceparent" for instance. */
   metadata(name: string): string | undefined;
-  /** For the hooks' own use: a span, for instance. */
+  /** Per-call state that the hooks may use for any purpose, such as a tracing span. */
   trace: unknown;
 }
 
@@ -205,6 +216,6 @@ export interface RpcHooks {
   messageReceived?(path: string, bytes: number, call: ObservedCall, buffer: Uint8Array, start: number): void;
   /** Called for each sent message of `bytes`. `buffer` is passed only if the message is contiguous. */
   messageSent?(path: string, bytes: number, call: ObservedCall, buffer?: Uint8Array, start?: number): void;
-  /** `reason` is a `CloseReason` of http2/transport.ts. */
+  /** Called when a connection has closed. `reason` is a `CloseReason` of http2/transport.ts. */
   connectionClosed?(reason: string, protocol: "http1" | "http2"): void;
 }

@@ -32,7 +32,10 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   owner: ExchangeOwner | null = null;
   commonHeaders: HeaderFields = {};
   readonly #handler: HttpHandler;
-  /** The memory charged for the headers and for body data buffered before `readBody`. */
+  /**
+   * The bytes charged to the memory budget for the request headers, and for body data buffered before `readBody` is
+   * called.
+   */
   #keptBytes: number;
   #reader: BodyReader | null = null;
   /** Body data received before `readBody`, in [0, #earlyBytes). */
@@ -68,7 +71,8 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   /** Starts the exchange, once the stream is registered with the connection. */
   start(): void {
     this.connection.torn.change(this.#keptBytes);
-    // Respect the time budget: responses can be large, and a client may request a thousand of them at once.
+    // Respect the time budget for reading before running the handler: responses can be large, and a client may request
+    // a thousand responses at once.
     const { reading } = this.connection.owner;
     if (reading.hasTime()) this.readOn();
     else reading.wait(this);
@@ -261,7 +265,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     assert(!this.#hasBegun, "an answer has one head");
     this.#hasBegun = true;
     const fields: [string, string][] = [[":status", String(status)]];
-    // The two sets may both contain a header of the same name, such as Vary.
+    // `commonHeaders` and `headers` may both contain a header of the same name, such as Vary.
     for (const each of [this.commonHeaders, headers]) {
       for (const name in each) fields.push([name, fieldValue(each[name]!)]);
     }

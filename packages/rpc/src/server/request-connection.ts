@@ -1,4 +1,7 @@
-/** A server connection as seen by its streams: gRPC calls, non-gRPC requests and rejected requests. */
+/**
+ * The parts of a server connection that its streams use. A stream is a gRPC call, a non-gRPC request or a rejected
+ * request.
+ */
 import type { Deadlines } from "../grpc/deadlines.ts";
 import type { HttpDate } from "../http1/response-head.ts";
 import type { Connection } from "../http2/connection.ts";
@@ -69,7 +72,10 @@ export class PlainRequestQueue {
     this.dispatchNext();
   }
 
-  /** Schedules the next waiting exchange, which calls this method again when it has run. */
+  /**
+   * Schedules the next waiting request. After that request has run, it calls this method again for the following
+   * request.
+   */
   dispatchNext(): void {
     if (this.#next === this.#waiting.length || !this.hasCapacity) return;
     this.#reading.wait(this.#waiting[this.#next++]!);
@@ -79,7 +85,10 @@ export class PlainRequestQueue {
   }
 }
 
-/** Higher than the number of unread streams that a browser's pages keep open. */
+/**
+ * The number of stalled streamed responses at which further requests on the connection must wait. It exceeds the number
+ * of unread streams that a browser's pages keep open.
+ */
 const MAX_STALLED_RESPONSES = 16;
 
 /**

@@ -25,7 +25,7 @@ export interface RequestHead {
   readonly encoding: string;
   /** The content-length; -1 if the client declared none. */
   readonly contentLength: number;
-  /** All other fields; empty if the list is too large. */
+  /** The header fields that have no dedicated property in this interface. Empty if the header list is too large. */
   readonly metadata: readonly HeaderField[];
   /** True if the request violates HTTP/2 and must be reset with PROTOCOL_ERROR. */
   readonly isMalformed: boolean;
@@ -35,12 +35,16 @@ export interface RequestHead {
   readonly isTooLarge: boolean;
   /** The encoded error response if the request violates gRPC's rules or is too large; otherwise null. */
   readonly refusal: Buffer | null;
-  /** Set if the request is not gRPC. `refusal` is the response if there is no handler for such requests. */
+  /**
+   * The request as an ordinary HTTP request, or null if it is a gRPC request. If the server has no handler for non-gRPC
+   * requests, it responds with `refusal`.
+   */
   readonly plain: PlainRequest | null;
 
   /**
-   * Memory that an open call needs for its metadata, in bytes. It is 0 for a small list: most of its fields are shared with the
-   * connection's dynamic table, and the limit of streams bounds the rest.
+   * The memory that an open call needs for its metadata, in bytes. A small header list counts as 0: most of its fields
+   * are shared with the connection's HPACK dynamic table, and the limit on concurrent streams bounds the memory of the
+   * remaining fields.
    */
   readonly keptBytes: number;
 }
@@ -71,7 +75,7 @@ export class HeadReader implements FieldSink {
   #isPastPseudo = false;
   #problem = "";
 
-  /** Without `servesGrpc`, no request counts as gRPC. */
+  /** If `servesGrpc` is false, every request is treated as a non-gRPC request. */
   constructor(router: Router, decoder: HpackDecoder, limits: RpcLimits, isTls = false, servesGrpc = true) {
     this.#router = router;
     this.#decoder = decoder;
@@ -80,7 +84,10 @@ export class HeadReader implements FieldSink {
     this.#servesGrpc = servesGrpc;
   }
 
-  /** Decodes a whole block, or the beginning of one with more than `maxHeaderBlockBytes`. Throws HpackError. */
+  /**
+   * Decodes a complete request header block. If the block exceeds `maxHeaderBlockBytes`, only its beginning is decoded.
+   * Throws HpackError if the block is malformed.
+   */
   read(block: Buffer, start: number, end: number): RequestHead {
     const version = this.#decoder.tableVersion;
     const seen = this.#seen.find(block, start, end, version);
@@ -133,7 +140,10 @@ export class HeadReader implements FieldSink {
     }
   }
 
-  /** Keeps a field for the metadata. Fields beyond the announced size of the list are only counted. */
+  /**
+   * Adds a header field to the call's metadata. Once the header list exceeds the announced size limit, fields are
+   * counted but not stored.
+   */
   #keep(field: HeaderField, listBytes: number): void {
     if (listBytes > this.#limits.maxHeaderListBytes) return;
     if (field.name.endsWith("-bin") && decodeBinaryValue(field.value) === undefined) {
@@ -142,7 +152,10 @@ export class HeadReader implements FieldSink {
     this.#metadata.push(field);
   }
 
-  /** Begins a block that comes in several frames: its fields follow one by one, then {@link finish}. */
+  /**
+   * Starts a header block that spans several frames. The caller then passes in the fields one by one, and calls
+   * {@link finish}.
+   */
   begin(): void {
     this.#method = "";
     this.#scheme = "";
@@ -161,7 +174,10 @@ export class HeadReader implements FieldSink {
     this.#problem = "";
   }
 
-  /** Pseudo-headers come before all others, each at most once, and only a request's (RFC 9113, section 8.3). */
+  /**
+   * Handles a pseudo-header. Pseudo-headers must precede all other headers, must not repeat, and must be those defined
+   * for requests (RFC 9113, section 8.3).
+   */
   #pseudo(field: HeaderField, listBytes: number): void {
     if (this.#isPastPseudo) this.#isMalformed = true;
     switch (field.kind) {
@@ -197,7 +213,8 @@ export class HeadReader implements FieldSink {
   finish(listBytes: number): RequestHead {
     const isTooLarge = listBytes > this.#limits.maxHeaderListBytes;
     const path = this.#path;
-    // This also rejects CONNECT, which has neither path nor scheme. gRPC does not use it.
+    // :method, :scheme and :path are required. This check also rejects CONNECT, which has neither path nor scheme and
+    // which gRPC does not use.
     if (this.#method === "" || this.#scheme === "" || path === null || path.value === "") this.#isMalformed = true;
     const isMalformed = this.#isMalformed;
     return {
@@ -226,7 +243,8 @@ export class HeadReader implements FieldSink {
     const known = path.memo;
     if (known instanceof Route) return known;
     const route = this.#router.resolve(path.value);
-    // Only paths of known methods are cached, so that the shared fields of the static table never have a memo.
+    // Cache the route on the `:path` field only if it names a known method. That way `memo` is never set on the fields
+    // of the HPACK static table, which all connections share.
     if (route.method !== null) path.memo = route;
     return route;
   }
@@ -272,7 +290,7 @@ export class PlainRequest implements HttpRequest {
   readonly version = "2";
   readonly #fields: readonly HeaderField[];
 
-  /** `fields`: all headers, and perhaps :authority among them. */
+  /** `fields` holds all of the request's headers, and may include :authority. */
   constructor(method: string, target: string, isTls: boolean, fields: readonly HeaderField[]) {
     this.method = method;
     this.target = target;

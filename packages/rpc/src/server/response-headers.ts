@@ -1,6 +1,7 @@
 /**
- * The header blocks that a server sends. They use no dynamic table, so the same bytes work on every connection: those of
- * successful calls are constant frames in which only the stream id changes, and those of errors are cached by their text.
+ * The header blocks that a server sends. They do not use the HPACK dynamic table, so the same bytes work on every
+ * connection. The blocks of successful calls are constant frames in which only the stream ID changes. The blocks of
+ * errors are cached by their text.
  */
 import { encodeStatusMessage, StatusCode } from "../grpc/status.ts";
 import { literalBlock } from "../hpack/encoder.ts";
@@ -9,7 +10,7 @@ import { FRAME_HEADER_BYTES, FrameFlag, FrameType, writeFrameHeader } from "../h
 
 const CONTENT_TYPE = ["content-type", "application/grpc"] as const;
 
-/** Sent before the first message. */
+/** The encoded response headers, which are sent before a call's first message. */
 export const responseHeaders: Buffer = literalBlock([[":status", "200"], CONTENT_TYPE]);
 /** The trailers of a successful call. */
 export const okTrailers: Buffer = literalBlock([["grpc-status", "0"]]);
@@ -19,7 +20,7 @@ export function responseHeadersWith(name: string, value: string): Buffer {
   return literalBlock([[":status", "200"], CONTENT_TYPE, [name, value]]);
 }
 
-/** Both blocks as whole HEADERS frames, in which {@link putFrame} fills in the stream id. */
+/** The response headers and the OK trailers as complete HEADERS frames. {@link putFrame} fills in the stream ID. */
 export const responseHeadersFrame: Buffer = frameOf(responseHeaders, FrameFlag.EndHeaders);
 export const okTrailersFrame: Buffer = frameOf(okTrailers, FrameFlag.EndHeaders | FrameFlag.EndStream);
 
@@ -29,7 +30,7 @@ function frameOf(block: Buffer, flags: number): Buffer {
   return frame;
 }
 
-/** Copies a constant frame to `at` with its stream id; returns the position after it. */
+/** Copies a prebuilt frame into `into` at `at` and fills in the stream ID. Returns the offset after the frame. */
 export function putFrame(frame: Buffer, streamId: number, into: Buffer, at: number): number {
   const length = frame.length;
   for (let i = 0; i < length; i++) into[at + i] = frame[i]!;

@@ -50,7 +50,10 @@ export class ServerConnection extends Connection implements RequestConnection, C
   #prefaceBytes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #pingStrikes = 0;
-  /** The value of `scheduler.framesSent` when the last ping arrived. */
+  /**
+   * The value of `scheduler.framesSent` when the client's last ping arrived. Shows whether anything was sent since that
+   * ping.
+   */
   #framesAtPing = 0;
 
   constructor(socket: Duplex, context: ServerContext, limits: RpcLimits, accepted: AcceptedSocket) {
@@ -206,8 +209,9 @@ export class ServerConnection extends Connection implements RequestConnection, C
   }
 
   /**
-   * Rejects a stream above the concurrency limit; clients retry such calls automatically. This is not a protocol
-   * violation, because a client cannot count cancelled calls whose work continues.
+   * Rejects a stream that exceeds the concurrency limit; clients retry such calls automatically. Exceeding the limit is
+   * not a protocol violation, because the limit also counts cancelled calls whose work continues, and the client cannot
+   * know of those calls.
    */
   #refuseStream(streamId: number, endsStream: boolean): void {
     // Ignore any frames that the client still sends on this stream.
@@ -215,7 +219,10 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.writeReset(streamId, ErrorCode.RefusedStream);
   }
 
-  /** A second header block on a stream: the request's trailers if the stream is open, else an error. */
+  /**
+   * Handles a second header block on a stream. If the stream is open, the block holds the request's trailers; otherwise
+   * it is an error.
+   */
   #receiveTrailers(streamId: number, endsStream: boolean): void {
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
@@ -256,7 +263,10 @@ export class ServerConnection extends Connection implements RequestConnection, C
     if (this.streams.size === 0) this.close("peer");
   }
 
-  /** Other settings are ignored: the server's responses use no dynamic table, and it opens no streams. */
+  /**
+   * The server ignores the client's header table size and stream limit, because its responses use no HPACK dynamic
+   * table and it opens no streams.
+   */
   protected peerSettings(): void {}
 }
 

@@ -60,7 +60,7 @@ export class RpcServer {
   #drained: (() => void) | null = null;
   #graceTimer: Timer | null = null;
 
-  /** Throws InvalidLimit. */
+  /** Throws InvalidLimit if `options.limits` is invalid. */
   constructor(options: RpcServerOptions) {
     this.#limits = resolveLimits(options.limits);
     this.#timers = options.timers;
@@ -98,8 +98,8 @@ export class RpcServer {
   }
 
   /**
-   * The read scheduler, which shares each event-loop turn's time between these connections and the caller's other
-   * readers.
+   * The read scheduler, which divides the time for reading in each event-loop turn between this server's connections
+   * and any other readers that the caller has.
    */
   get reading(): ReadScheduler {
     return this.#connections.reading;
@@ -117,8 +117,9 @@ export class RpcServer {
   }
 
   /**
-   * Takes over a connected socket (TCP, TLS, or any other duplex of bytes) of an HTTP/2 client. `received`, borrowed until
-   * return, holds bytes that were already read from it. A server that is draining closes the socket at once.
+   * Takes ownership of an HTTP/2 client's connected socket (TCP, TLS, or any other duplex byte stream). `received`
+   * holds bytes that were already read from the socket, and is not retained after the call. If the server is draining,
+   * it closes the socket immediately.
    */
   accept(socket: Duplex, received?: Uint8Array, accepted: AcceptedSocket = {}): ServerPeer & ConnectionUse {
     const connection = new ServerConnection(socket, this.#context, this.#limits, accepted);
@@ -134,8 +135,8 @@ export class RpcServer {
   }
 
   /**
-   * Takes over the connected socket of a client that speaks HTTP/1.1. `received`, borrowed until return, holds bytes that were
-   * already read from it. A server that is draining closes the socket at once.
+   * Takes ownership of an HTTP/1.1 client's connected socket. `received` holds bytes that were already read from the
+   * socket, and is not retained after the call. If the server is draining, it closes the socket immediately.
    */
   acceptHttp1(socket: Duplex, received: Uint8Array, accepted: AcceptedHttp1): ServerPeer {
     const connection = new Http1Connection(socket, this.#http1, accepted);
@@ -145,7 +146,7 @@ export class RpcServer {
     return connection;
   }
 
-  /** Writes out what is queued, with one socket write per connection. */
+  /** Writes the queued responses to the sockets, with one write per connection. */
   flush(): void {
     this.#connections.flush();
   }

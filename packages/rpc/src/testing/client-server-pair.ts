@@ -87,7 +87,7 @@ export class FakeSocket extends EventEmitter {
   #isPaused = false;
   #written: Buffer[] = [];
   #piled: Buffer[] = [];
-  /** If set, receives each write immediately, instead of the array. */
+  /** If set, this function receives each write immediately, and the write is not recorded in the array. */
   peer: ((bytes: Buffer) => void) | null = null;
 
   asDuplex(): Duplex {
@@ -96,7 +96,8 @@ export class FakeSocket extends EventEmitter {
 
   write(bytes: Buffer): boolean {
     this.writes++;
-    // Not copied, like a real socket, so that tests detect a slab that is reused too early.
+    // Like a real socket, keep the bytes without copying them, so that tests detect a write buffer that is reused too
+    // early.
     if (this.isStalled) {
       this.#piled.push(bytes);
       this.writableLength += bytes.length;
@@ -106,7 +107,7 @@ export class FakeSocket extends EventEmitter {
     else this.#written.push(bytes);
     return true;
   }
-  /** Only records the state: a test may still send to a paused socket. */
+  /** Only records that the socket is paused. A test may still send data to a paused socket. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -142,7 +143,7 @@ export class FakeSocket extends EventEmitter {
     this.emit("drain");
   }
 
-  /** Everything written since the last call. */
+  /** Returns all bytes written to the socket since the last `take` call. */
   take(): Buffer {
     const bytes = Buffer.concat(this.#written);
     this.#written = [];

@@ -15,7 +15,10 @@ export interface WireFrame {
   readonly flags: number;
   readonly streamId: number;
   readonly payload: Buffer;
-  /** The decoded fields of a HEADERS frame, those of one name joined by ", "; empty for others. */
+  /**
+   * The decoded header fields of a HEADERS frame, with the values of a repeated name joined by ", ". Empty for other
+   * frame types.
+   */
   readonly fields: ReadonlyMap<string, string>;
 }
 
@@ -43,7 +46,7 @@ export function settings(...entries: [id: number, value: number][]): Buffer {
   return frame(FrameType.Settings, 0, 0, payload);
 }
 
-/** A gRPC message with its prefix. */
+/** Returns a gRPC message with its five-byte prefix (compression flag and length). */
 export function message(bytes: Uint8Array | string, compressed = 0): Buffer {
   const body = Buffer.from(bytes as Uint8Array);
   const framed = Buffer.alloc(5 + body.length);
@@ -84,7 +87,7 @@ export class WirePeer {
     this.frames();
   }
 
-  /** Sends bytes as one chunk, and lets the server finish its turn. */
+  /** Sends the bytes as one chunk, and lets the server finish its event-loop turn. */
   send(...parts: Uint8Array[]): void {
     this.socket.emit("data", Buffer.concat(parts));
     this.#platform.turn();
@@ -98,7 +101,7 @@ export class WirePeer {
     return frame(FrameType.Headers, flags, streamId, literalBlock(fields));
   }
 
-  /** A whole unary request. */
+  /** Builds the frames of a complete unary request. */
   request(streamId: number, path: string, body: Uint8Array | string, more: [string, string][] = []): Buffer {
     const parts = [this.headers(streamId, requestFields(path, more))];
     const bytes = message(body);
@@ -236,7 +239,7 @@ export class Http1Fixture {
     this.platform.turn();
   }
 
-  /** What the server has sent since the last call. */
+  /** Returns the text that the server has sent since the last `heard` call. */
   heard(): string {
     this.platform.turn();
     return this.socket.take().toString("latin1");

@@ -15,7 +15,7 @@ export interface CallUnderTest {
   messages(): readonly string[];
   /** Null while the call is open, "" if it succeeded, otherwise the error message. */
   ending(): string | null;
-  /** The client reads nothing until {@link readOn}. */
+  /** Makes the client stop reading responses until {@link readOn} is called. */
   stopReading(): void;
   readOn(): void;
   /** Cancels the call from the client side. */
@@ -70,7 +70,7 @@ class Pieces implements BodySource {
 }
 
 const LONG_TEXT = "long ".repeat(10_000);
-/** More messages of LONG_TEXT than any connection queues without backpressure. */
+/** A number of LONG_TEXT messages that is large enough to make every kind of connection apply backpressure. */
 const TOO_MANY = 100;
 
 /**
@@ -136,7 +136,8 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
       const { call, encode } = fixture;
       assert.equal(send(fixture, "one"), true);
       const [two, three] = [encode("two"), encode("three")];
-      // Each part may be transcoded separately for the client, so parts are whole fields.
+      // An implementation may transcode the head and the tail separately (to JSON, for example), so each must consist
+      // of whole protobuf fields.
       call.sendShared(NO_BYTES, 0, 0, two);
       call.sendPieces(three, 0, three.length, [NO_BYTES, NO_BYTES], 0);
       if (error === "") call.end();

@@ -66,7 +66,7 @@ export const count: Method = {
   },
 };
 
-/** /t.Test/Sum: client streaming; the number of bytes received. */
+/** /t.Test/Sum: a client-streaming method that responds with the number of bytes received. */
 export const sum: Method = {
   kind: "stream",
   open(): StreamHandler {
@@ -117,7 +117,7 @@ export class CountingObserver implements RpcHooks {
   }
 }
 
-/** The table of all these methods. */
+/** Returns the method table with all the test methods of this file. */
 export function testMethods(holding: Holding = new Holding()): Map<string, Method> {
   return new Map<string, Method>([
     ["/t.Test/Echo", echo],
