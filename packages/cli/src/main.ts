@@ -31,12 +31,12 @@ if (process.platform === "linux") {
   try {
     writeFileSync("/proc/self/comm", /(^|\/)etcd$/.test(process.argv0) ? "etcd" : "quorate");
   } catch {
-    // A sandbox may forbid this write, and nothing depends on the name.
+    // A sandbox may forbid setting the process name, and nothing depends on that name.
   }
 }
 
-// As PID 1 in a container, the process ignores signals that have no handler. A command that adds its own handler
-// controls its own exit.
+// As PID 1 in a container, the process would ignore signals that have no handler, so install handlers. A command that
+// adds its own signal handler decides itself when to exit.
 if (process.pid === 1) {
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.on(signal, () => {
@@ -95,8 +95,8 @@ function expandShortcuts(words: string[]): string[] {
 }
 
 /**
- * Imported lazily, because it loads parts of the server, which only commands that need these certificates should pay
- * for.
+ * Returns the certificate flags of the member on this machine. The module is imported lazily, because it loads parts of
+ * the server, which would slow down commands that do not need these certificates.
  */
 async function certificatesFor(endpoints: readonly string[]): Promise<string[]> {
   return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
@@ -118,7 +118,8 @@ switch (command) {
       break;
     }
     const { FLAG_BY_NAME, serve } = await import("@quorate/server");
-    // Only npm scripts can lose flags to npm, so load this check only under npm.
+    // npm can consume flags only when this program runs as an npm script, so load the check for consumed flags only
+    // under npm.
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
     const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
     if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);
@@ -131,7 +132,7 @@ switch (command) {
     break;
   }
   case COMPLETION_REQUEST: {
-    // Most top-level words are `ctl` commands, so `ctl` completes the first word.
+    // Most top-level commands are `ctl` commands, so `ctl` provides the shell completions for the first word.
     const { startCtl } = await import("./ctl/ctl.ts");
     process.exitCode = await startCtl([COMPLETION_REQUEST, ...args], "quorate");
     break;

@@ -54,8 +54,8 @@ export function suggestionFor(word: string, next = ""): string | null {
   let fewest = word.length < 4 ? 1 : EDIT_DISTANCE_MAX;
   for (const [command, words] of [...Object.entries(WORDS), ...OTHERS_OF_CTL]) {
     for (const each of words) {
-      // A prefix match costs less than one edit, so "pu" suggests put and not up. The shortest word with that prefix
-      // wins.
+      // A prefix match ranks above a match with one edit, so "pu" suggests `put` and not `up`. The shortest command
+      // with that prefix wins.
       const isPrefix = word.length > 1 && each.startsWith(word);
       const count = isPrefix ? (each.length - word.length) / 100 : editDistance(word, each);
       if (count > fewest || (count === fewest && best !== null)) continue;

@@ -2,12 +2,13 @@
 import type { Ahead, Hold } from "@quorate/client/recipes";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 
-/** How long to wait for the current holder before printing a notice. */
+/** How long to wait for the current holder of a lock or leadership before printing a notice. */
 const REPORT_AFTER_MS = 5_000;
 
 /**
- * Tells the user what the command is waiting for. A blocking key without a lease is reported immediately, because it
- * never expires. A normal holder is reported once, if the wait is long. Call `end` when the wait is over.
+ * Tells the user what a command that waits for a lock or leadership is blocked by. A blocking key without a lease is
+ * reported immediately, because that key never expires. A holder with a lease is reported once, if the wait is long.
+ * Call `end` when the wait is over.
  */
 export class WaitNotifier {
   readonly #report: (text: string) => void;
@@ -45,7 +46,10 @@ export class WaitNotifier {
   }
 }
 
-/** The timeout for releasing. If no member is reachable, other waiters have to wait until the lease expires. */
+/**
+ * The timeout for releasing a lock or leadership. If no member is reachable, other waiters have to wait until the lease
+ * expires.
+ */
 const RELEASE_TIMEOUT_MS = 3_000;
 
 /** Releases a lock or leadership. The next waiter gets it immediately, provided that a member is reachable. */
@@ -63,7 +67,7 @@ export async function releaseHold(held: Hold): Promise<void> {
 
 /**
  * Returns an AbortSignal that aborts on SIGINT or SIGTERM, with the signal name as its reason. The caller must then
- * release what it holds and exit.
+ * release its lock or leadership, if any, and exit.
  */
 export function stopSignal(signals: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM"]): AbortSignal {
   const controller = new AbortController();

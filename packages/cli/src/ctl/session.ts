@@ -48,7 +48,7 @@ export function outputOf({ out, err }: CommandIo): Output {
   return { stdout: (text) => out(Buffer.from(text)), stderr: err };
 }
 
-/** A command with a timeout fails with its own error within this margin after the timeout. */
+/** The time after a command's timeout within which the command fails with its own error message. */
 const TIMEOUT_MARGIN_MS = 1_000;
 
 const TLS_FLAGS: readonly string[] = ["cacert", "cert", "key", "insecure-skip-tls-verify"];
@@ -163,7 +163,8 @@ export class Session {
     const { certificatesFor } = this.io;
     const urls = endpoints.split(",").map((each) => each.trim());
     const isChosen = this.#clientFile !== null || TLS_FLAGS.some((name) => values.isSet(name));
-    // Adding certificates would turn an endpoint without a scheme into an https endpoint.
+    // Add the local member's certificates only if every endpoint has a scheme, because certificates would turn an
+    // endpoint without a scheme into an https endpoint.
     const wantsTls = urls.some((url) => url.startsWith("https://")) && urls.every((url) => url.includes("://"));
     if (certificatesFor === undefined || isChosen || !wantsTls) return values;
     return values.withDefaults(readFlags(SHARED_FLAGS, await certificatesFor(urls)).values);

@@ -9,8 +9,8 @@ interface TerminalOptions {
   /** If true, errors are followed by hints. Default: only if stderr is a terminal. */
   readonly showsHints?: boolean;
   /**
-   * If true, output is never escaped, even for a terminal, which may be read by a program (`docker exec -t`). Default:
-   * false.
+   * If true, control characters in the output are never escaped, even for a terminal, because a program may be reading
+   * that terminal (`docker exec -t`). Default: false.
    */
   readonly isExact?: boolean;
 }

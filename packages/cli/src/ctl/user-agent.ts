@@ -5,7 +5,10 @@
 import { readFileSync } from "node:fs";
 import { basename } from "node:path";
 
-/** `words` is the command's name. Operands and flags are never included, because they may contain secrets. */
+/**
+ * Returns the program name to send as the user agent. `words` is the command's name. Operands and flags are never
+ * included, because they may contain secrets.
+ */
 export function programNameOf(words: string, parentLine: string = commandLineOf(process.ppid)): string {
   const [program = "", first = ""] = parentLine.split("\0");
   const isScript = /^((ba|da|k|z|a)?sh|python[\d.]*|perl|ruby)$/.test(basename(program)) && /^[^-]/.test(first);

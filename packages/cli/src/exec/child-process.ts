@@ -28,7 +28,10 @@ export class ChildProgram {
   readonly #killAfterMs: number;
   readonly #stopped: AbortController = new AbortController();
   readonly #hasTerminal: boolean = [0, 1, 2].some((descriptor) => isatty(descriptor));
-  /** Windows has no process groups that can receive signals. */
+  /**
+   * True if the child leads its own process group. Never on Windows, which has no process groups that can receive
+   * signals.
+   */
   readonly #hasOwnGroup: boolean = !this.#hasTerminal && process.platform !== "win32";
   #child: ChildProcess | null = null;
 
@@ -107,8 +110,9 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
 }
 
 /**
- * The shell script reads the kill target from the first input line. A second line means that the child has exited; EOF
- * instead triggers the kill.
+ * The shell script that kills an orphaned child. It reads the PID or process group to kill from its first input line. A
+ * second line means that the child has exited. EOF instead of that line means that this process has died, and triggers
+ * the kill.
  */
 const SCRIPT = 'read target; read line && exit; kill -s TERM -- "$target"; sleep "$1"; kill -s KILL -- "$target"';
 
@@ -121,8 +125,8 @@ class OrphanKiller {
   readonly #input: Writable;
 
   /**
-   * Create this before the child starts, so that the child is never unprotected. `killAfterMs` is the grace period
-   * between SIGTERM and SIGKILL.
+   * Starts the helper shell. Call this before the child starts, so that the child can never be orphaned unnoticed.
+   * `killAfterMs` is the grace period between SIGTERM and SIGKILL.
    */
   constructor(killAfterMs: number) {
     const args = ["-c", SCRIPT, "sh", String(Math.ceil(killAfterMs / 1000))];
@@ -134,12 +138,15 @@ class OrphanKiller {
     this.#input = shell.stdin;
   }
 
-  /** Arms the helper shell. `target` is the child's PID, or the negated ID of its process group. */
+  /**
+   * Tells the helper shell what to kill if this process dies. `target` is the child's PID, or the negated ID of its
+   * process group.
+   */
   begin(target: number): void {
     this.#input.write(`${target}\n`);
   }
 
-  /** Disarms the helper shell, because the child has exited or never started. */
+  /** Makes the helper shell exit without killing anything, because the child has exited or never started. */
   end(): void {
     this.#input.end("\n\n");
   }

@@ -38,8 +38,8 @@ quorate exec --lock restart -- systemctl restart web
 quorate exec --lock report --wait 1s -- /usr/local/bin/report`;
 
 /**
- * After a lost lock, the next holder waits for --kill-after plus this margin, so that the command has been killed by
- * then.
+ * After a holder has lost the lock, the next holder waits for --kill-after plus this margin, so that the previous
+ * holder's command has been killed by then.
  */
 const MARGIN_MS = 1_000;
 
@@ -76,7 +76,7 @@ const execCommand: CtlCommand = {
     const program = new ChildProgram(command, killAfterMs);
     const report = (text: string): void => io.err(`quorate exec: ${text}`);
     const period = values.isSet("once-per") ? values.text("once-per") : null;
-    // Stay quiet by default: cron mails any output, and would do so from every machine that had nothing to do.
+    // Stay quiet by default: cron mails any output, and would send mail from every machine that did not get the lock.
     const isVerbose = io.isInteractive || values.isTrue("verbose");
     const waitNotifier = new WaitNotifier(report, period !== null && !isVerbose);
     const options: LockOptions = {
@@ -154,7 +154,8 @@ const RESPONSE_TIMEOUT_MS = 1_000;
 async function notHeld(error: unknown, stopped: AbortSignal, connection: Connection): Promise<never> {
   if (stopped.aborted) throw new CommandError(codeOfSignal(stopped.reason), "stopped while waiting for the lock");
   if (error instanceof TimeoutError) {
-    // The timeout may mean that no member was reachable, and not that the lock was held. Probe to tell the two apart.
+    // The timeout may mean that no member was reachable, rather than that another process held the lock. Send a probe
+    // request to tell the two cases apart.
     await connection
       .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
       .catch((problem: unknown) => {

@@ -31,8 +31,8 @@ export interface Gap {
 
 export interface BackupsRead {
   /**
-   * The backups that were read, oldest first. A row's `source` is a 1-based index into this list. `timeMs` is 0 if
-   * unknown, and the plan fills in `keyCount`.
+   * The backups that were read, oldest first. The `source` of a sorted row is a 1-based index into this list. `timeMs`
+   * is 0 if unknown, and the undelete plan fills in `keyCount`.
    */
   readonly read: readonly {
     readonly name: string;
@@ -42,10 +42,10 @@ export interface BackupsRead {
   }[];
   /**
    * The revision up to which no backup covers deletions, and the reason. Null if the backups reach back far enough, or
-   * if --from named one.
+   * if --from named a specific backup.
    */
   readonly uncovered: { readonly revision: number; readonly why: string } | null;
-  /** The period's revision range, narrowed by the times of the backups. */
+  /** The revision range of the requested time period, narrowed by the times of the backups. */
   readonly firstRevision: number;
   readonly lastRevision: number;
 }
@@ -60,9 +60,9 @@ type Source = Pick<ListedBackup, "name" | "place" | "timeMs" | "revision" | "mem
 const BACKUPS_MAX = 12;
 
 /**
- * Passes every record of the key range in the backups to `take`; the record is borrowed. --from selects the backups; by
- * default they come from the members' backup lists. Rejects with CommandError if a named backup is unavailable, or if
- * any backup is corrupt.
+ * Passes every record of the key range in the backups to `take`; the record is valid only during that call. --from
+ * selects the backups; by default they come from the members' backup lists. Rejects with CommandError if a named backup
+ * is unavailable, or if any backup is corrupt.
  */
 export async function readBackups(
   session: Session,
@@ -118,7 +118,7 @@ export async function readBackups(
   };
 }
 
-/** Returns the backups that may cover the gap. `backups` must be sorted by time. */
+/** Returns the backups that may cover the compacted part of the history. `backups` must be sorted by time. */
 export function coveringOf<Each extends Pick<Source, "timeMs" | "revision">>(
   backups: readonly Each[],
   { period, bounds }: Omit<Gap, "range">,
@@ -136,7 +136,7 @@ function isBefore(
   { timeMs, revision }: Pick<Source, "timeMs" | "revision">,
   { since, firstRevision }: Period,
 ): boolean {
-  // A backup's time is truncated to whole seconds.
+  // Add one second, because a backup's time is truncated to whole seconds.
   return revision < firstRevision || (timeMs > 0 && timeMs + 1000 <= (since.timeMs ?? 0));
 }
 

@@ -14,7 +14,7 @@ import type { HistoryReader } from "./history-reader.ts";
 
 export interface RevisionRange {
   readonly firstRevision: number;
-  /** Must not exceed the store's current revision. */
+  /** The last revision whose changes are streamed. Must not exceed the store's current revision. */
   readonly lastRevision: number;
   readonly isDeletionsOnly?: boolean;
 }
@@ -62,8 +62,8 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
     }
     if (failures === STREAM_FAILURES_MAX)
       throw new CommandError(EXIT.error, `the watch of the history fails: ${reason}`);
-    // A new stream would wait forever for an unreachable member. This unary call has a timeout, and also refreshes an
-    // expired auth token.
+    // Make a unary call before opening a new watch stream, because the stream would wait forever for an unreachable
+    // member. The unary call has a timeout, and also refreshes an expired auth token.
     await reader.header();
   }
 }

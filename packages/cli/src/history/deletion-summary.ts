@@ -9,30 +9,41 @@ import type { Stamp } from "@quorate/api/messages";
 export interface DeletionRun {
   readonly firstRevision: number;
   lastRevision: number;
-  /** The revision metadata (time, user, address) of the first request. */
+  /** The revision metadata (time, user, address) of the first delete request in this group of requests. */
   readonly stamp: Stamp | undefined;
-  /** The time of the last request; 0 if it is unknown. */
+  /** The time of the last delete request in this group of requests; 0 if it is unknown. */
   lastTimeMs: number;
   keyCount: number;
   readonly firstKey: Uint8Array;
 }
 
 const PAUSE_MS = 60_000;
-/** If times are unknown, a gap of more than this many revisions counts as a pause. */
+/**
+ * If the times of delete requests are unknown, a gap of more than this many revisions counts as a pause, which starts a
+ * new group of requests.
+ */
 const PAUSE_REVISIONS = 100;
-/** At this many runs, the smaller half is dropped. Their keys still count in the total. */
+/**
+ * The maximum number of runs (groups of similar delete requests). At this limit, the half with the fewest keys is
+ * dropped. The dropped keys still count in the total.
+ */
 const RUNS_MAX = 10_000;
 
 export class Deletions {
   /** The total number of deletions. A key that was deleted twice counts twice. */
   keyCount = 0;
   #runs: DeletionRun[] = [];
-  /** The latest run for each combination of caller and keys per request. */
+  /**
+   * The latest run (group of similar delete requests) for each combination of caller and number of keys per request.
+   */
   readonly #latest = new Map<string, DeletionRun>();
-  /** The request whose keys are currently being added. */
+  /** The delete request whose keys are currently being added. */
   #request: DeletionRun | null = null;
 
-  /** Records one deleted key. Calls must come in ascending order of revision. `key` is borrowed. */
+  /**
+   * Records one deleted key. Calls must come in ascending order of revision. `key` is not referenced after the call
+   * returns.
+   */
   add(key: Uint8Array, revision: number, stamp: Stamp | undefined): void {
     if (this.#request?.firstRevision !== revision) this.#endRequest();
     this.#request ??= {
@@ -47,7 +58,10 @@ export class Deletions {
     this.keyCount++;
   }
 
-  /** Returns the `count` runs with the most keys, ordered by first revision. Call after the last `add`. */
+  /**
+   * Returns the `count` runs (groups of similar delete requests) with the most keys, ordered by first revision. Call
+   * after the last `add`.
+   */
   largest(count: number = RUNS_MAX): DeletionRun[] {
     this.#endRequest();
     return largestOf(this.#runs, count);

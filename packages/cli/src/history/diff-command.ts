@@ -51,7 +51,10 @@ quorate diff app/ --since 1h -w json   # a line of JSON for each key`,
 
 interface Difference {
   readonly key: Uint8Array;
-  /** "same" means that the key was written, but has the same state (value, or absence) at both ends. */
+  /**
+   * How the key differs between the two revisions. "same" means that the key was written in between, but has the same
+   * value, or is absent, at both revisions.
+   */
   readonly change: "added" | "changed" | "deleted" | "same";
   /** The revision of the key's last change. */
   readonly revision: number;

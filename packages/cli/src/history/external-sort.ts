@@ -17,7 +17,7 @@ export interface Row<Tag extends string = string> {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly modRevision: number;
-  /** 0 for a deletion. */
+  /** The key's create revision; 0 for a deletion. */
   readonly createRevision: number;
   readonly lease: bigint;
   /** A label that the caller chooses. One sorter supports at most 256 distinct tags. */
@@ -43,7 +43,8 @@ const OBJECT_BYTES = 300;
 const MEMORY_BYTES = 16 * 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
 /**
- * The maximum number of runs that are merged at once. Each run holds one block in memory, or one row if that is larger.
+ * The maximum number of sorted runs that are merged at once. Each run holds one block of the temporary file in memory,
+ * or one row if that is larger.
  */
 const MERGED_RUNS_MAX = 64;
 
@@ -57,7 +58,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   #descriptor: number | null = null;
   #fileBytes = 0;
 
-  /** Call `close` after use. */
+  /** Creates a sorter. Call `close` after use. */
   constructor(order: Order, memoryBytes: number = MEMORY_BYTES) {
     this.#order = order;
     this.#memoryBytes = memoryBytes;

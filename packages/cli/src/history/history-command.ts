@@ -87,7 +87,8 @@ async function* versionsOf(
   output: Output,
 ): AsyncGenerator<Version[]> {
   const { key } = reader.range;
-  // The oldest version may be retained although its own revision is compacted, so read it at the compaction revision.
+  // The key's oldest version may be retained although its own revision is compacted, so read that version at the
+  // compaction revision.
   const readsOf = ({ createRevision, modRevision }: Version) =>
     createRevision === 0 ? [] : [{ key, revision: Math.max(modRevision, bounds.compactRevision) }];
   try {
@@ -108,8 +109,8 @@ async function* versionsOf(
 const BATCH_VERSIONS = 100;
 
 /**
- * The fallback for members without the quorate.History service. It uses a watch, for which the member scans its whole
- * history.
+ * Lists the key's versions on a member without the quorate.History service. This fallback uses a watch, for which the
+ * member scans its whole history.
  */
 async function* watchedVersionsOf(
   reader: HistoryReader,

@@ -82,8 +82,8 @@ export class HistoryReader {
   }
 
   /**
-   * Finds the compaction revision by binary search. etcd's API returns it only when it cancels a watch, which may first
-   * have to scan all history.
+   * Finds the compaction revision by binary search. etcd's API returns that revision only when it cancels a watch, and
+   * the watch may first have to scan all history.
    */
   async #searchCompactRevision(revision: number): Promise<number> {
     let [refused, readable] = [0, revision];
@@ -120,9 +120,9 @@ export class HistoryReader {
   }
 
   /**
-   * Reads keys at past revisions. Yields the items in order and in batches, each with the results of the reads that
-   * `readsOf` returns for it; a result is undefined if the key did not exist. Batches shrink when values are large.
-   * Rejects with CompactedError.
+   * Reads keys at past revisions. `readsOf` returns the reads to make for an item. Yields the items in order and in
+   * batches, each item with the results of its reads; a result is undefined if the key did not exist. Batches shrink
+   * when values are large. Rejects with CompactedError.
    */
   async *read<Item>(
     items: Iterable<Item>,
@@ -201,7 +201,7 @@ export async function withHistoryReader(
   for (const endpoint of endpoints) {
     const other = new HistoryReader((await session.connectTo(endpoint)).cluster, range);
     try {
-      // Skip a member that is down, just like one without revision metadata.
+      // Skip a member that is down, just like a member that records no revision metadata.
       if ((await other.moment(1).catch(() => null)) !== null) return await work(other, isJson);
     } finally {
       other.cluster.close();

@@ -26,23 +26,29 @@ interface Boundary {
   readonly timeMs?: number;
   readonly revision?: number;
   /**
-   * The alternative reading of the number in `revision` as a past Unix time or date, if it has one. {@link periodOf}
-   * decides which was meant.
+   * The number in `revision`, interpreted as a past Unix time or date instead, if that is possible. {@link periodOf}
+   * decides which interpretation the user meant.
    */
   readonly asTime?: Boundary;
 }
 
 export interface Boundaries {
   readonly since: Boundary;
-  /** An empty object means "until now". */
+  /** The end of the period. An empty object means "until now". */
   readonly until: Boundary;
 }
 
 export interface Period extends Boundaries {
-  /** No revision outside this range is in the period. */
+  /**
+   * The revisions that may be in the time period. All revisions outside `firstRevision` to `lastRevision` are outside
+   * the period.
+   */
   readonly firstRevision: number;
   readonly lastRevision: number;
-  /** A revision in this range is in the period even if it has no recorded time. */
+  /**
+   * The revisions from `firstSureRevision` to `lastSureRevision` are certainly in the time period, even if they have no
+   * recorded time.
+   */
   readonly firstSureRevision: number;
   readonly lastSureRevision: number;
 }
@@ -62,8 +68,8 @@ function checkOrder(boundaries: Boundaries): void {
 }
 
 /**
- * True if `text` is a revision number. A number with a leading zero is more likely a time without its colon. After
- * `cluster restore` or `cluster rescue`, revisions may have 16 digits.
+ * True if `text` is a revision number. A number with a leading zero is not one: it is more likely a time of day without
+ * its colon. After `cluster restore` or `cluster rescue`, revisions may have 16 digits.
  */
 function isRevision(text: string): boolean {
   return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));
@@ -106,8 +112,8 @@ function boundaryOf(name: "since" | "until", text: string, nowMs: number): Bound
 }
 
 /**
- * Resolves a number that could be a revision or a time. It means the time if the store has not reached that revision,
- * or has skipped far past it in a restore. `revision` is the store's current revision.
+ * Resolves a number that could be a revision or a time. The number means a time if the store has not reached that
+ * revision, or has skipped far past that revision in a restore. `revision` is the store's current revision.
  */
 function decided({ asTime, ...end }: Boundary, revision: number): Boundary {
   if (asTime === undefined) return end;
@@ -143,7 +149,7 @@ export async function periodOf(
   const last = end === null ? (until.revision ?? revision) : Math.max(end.revisionBefore, end.revisionAfter - 1);
   return {
     ...boundaries,
-    // Revision 1 is the empty store.
+    // Start at revision 2 at the earliest, because revision 1 is the empty store.
     firstRevision: Math.max(2, start?.firstRevisionSince ?? since.revision!),
     lastRevision: Math.min(last, revision),
     firstSureRevision: start?.revisionAfter ?? since.revision!,
@@ -152,8 +158,8 @@ export async function periodOf(
 }
 
 /**
- * Classifies a revision relative to the period. "unsure" means that it has no recorded time, and its neighbors are on
- * both sides of a boundary.
+ * Classifies a revision relative to the time period. "unsure" means that the revision has no recorded time, and that a
+ * boundary of the period falls between its neighboring revisions.
  */
 export function positionInPeriod(
   period: Period,

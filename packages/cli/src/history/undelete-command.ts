@@ -198,8 +198,8 @@ function* keysToRestore({ keys }: Plan): Generator<Row> {
 }
 
 /**
- * Tells the user how to resume, with absolute boundaries: a relative duration would select different deletions later,
- * and an open-ended period would include new ones.
+ * Tells the user how to resume an undelete, with absolute --since and --until values. A relative duration would select
+ * different deletions later, and an open-ended period would include new deletions.
  */
 function resumeHint(values: FlagValues, { period }: Plan): string {
   if (values.isSet("revision")) return "The same command resumes from there.";

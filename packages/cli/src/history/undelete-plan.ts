@@ -18,7 +18,7 @@ import type { HistoryBounds, HistoryReader, KeyAt } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
-/** The values of --leased, which selects the keys with a lease that are restored. */
+/** The values of --leased, which selects which of the deleted keys that had a lease are restored. */
 export const LEASED = ["none", "living", "all"] as const;
 
 export interface UndeleteOptions {
@@ -34,7 +34,8 @@ export interface UndeleteOptions {
 }
 
 /**
- * The outcome for a deleted key. All values but the first are reasons to skip the key. JSON output calls this "fate".
+ * What `undelete` does with a deleted key. The first value means that the key is restored; the other values are reasons
+ * to skip it. JSON output calls this "fate".
  */
 export type KeyOutcome =
   | "put-back"
@@ -45,10 +46,10 @@ export type KeyOutcome =
   | "lock"
   | "too-large";
 
-/** The count of the keys with one outcome. */
+/** The number of deleted keys that have the same outcome. */
 export interface Tally {
   count: number;
-  /** The first few of these keys. */
+  /** The first few keys with this outcome. */
   readonly examples: Pick<Row, "key" | "modRevision">[];
 }
 
@@ -75,8 +76,8 @@ export interface Plan {
   /** Deletions without a recorded time that may or may not be in the period. They are not undone. */
   readonly unsure: Deletions;
   /**
-   * All keys, in order of creation. The caller must close the sorter. A key to restore has its value and the lease to
-   * attach. A key that was written after its deletion has the revision of that write.
+   * All deleted keys, in order of creation. The caller must close the sorter. The row of a key to restore has its value
+   * and the lease to attach. The row of a key that was written after its deletion has the revision of that write.
    */
   readonly keys: ExternalSorter<KeyOutcome>;
   readonly tallies: Tallies;
@@ -103,7 +104,7 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
     if (period.firstRevision <= Math.min(bounds.compactRevision, period.lastRevision)) {
       const take = (record: KeyValue, source: number): void => found.add(record, "backup", source);
       backups = await options.readBackups({ range: reader.range, period, bounds }, take);
-      // Refresh the bounds, because reading the backups may have taken minutes.
+      // Fetch the current and compaction revisions again, because reading the backups may have taken minutes.
       bounds = await reader.bounds();
     }
     const plan: Plan = {
@@ -136,8 +137,8 @@ async function readDeletions(
   output: Output,
 ): Promise<void> {
   const { period, bounds } = plan;
-  // If no backups were read, a concurrent compaction into the period must be noticed: this read then fails, and the
-  // retry reads backups.
+  // If no backups were read, start at the period's first revision. A concurrent compaction into the period then makes
+  // this read fail, and the retry reads backups.
   const firstRevision = plan.backups === null ? period.firstRevision : bounds.compactRevision + 1;
   if (period.firstRevision > period.lastRevision) return;
   const isBy = (stamp: Stamp | undefined): boolean => by === null || stamp?.user === by || stamp?.address === by;
@@ -162,7 +163,7 @@ async function readDeletions(
 
 /** What the history and the backups contain about one key. */
 interface KeyFacts {
-  /** The key's last deletion in the history, and whether any of its deletions was selected. */
+  /** The key's last deletion in the history, and whether any of its deletions was selected to be undone. */
   deletion?: Row<Found>;
   isChosen?: boolean;
   /** The key's newest version in the backups, and the first deletion after it that a backup contains. */
@@ -242,9 +243,10 @@ export function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, 
 }
 
 /**
- * Decides the outcome for a key that does not exist. A key with a lease represents a running process; restored without
- * the lease, it would never expire. The queue entry of a lock or election, whose name ends with its lease ID, is not
- * restored: its owner is no longer waiting, so the entry would block all other waiters for as long as the lease lives.
+ * Decides whether to restore a deleted key that does not currently exist. A key with a lease represents a running
+ * process; restored without the lease, the key would never expire. The queue entry of a lock or election, whose name
+ * ends with its lease ID, is not restored: its owner is no longer waiting, so the entry would block all other waiters
+ * for as long as the lease lives.
  */
 function outcomeOfMissingKey(
   { key, lease }: Pick<Row, "key" | "lease">,

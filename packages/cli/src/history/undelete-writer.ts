@@ -23,19 +23,25 @@ import { type KeyOutcome, outcomeOfExistingKey } from "./undelete-plan.ts";
 export interface Target {
   /** Sends one transaction. Rejects with StoreError. */
   txn(request: Init<TxnRequest>): Promise<TxnResponse>;
-  /** Waits before a failed round is retried. */
+  /** Waits before a failed round of pipelined transactions is retried. */
   pause(): Promise<void>;
   /** Called once per key, with its final outcome. For "written-since", the row has the revision of that write. */
   settled(row: Row, outcome: KeyOutcome): void;
-  /** Checked before each round; true stops the restore. */
+  /** Checked before each round of pipelined transactions; true stops the restore. */
   isStopped(): boolean;
 }
 
 const ROUND_TRANSACTIONS_MAX = 256;
 const ROUND_BYTES = 4 * 1024 * 1024;
-/** A third of the default --max-request-bytes, because each key is sent twice: in the compare and in the put. */
+/**
+ * The size limit for one transaction: a third of the default --max-request-bytes, because each key is sent twice, in
+ * the compare and in the put.
+ */
 const TRANSACTION_BYTES = 512 * 1024;
-/** The maximum number of consecutive rounds without any response. A leader election takes less time than that. */
+/**
+ * The maximum number of consecutive rounds of transactions that get no response. A leader election takes less time than
+ * these rounds.
+ */
 const FAILED_ROUNDS_MAX = 5;
 
 /** The keys of one transaction. */
@@ -60,7 +66,10 @@ class PipelinedWriter {
   /** Batches to retry. They are sent before any new rows. */
   #retries: Batch[] = [];
   #roundSize = 1;
-  /** One compare is reserved for the condition on the preceding transaction. */
+  /**
+   * The maximum number of keys per transaction. One compare is reserved for the condition that the preceding
+   * transaction was applied.
+   */
   #batchRowsMax = TXN_OPERATIONS - 1;
   /** The highest revision seen in any response. */
   #revision = 0;
@@ -117,8 +126,8 @@ class PipelinedWriter {
   }
 
   /**
-   * Handles a response and, like `#failed`, returns the batches to retry. `isFirst` means that the transaction had no
-   * condition on a predecessor.
+   * Handles a transaction's response and, like `#failed`, returns the batches to retry. `isFirst` means that the
+   * transaction was the first of its round, and so had no condition on a preceding transaction.
    */
   #responded(batch: Batch, { header, succeeded, responses }: TxnResponse, isFirst: boolean): Batch[] {
     const { rows, isInDoubt } = batch;
@@ -144,7 +153,7 @@ class PipelinedWriter {
       if (isTxnTooLarge(error)) this.#batchRowsMax = Math.min(this.#batchRowsMax, rows.length >> 1);
       return halvesOf(batch);
     }
-    // Retry it as the first transaction of a round, where it has one compare less and may fit.
+    // Retry the oversized transaction as the first of a round, where it has one compare less and may fit the limits.
     if (isTxnTooLarge(error) && !isFirst) return [batch];
     this.#target.settled(rows[0]!, isTxnTooLarge(error) ? "too-large" : "lease-ended");
     return [];

@@ -28,8 +28,8 @@ import { keysText, nameText, reportText, tableText, voterJson, voterText } from 
 
 const POLL_MS = 100;
 /**
- * A member that is low on disk space is polled until its database has not shrunk for SHRINKING_MS, or for MEASURING_MS
- * if it has nothing left to reclaim.
+ * A member that is low on disk space is polled until its database has not shrunk for SHRINKING_MS. If the member has
+ * nothing left to reclaim, MEASURING_MS applies instead.
  */
 const SHRINKING_MS = 15_000;
 const MEASURING_MS = 2500;
@@ -90,8 +90,8 @@ async function planOf(
 ): Promise<{ text: string; keyCount: number }> {
   const connection = await session.connect();
   const report = await usageByPrefix(session, prefix ?? NO_BYTES, sinceMs);
-  // Check that the user is root, which both calls require. Another user might delete the keys and then be denied the
-  // compaction.
+  // If the members return no usage report, use UserList to check that the user is root. A user other than root might
+  // delete the keys and then be denied the compaction.
   if (report === null) await connection.call(methods.userList, {});
   const history = report === null ? "" : ` (${sizeText(report.usage!.historyBytes)})`;
   const steps = [
@@ -131,8 +131,8 @@ async function reclaimSpace(
   printLine: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
   const connection = await session.connect();
-  // A physical compaction waits for a commit, for which a full volume may have no space. The loop below waits for the
-  // voters instead.
+  // A physical compaction waits for a database commit, for which a full volume may have no space. So if a voter is low
+  // on disk space, the loop below waits for the voters instead.
   const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   await compact(session, connection, revision, !isLowOnDisk);
   printLine(`Compacted at revision ${revision}.`);
@@ -157,8 +157,8 @@ async function reclaimSpace(
 }
 
 /**
- * Compacts at `revision`. If `physical`, resolves once the member has removed the records, even if another client
- * requested that compaction first.
+ * Compacts at `revision`. If `physical`, resolves once the member has removed the compacted records, even if another
+ * client requested that compaction first.
  */
 async function compact(session: Session, member: Connection, revision: number, physical: boolean): Promise<void> {
   await member.call(methods.compact, { revision, physical }, longCallLimits(session)).catch((error: unknown) => {

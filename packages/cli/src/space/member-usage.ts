@@ -43,19 +43,19 @@ export function longCallLimits({ values }: Session): CallLimits {
 export interface Voter {
   readonly id: bigint;
   readonly name: string;
-  /** Null if the member is unreachable. */
+  /** The voter's status; null if the voter is unreachable. */
   readonly state: VoterStatus | null;
 }
 
 export interface VoterStatus {
   readonly endpoint: string;
   readonly status: StatusResponse;
-  /** Null if the member runs etcd or an earlier release. */
+  /** The member's space usage; null if the member runs etcd or an earlier release. */
   readonly usage: SpaceUsageResponse | null;
 }
 
 /**
- * Queries each voter at its advertised URLs, and also at the given endpoints, which may be the only route to it.
+ * Queries each voter at its advertised URLs, and also at the user's endpoints, which may be the only route to a voter.
  * Rejects with StoreError.
  */
 export async function votersOf(session: Session): Promise<Voter[]> {

@@ -33,8 +33,8 @@ export function reportText(report: SpaceByPrefixResponse, requestedMs: number): 
 export function tableText({ total, parts }: Pick<SpaceByPrefixResponse, "total" | "parts">): string {
   const all = total!;
   const shareOf = (part: PrefixSpace): number => Math.max(...MEASURES.map((each) => part[each] / (all[each] || 1)));
-  // A parent's share is at least that of its children, and it sorts before them, so no child is shown without its
-  // parent.
+  // Keep the largest prefixes. A parent prefix is at least as large as its sub-prefixes and sorts before them, so no
+  // sub-prefix is shown without its parent.
   const heaviest = new Set(parts.toSorted((a, b) => shareOf(b) - shareOf(a)).slice(0, ROWS_MAX));
   const shown = parts.filter((part) => heaviest.has(part) && shareOf(part) >= SHOWN_SHARE);
   const root = treeOf(all, shown);

@@ -68,7 +68,7 @@ export function calendarSpanOf(typed: string, nowMs: number): TimeSpan | string 
     if (offsetMs === undefined) return localSpanOf(start, lengthMs, nowMs);
     return { firstMs: start - offsetMs, lastMs: start - offsetMs + lengthMs - 1 };
   };
-  // Try later days too: in another time zone it may already be tomorrow.
+  // Without a date, also try later days, because in another time zone it may already be tomorrow.
   const daysLater = day === undefined ? [2, 1, 0, -1, -2, -3] : WEEKDAYS.includes(day) ? [0, -7] : [0];
   return daysLater.map(on).find(({ firstMs }) => firstMs <= nowMs) ?? on(0);
 }

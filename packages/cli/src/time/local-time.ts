@@ -5,13 +5,17 @@
  */
 const DAY_MS = 86_400_000;
 
-/** Returns the local clock reading at a Unix time (ms). */
+/**
+ * Returns the local wall-clock time at a Unix time (ms), as a timestamp whose UTC fields equal what the local clock
+ * shows.
+ */
 export function readingAt(timeMs: number): number {
   return timeMs - new Date(timeMs).getTimezoneOffset() * 60_000;
 }
 
 /**
- * Returns the Unix times (ms) at which the local clock shows `reading`, in ascending order. There are zero, one or two.
+ * Returns the Unix times (ms) at which the local clock shows `reading`, in ascending order. Because of daylight saving
+ * time, there may be zero, one or two.
  */
 export function occurrencesOf(reading: number): number[] {
   const candidates = [reading - DAY_MS, reading + DAY_MS].map((near) => reading - (readingAt(near) - near));

@@ -93,8 +93,8 @@ export class TrafficCollector {
   }
 
   /**
-   * Returns the cluster's observers. Every member knows all observers. An observer knows only itself, so it has to
-   * query the members. etcd has no observers.
+   * Returns the cluster's observers. Every member knows all observers. An observer knows only itself, so if `given`
+   * leads to an observer, the members have to be queried. etcd has no observers.
    */
   async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Target[]> {
     const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>

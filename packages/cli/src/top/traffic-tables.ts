@@ -27,7 +27,7 @@ export interface View {
   readonly nowMs: number;
   /** The length of the time window that was requested from the members. */
   readonly lastMs: number;
-  /** The number of rows per table, not counting the row that sums up all others. */
+  /** The number of rows per table, not counting the summary row for the rows that are not shown. */
   readonly limit: number;
   /** The column to sort by; undefined sorts by all columns combined. */
   readonly sort: keyof UsageFigures | undefined;
@@ -37,8 +37,8 @@ export interface View {
 
 const TABLES = ["details", "clients", "methods", "prefixes"] as const;
 /**
- * The number of output lines other than data rows: the title and, per table, an empty line, the headings and the row
- * that sums up all others.
+ * The number of output lines other than data rows: the title and, for each table, an empty line, the headings and the
+ * summary row for the rows that are not shown.
  */
 export const FRAME_LINES: number = 1 + 3 * TABLES.length;
 export const TABLE_COUNT: number = TABLES.length;

@@ -78,7 +78,7 @@ export const snapshotRestore: Command = {
         initialClusterToken: values.text("initial-cluster-token"),
         initialAdvertisePeerUrls: values.text("initial-advertise-peer-urls"),
         skipsHashCheck: values.isTrue("skip-hash-check"),
-        // restoreSnapshot rejects values beyond the safe integer range.
+        // A --bump-revision beyond the safe integer range needs no check here, because restoreSnapshot rejects it.
         bumpRevision: Number(bump),
       },
       consoleLog(TERMINAL.stderr),
@@ -119,7 +119,10 @@ function printerOf(values: FlagValues): Printer {
   return new Printer(values.text("write-out"), false, (bytes) => void process.stdout.write(bytes));
 }
 
-/** For a missing file etcdutl reports a failed `stat`, not a failed `open`. */
+/**
+ * Returns the status of a snapshot file. For a missing file it reports a failed `stat`, not a failed `open`, as etcdutl
+ * does.
+ */
 async function statusWithin(path: string): ReturnType<typeof statusOf> {
   try {
     return await statusOf(path, consoleLog(TERMINAL.stderr));
@@ -188,8 +191,8 @@ export const defrag: Command = {
       await defragmentDirectory({ directory, timeoutMs: timeoutOf(values), log });
     } catch (error) {
       if (typeof (error as { kind?: unknown }).kind !== "string") throw error;
-      // Keep the advice outside the parentheses: it ends with a command, and a closing parenthesis would get copied
-      // with it.
+      // Keep the error's advice outside the parentheses: the advice ends with a command, and a user might copy a
+      // closing parenthesis along with that command.
       const [reason, ...advice] = (error as Error).message.split(/(?=; if (?:other|no) )/);
       const text = `Failed to defragment etcd data[${directory}] (${reason})${advice.join("")}`;
       throw new CommandError(EXIT.error, text, { cause: error });

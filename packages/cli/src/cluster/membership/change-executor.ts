@@ -77,8 +77,8 @@ const RPC_TIMEOUT_MS = 10_000;
  */
 const STEP_TIMEOUT_MS = 60_000;
 /**
- * How long a rejected membership change is retried. Members reject such changes until they have been connected to their
- * peers for 5 seconds, so a rejection that lasts longer is permanent.
+ * How long adding a learner may fail with "unhealthy cluster" before the rejection counts as permanent. Members also
+ * reject membership changes until they have been connected to their peers for 5 seconds.
  */
 const RECONFIG_CHECK_DELAY_MS = 7_000;
 
