@@ -52,8 +52,9 @@ export interface IncomingBody {
 }
 
 /**
- * Limits the total memory of partially received request bodies, so that many slow clients cannot exhaust it. At the
- * limit, the body that has been idle longest is evicted. Otherwise stalled clients would lock out all others.
+ * Limits the total memory of partially received request bodies, so that many slow clients cannot exhaust the member's
+ * memory. At the limit, the body that has been idle longest is evicted. Otherwise stalled clients would lock out all
+ * other clients.
  */
 export class BodyMemoryLimiter {
   readonly #limitBytes: number;

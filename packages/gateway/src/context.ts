@@ -6,7 +6,7 @@ import { type Method, ReadScheduler, type RpcHooks, type ServerCall } from "@quo
 export interface GatewayContext {
   /** All methods by gRPC path, wrapped in the same interceptors as for gRPC calls. */
   readonly methods: ReadonlyMap<string, Method>;
-  /** Calls the same methods with decoded messages instead of bytes. */
+  /** Calls the same gRPC methods as `methods`, but with decoded messages instead of bytes. */
   readonly services: Services;
   /** The metrics and tracing hooks, shared with gRPC calls. */
   readonly hooks: RpcHooks | null;
@@ -100,8 +100,8 @@ export function httpStatusOf(code: number): number {
 
 /**
  * Creates the scheduler that shares a small time budget per event-loop turn among all long responses. Each response is
- * produced in batches of about half a millisecond, and a batch that exceeds the budget waits for a later turn. So 100
- * clients that list all keys slow each other down, but do not delay other requests.
+ * produced in batches of about half a millisecond, and a batch that exceeds the time budget waits for a later
+ * event-loop turn. So 100 clients that list all keys slow each other down, but do not delay other requests.
  */
 export function turnsOf({ clock, timers }: Pick<GatewayContext, "clock" | "timers">): ReadScheduler {
   return new ReadScheduler(clock, timers, MS_PER_TURN);

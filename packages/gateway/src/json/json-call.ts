@@ -74,13 +74,13 @@ export class JsonCall
   #hasMessage = false;
   #hasBegun = false;
   #hasResponded = false;
-  /** True if the send queue is full. The exchange calls `drained` when the client has read it. */
+  /** True if the send queue is full. The HTTP exchange calls `drained` when the client has read the queued bytes. */
   #isQueueFull = false;
-  /** True while this call is registered with the {@link DrainPoller}. */
+  /** True while the {@link DrainPoller} is waiting for this call's client to read the queued response bytes. */
   #isAwaited = false;
   #holdsSlot = false;
 
-  /** `timeoutMs` is Infinity if the call has no deadline. */
+  /** Creates the call for one HTTP request. `timeoutMs` is Infinity if the call has no deadline. */
   constructor(exchange: HttpExchange, route: Route, method: Method, timeoutMs: number, shared: SharedResources) {
     this.path = route.path;
     this.connection = exchange.connection;
@@ -193,8 +193,9 @@ export class JsonCall
   }
 
   /**
-   * Called when the client half-closes the connection, which nearly always means that it has disconnected. Few clients
-   * would still read, and a client that has stopped waiting for a lock must not acquire it.
+   * Called when the client half-closes the connection, which nearly always means that the client has disconnected. Few
+   * clients still read the response after a half-close, and a client that has stopped waiting for a lock must not
+   * acquire the lock.
    */
   sideClosed(): void {
     if (!this.isOpen || !this.#route.endsWithClient) return;
@@ -242,7 +243,8 @@ export class JsonCall
   }
 
   /**
-   * The header is sent with the first message, because a failure before that message still determines the HTTP status.
+   * Records a response header, which is sent together with the first message. It cannot be sent earlier, because a
+   * failure before that message still determines the HTTP status.
    */
   sendHeader(name: string, value: string): void {
     if (this.#responseHeaders === RESPONSE_HEADERS) this.#responseHeaders = { ...RESPONSE_HEADERS, [name]: value };
@@ -274,7 +276,8 @@ export class JsonCall
   }
 
   /**
-   * Aborts the call. A response that has started is truncated. Otherwise the client gets an error that makes it retry.
+   * Aborts the call. If the response has started, it is truncated. Otherwise the client gets an error that makes it
+   * retry.
    */
   cutOff(): void {
     if (this.#chunkedResponse !== null) return this.#chunkedResponse.cutOff();
@@ -404,7 +407,10 @@ class ChunkedResponse implements ExchangeOwner, Reader {
   #leftBytes: number;
   /** True while this response is waiting in the scheduler's queue. */
   #isQueued = false;
-  /** True if the source returned null. It must not be read again until `resume` is called. */
+  /**
+   * True if the source of the response body had no data ready (it returned null). The source must not be read again
+   * until `resume` is called.
+   */
   #isSourceWaiting = false;
   #isOver = false;
 

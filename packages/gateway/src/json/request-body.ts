@@ -9,7 +9,7 @@ export interface RequestListener {
   readonly isOpen: boolean;
   /** True while the call accepts more stream messages. */
   readonly isReading: boolean;
-  /** Called with each complete message, which is borrowed until return. */
+  /** Called with each complete JSON message. The buffer is valid only during the call. */
   messageReceived(text: Buffer): void;
   /** Called when the client has sent the last message of a stream. */
   requestEnded(): void;
@@ -137,13 +137,16 @@ export class MessageSplitter {
     return this.#held.memoryBytes;
   }
 
-  /** Adds a chunk of the body. The chunk is borrowed until `next` has returned null. */
+  /** Adds a chunk of the body. The caller must not reuse the chunk's memory until `next` has returned null. */
   add(bytes: Buffer): void {
     this.#bytes = bytes;
     this.#at = 0;
   }
 
-  /** Returns the next complete message, which is borrowed until the next call, or null if more input is needed. */
+  /**
+   * Returns the next complete message, or null if more input is needed. The returned buffer is valid only until the
+   * next call.
+   */
   next(): Buffer | null {
     const bytes = this.#bytes;
     if (this.heldBytes === 0) this.#skipWhitespace();

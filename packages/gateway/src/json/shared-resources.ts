@@ -60,7 +60,7 @@ export class MemoryBudget {
 export interface Queued {
   readonly isOpen: boolean;
   readonly queuedBytes: number;
-  /** The queue size in bytes when the call started waiting. */
+  /** The size of the call's send queue, in bytes, when the call started waiting for the client to read. */
   awaitedBytes: number;
   /** Called when the client has read at least half of `awaitedBytes`. */
   queueRead(): void;
@@ -69,15 +69,16 @@ export interface Queued {
 const POLL_MS = 50;
 
 /**
- * Notifies calls when their client has read the queued bytes, even if the queue was short. An exchange reports a drain
- * only after its queue was full, but a service may wait with fewer bytes queued, because watches share a memory budget
- * (ServerCall.awaitDrain).
+ * Notifies calls when their client has read the queued response bytes, even if the send queue was short. An HTTP
+ * exchange reports a drain only after its queue was full. But a service may wait with fewer bytes queued, because
+ * watches share a memory budget (ServerCall.awaitDrain).
  *
- * Most queues are empty by the next event-loop turn. The others are polled periodically, with one shared timer.
+ * Most send queues are empty by the next event-loop turn. The remaining queues are polled periodically, with one shared
+ * timer.
  */
 export class DrainPoller {
   readonly #timers: Timers;
-  /** The calls that started waiting in this event-loop turn. */
+  /** The calls that started waiting for their client to read in this event-loop turn. */
   #new: Queued[] = [];
   /** The calls whose clients had not read the queue by the next event-loop turn. */
   #slow: Queued[] = [];
@@ -88,7 +89,8 @@ export class DrainPoller {
   }
 
   /**
-   * Invokes `call.queueRead` once, unless the call closes first. Must not be called again for the same call until then.
+   * Invokes `call.queueRead` once, when the client has read the queued bytes, unless the call closes first. `wait` must
+   * not be called again for the same call until then.
    */
   wait(call: Queued): void {
     this.#new.push(call);

@@ -12,8 +12,8 @@ import {
 const UNARY_OPTIONS = { escapesHtml: false };
 const STREAM_OPTIONS = { escapesHtml: true };
 
-// These can be module-level: the first three keep no state between calls, and the last retains only data that is
-// referenced elsewhere too.
+// All calls can share these codec objects. The reader and the two writers keep no state between calls, and `sharedJson`
+// retains only data that is also referenced elsewhere.
 const reader = new JsonReader();
 const unaryWriter = new JsonWriter(UNARY_OPTIONS);
 const lineWriter = new JsonWriter(STREAM_OPTIONS);
@@ -32,7 +32,7 @@ export function jsonOf(type: MessageType<object>, buffer: Uint8Array, start: num
 }
 
 /**
- * Converts a stream message to a line of JSON. The result is borrowed until the next call of this function or
+ * Converts a stream message to a line of JSON. The result is valid only until the next call of this function or
  * {@link sharedLineOf}.
  */
 export function lineOf(type: MessageType<object>, buffer: Uint8Array, start: number, end: number): Uint8Array {
@@ -45,7 +45,7 @@ export function lineOf(type: MessageType<object>, buffer: Uint8Array, start: num
 
 /**
  * Like {@link lineOf}, for a message whose trailing fields (`tail`, in one or more buffers) are immutable and shared
- * with other calls. The result is borrowed in the same way.
+ * with other calls. The result is valid only until the next call of either function.
  */
 export function sharedLineOf(
   type: MessageType<object>,
@@ -69,7 +69,8 @@ export class LongJson {
   }
 
   /**
-   * Consumes the next chunk of the message, and returns the JSON for it. Both buffers are borrowed until the next call.
+   * Consumes the next chunk of the protobuf message, and returns the JSON for that chunk. Both the chunk and the result
+   * are borrowed until the next call.
    */
   add(piece: Uint8Array): Uint8Array {
     return this.#pieces.add(piece);

@@ -90,8 +90,8 @@ export class BasicAuthServices implements Services {
     this.#withToken(origin, credentials, call, fail, (named, retriesLogin) => {
       call.continueWith(
         this.#services.unary(named, TRY_TOKEN, {}, (failure) => {
-          // A learner rejects this check. It serves only list streams, which are preceded by a Range call that has
-          // already validated the token.
+          // A learner rejects the transaction that validates the token, which is not a failure. The only streams that a
+          // learner serves here are key listings, and their preceding Range call has already validated the token.
           const isTried = failure === null || failure.message === ERRORS.NotSupportedForLearner.message;
           if (isTried) call.continueWith(this.#services.open(named, path, type, requests, reader));
           else if (!retriesLogin(failure)) fail(failure);
@@ -102,8 +102,9 @@ export class BasicAuthServices implements Services {
   }
 
   /**
-   * Calls `run` with a call origin that carries a token. `run` passes any failure to `retriesLogin`, which returns true
-   * if the token was stale; `run` is then called again with a new token. `fail` is called if the login fails.
+   * Calls `run` with a call origin (the client's identity) that carries an auth token. `run` passes any failure to
+   * `retriesLogin`, which returns true if the token was stale; `run` is then called again with a new token. `fail` is
+   * called if the login fails.
    */
   #withToken(
     origin: CallOrigin,

@@ -18,8 +18,8 @@ export function isBounded({ parameters }: KeyRequest): boolean {
 }
 
 /**
- * Returns the call origin for a request, with its staleness bound as metadata. `stricter` tightens the bound, but only
- * if the request has one. Throws BadRequest.
+ * Returns the call origin (the client's identity and metadata) for a request, with the request's staleness bound as
+ * metadata. `stricter` tightens the bound, but only if the request has a bound. Throws BadRequest.
  */
 export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}): CallOrigin {
   if (!isBounded(request)) return request;
@@ -39,15 +39,16 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
     metadata: (name) => (name === MAX_AGE ? age : name === MIN_REVISION ? revision : request.metadata(name)),
     metadataBytes: (name) => request.metadataBytes(name),
     sendHeader: (name, value) => {
-      // Keep the first header value: the first read determines the response's revision, and therefore its age.
+      // Keep the header value from the request's first read, because that read determines the response's revision, and
+      // therefore the age of its data.
       exchange.commonHeaders = { [name]: value, ...exchange.commonHeaders };
     },
   };
 }
 
 /**
- * Returns the query suffix that lets the next page be served without the leader too. A different member may receive
- * that request.
+ * Returns the query parameters for the link to the next page, so that the next page can also be served without the
+ * leader. A different member may receive the request for that page.
  */
 export function consistencyQuery(request: KeyRequest, revision: number): string {
   if (isBounded(request)) return `&min-revision=${revision}`;

@@ -23,7 +23,7 @@ interface WatchedKeys extends KeySpan {
 
 export interface Change {
   readonly event: Event;
-  /** No other change of the same revision follows. */
+  /** True if no other change of the same revision follows. */
   readonly isLastOfRevision: boolean;
 }
 
@@ -45,8 +45,8 @@ export interface ChangeListener {
 
 export class ChangeStream implements StreamReader {
   /**
-   * A partitioned member sees no changes, so the stream fails without a leader and the client can try another member.
-   * With `max-age`, that bound applies instead.
+   * True if the stream fails when the member has no leader. A partitioned member sees no changes, so the client should
+   * try another member. If the request has `max-age`, that staleness bound applies instead.
    */
   readonly requiresLeader: boolean;
   readonly requiresPermissions = true;
@@ -55,7 +55,10 @@ export class ChangeStream implements StreamReader {
   readonly #batcher: ElementBatcher;
   /** True if the current message is a fragment that ends in the middle of a revision. */
   #isFragment = false;
-  /** The most recent event. It is held back until the next event shows whether it was the last of its revision. */
+  /**
+   * The most recent watch event. It is held back until the next event shows whether the held event was the last of its
+   * revision.
+   */
   #held: Event | null = null;
 
   constructor(
@@ -110,8 +113,8 @@ export class ChangeStream implements StreamReader {
   }
 
   /**
-   * Holds back `event`, and appends the previously held event to `changes`, since it is now known whether that one
-   * ended its revision.
+   * Holds back `event`, and appends the previously held event to `changes`, because `event` shows whether the previous
+   * event was the last of its revision.
    */
   #hold(event: Event | null, changes: Change[]): void {
     const held = this.#held;

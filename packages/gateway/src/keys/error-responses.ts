@@ -45,8 +45,8 @@ export function respondWithProblem(exchange: HttpExchange, problem: Problem): vo
 }
 
 /**
- * A browser's EventSource stops permanently on any status but 200, but reconnects when a stream ends. So a transient
- * error is sent as an event stream that ends immediately.
+ * Sends a transient error as an event stream that ends immediately. A browser's EventSource stops permanently on any
+ * HTTP status but 200, but reconnects when a stream ends.
  */
 function respondToEventSource(exchange: HttpExchange, { error, headers }: Problem): void {
   exchange.respond(200, { ...headers, ...EVENT_STREAM }, `: ${error}\nretry: ${RETRY_MS}\n\n`);
@@ -139,7 +139,8 @@ function deniedTo(keyRequest: KeyRequest): Problem {
   const isConditional = request.header("if-match") !== undefined || request.header("if-none-match") !== undefined;
   const action = change === null ? "read" : isConditional ? `both read and ${change}` : change;
   const name = user === null ? "this user" : `the user ${JSON.stringify(user)}`;
-  // A user who may read this key may still lack the permission for other keys with that prefix.
+  // For a request on a prefix, the error must name all keys with that prefix: the user may be allowed to read the key
+  // itself, but not the other keys.
   const isMany = isForMany(keyRequest);
   const what = isMany ? `all keys that begin with ${shownKey}` : shownKey;
   // Use 401, because logging in may help, and some clients send their password only after this status.

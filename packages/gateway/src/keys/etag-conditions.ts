@@ -16,7 +16,7 @@ import type { UnaryMethod } from "../context.ts";
 import { BadRequest, type Problem } from "./error-responses.ts";
 
 export interface EntityTag {
-  /** Null if the tag is not a valid revision, and so can match no key. */
+  /** The revision in the ETag; null if the ETag is not a valid revision, and so can match no key. */
   readonly revision: number | null;
   readonly isWeak: boolean;
 }
@@ -24,7 +24,8 @@ export interface EntityTag {
 export type EntityTags = "*" | readonly EntityTag[];
 
 /**
- * The maximum number of ETags in a header. Each becomes a compare, and transactions are limited too, by default to 128.
+ * The maximum number of ETags in a header. Each ETag becomes a compare in a transaction, and by default a transaction
+ * may have at most 128 compares.
  */
 const TAGS_MAX = 64;
 
@@ -69,7 +70,7 @@ export const TXN: UnaryMethod<TxnRequest, TxnResponse> = {
 
 export interface Condition {
   readonly compare: readonly { readonly result: number; readonly target: number; readonly revision: number }[];
-  /** The condition holds if the transaction's `succeeded` equals this value. */
+  /** The If-Match or If-None-Match condition holds if the transaction's `succeeded` equals this value. */
   readonly holdsIf: boolean;
   /** Whether the key exists, given that the condition holds. Null if the condition does not imply either. */
   readonly keyExists: boolean | null;
@@ -78,7 +79,10 @@ export interface Condition {
 }
 
 const READ_AGAIN = "read it again before you decide";
-/** A proxy that compresses responses prefixes their ETags with W/, so its clients only ever see weak ETags. */
+/**
+ * The error hint for a write with a weak ETag. A proxy that compresses responses prefixes their ETags with W/, so its
+ * clients only ever see weak ETags.
+ */
 const WEAK_TAG = 'a tag that begins with W/ permits no change; send it without, as in If-Match: "17"';
 const ALWAYS: Condition = { compare: [], holdsIf: true, keyExists: null, hint: READ_AGAIN };
 const EXISTS = { result: CompareResult.GREATER, target: CompareTarget.CREATE, revision: 0 };

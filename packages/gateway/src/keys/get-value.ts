@@ -19,8 +19,8 @@ import type { KeyRequest } from "./key-request.ts";
 import { isGiven, revisionOf } from "./query-parameters.ts";
 
 /**
- * The query parameters of a GET. Only the first four reach this handler. The others are listed so that the error for a
- * misspelled parameter names them too.
+ * The query parameters of a GET. Only the first four apply to reading a value. The rest select other handlers, and are
+ * listed so that the error for a misspelled parameter names them too.
  */
 export const VALUE_PARAMETERS: readonly string[] = [
   "revision",
@@ -70,7 +70,7 @@ export function handleGet({ services }: GatewayContext, request: KeyRequest): vo
   exchange.owner = { cancelled: () => call.abandon() };
 }
 
-/** Returns the headers with a key's metadata, without those that describe the value. */
+/** Returns the response headers with a key's metadata, without the headers that describe the key's value. */
 export function headersOf({
   modRevision,
   createRevision,
@@ -166,7 +166,9 @@ const BEGINNINGS: readonly (readonly [string, string])[] = [
   ["PK\x03\x04", "application/zip"],
 ];
 
-/** Security headers that are sent with every value. They also prevent pages of other origins from embedding it. */
+/**
+ * Security headers that are sent with every value. They also prevent pages of other origins from embedding the value.
+ */
 const SANDBOXED: HeaderFields = {
   "x-content-type-options": "nosniff",
   "content-security-policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",

@@ -110,7 +110,9 @@ class VersionLines implements ExchangeOwner {
   readonly #versions: readonly KeyValue[];
   readonly #stamps: ReadonlyMap<number, Stamp>;
   #next = 0;
-  /** The revision at which to read the next version: one at which that version is the key's current value. */
+  /**
+   * The revision at which to read the key's next version: a revision at which that version is the key's current value.
+   */
   #readAt: number;
   #call: RunningCall | null = null;
 
@@ -166,8 +168,8 @@ class VersionLines implements ExchangeOwner {
   }
 
   /**
-   * Handles a failed read. If a concurrent compaction removed this version, all older ones are gone too, and the
-   * response ends normally.
+   * Handles a failed read of a key version. If a concurrent compaction removed this version, all older versions are
+   * gone too, and the response ends normally.
    */
   #fail(failure: CallFailure): void {
     if (failure.message === ERRORS.Compacted.message) this.#exchange.end();

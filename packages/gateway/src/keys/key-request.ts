@@ -30,7 +30,7 @@ export class KeyRequest implements CallOrigin {
   /** The anonymous reader, if one is configured and this request is a read without credentials. Otherwise undefined. */
   readonly assumedUser: string | undefined;
 
-  /** Throws URIError if a "%" in the path is not followed by two hexadecimal digits. */
+  /** Parses a request under /kv/. Throws URIError if a "%" in the path is not followed by two hexadecimal digits. */
   constructor(exchange: HttpExchange, anonymousReader?: string) {
     const { method, target } = exchange.request;
     const question = target.indexOf("?");

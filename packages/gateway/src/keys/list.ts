@@ -167,16 +167,24 @@ const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
 
 /** The approximate limit on the total size of the names on a page. A single key may exceed a megabyte. */
 const PAGE_BYTES = 1024 * 1024;
-/** A search scans at most this many bytes per page: some tens of thousands of names, in about 100 ms. */
+/**
+ * A substring search scans at most this many bytes of key names per page: some tens of thousands of names, in about 100
+ * ms.
+ */
 const SEARCHED_BYTES = 4 * 1024 * 1024;
 
 interface ListRequest {
   readonly prefix: Buffer;
-  /** Null if keys are not grouped. Never empty. */
+  /**
+   * The delimiter by which keys are grouped into common prefixes, as in S3; null if keys are not grouped. Never empty.
+   */
   readonly delimiter: Buffer | null;
   /** Selects only names that contain these bytes after the prefix; null selects all names. Never empty. */
   readonly contains: Buffer | null;
-  /** The page starts after this key, and after the key's group. Null for the first page. */
+  /**
+   * The page starts after this key, and after all keys that are grouped under the same common prefix. Null for the
+   * first page.
+   */
   readonly after: Buffer | null;
   /** The maximum number of entries on the page. */
   readonly limit: number;
@@ -188,7 +196,7 @@ interface ListRequest {
 interface ListEntry {
   /** The key or, for a group, the common prefix of its keys, including the delimiter. */
   readonly name: Buffer;
-  /** The key's metadata, without the value; null for a group. */
+  /** The key's metadata, without the value; null if the entry is a group of keys with a common prefix. */
   readonly kv: KeyValue | null;
 }
 
@@ -258,10 +266,13 @@ class ListPageReader implements StreamReader {
     const { contains, limit, prefix } = this.#request;
     this.#searchedBytes += message.length;
     const mustStop = contains !== null && this.#searchedBytes >= SEARCHED_BYTES;
-    // In a search, most chunks contain no match, which can be detected without decoding them.
+    // In a substring search, most chunks of keys contain no match, which can be detected without decoding the chunk.
     if (contains !== null && !mustStop && message.indexOf(contains) < 0) return;
     const { header, kvs } = RangeStreamResponse.decode(message).rangeResponse!;
-    /** The number of keys in this chunk that belong to the last entry. */
+    /**
+     * The number of keys in this chunk that belong to the page's last entry, which may be a group of keys with a common
+     * prefix.
+     */
     let inLast = 0;
     for (const kv of kvs) {
       const key = bufferOf(kv.key);
@@ -288,7 +299,8 @@ class ListPageReader implements StreamReader {
       return this.#finish(this.#groupOf(key) ?? key);
     }
     if (isLastChunk || last?.kv !== null || inLast * 2 < kvs.length) return;
-    // Most of this chunk belongs to one group, which may be large, so skip past the group with a new stream.
+    // Most keys of this chunk belong to one group (common prefix), which may be large. So skip the rest of the group by
+    // starting a new stream after it.
     this.#call?.abandon();
     this.#readAfter(last.name);
   }
@@ -300,7 +312,8 @@ class ListPageReader implements StreamReader {
 
   #readAfter(group: Buffer): void {
     const key = prefixEnd(group);
-    // If the group's name ends with the byte 0xff, no key of the range may be able to follow it.
+    // If the group's common prefix ends with the byte 0xff, the group may reach to the end of the key range, so that no
+    // key can follow.
     if (key.equals(this.#end)) this.#finish(null);
     else this.#readFrom(key);
   }
@@ -351,7 +364,7 @@ function sendValues(context: ViewContext, request: KeyRequest, range: ValuesRang
 }
 
 class ValueLines implements StreamReader, ExchangeOwner {
-  /** Receive one chunk per event-loop turn. */
+  /** A one-byte limit makes the range stream deliver only one chunk per event-loop turn. */
   readonly highWaterBytes = 1;
   readonly requiresPermissions = true;
   readonly #timers: Timers;

@@ -22,7 +22,7 @@ import { checkParameters, isGiven, revisionOf, secondsOf } from "./query-paramet
 import type { ViewContext } from "./streaming-reads.ts";
 import { readCurrentRevision } from "./streaming-reads.ts";
 
-/** The default and maximum wait time. Many proxies time out after one minute. */
+/** The default and maximum duration of a long poll. Many proxies time out after one minute. */
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3600;
 
@@ -73,7 +73,7 @@ class Wait implements ExchangeOwner, ChangeListener {
     this.#changes.abandon();
   }
 
-  /** A half-close nearly always means that the client has disconnected. */
+  /** Called when the client half-closes the connection, which nearly always means that the client has disconnected. */
   sideClosed(): void {
     this.cancelled();
     this.#exchange.cutOff();

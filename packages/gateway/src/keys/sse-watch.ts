@@ -30,7 +30,9 @@ import { checkParameters, isGiven, revisionOf } from "./query-parameters.ts";
 import type { ViewContext } from "./streaming-reads.ts";
 import { readCurrentRevision, respondToHead } from "./streaming-reads.ts";
 
-/** Proxies close idle connections, many of them after one minute. */
+/**
+ * The interval between heartbeats on the event stream. Proxies close idle connections, many of them after one minute.
+ */
 const HEARTBEAT_MS = 15_000;
 
 /** Handles GET /kv/KEY?watch. Throws BadRequest. */
@@ -82,8 +84,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
   }
 
   /**
-   * Starts at the current revision for a client that has seen later revisions, as after a restore from a backup. An
-   * error response would stop a browser's EventSource permanently.
+   * Starts the watch at the current revision for a client that has seen later revisions, as after a restore from a
+   * backup. An error response would stop a browser's EventSource permanently.
    */
   watchRestored(newest: number): void {
     this.#isRestored = true;
@@ -95,7 +97,7 @@ class EventStream implements ExchangeOwner, ChangeListener {
     this.#changes?.abandon();
   }
 
-  /** A half-close nearly always means that the client has disconnected. */
+  /** Called when the client half-closes the connection, which nearly always means that the client has disconnected. */
   sideClosed(): void {
     this.cancelled();
     this.#exchange.cutOff();
@@ -112,7 +114,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
       return respondToHead(this.#exchange, EVENT_STREAM);
     }
     this.#exchange.begin(200, EVENT_STREAM);
-    // Schedule the heartbeat first: sending may synchronously call `cancelled`, which must be able to cancel it.
+    // Schedule the heartbeat before sending: a send may synchronously call `cancelled`, which must be able to cancel
+    // the heartbeat timer.
     this.#scheduleHeartbeat();
     this.#exchange.send(`retry: ${RETRY_MS}\nid: ${this.#after}\n\n`);
     if (this.#isRestored) this.#sendGap(this.#after, `the store was set back to revision ${this.#after}`);
@@ -128,15 +131,16 @@ class EventStream implements ExchangeOwner, ChangeListener {
   }
 
   /**
-   * Sends an ID without data, which advances the client's resume point without firing an event. This keeps the resume
-   * point of a rarely changed key from being compacted.
+   * Sends an event ID without data, which advances the revision at which the client would resume, without firing an
+   * event. For a rarely changed key, this keeps the resume revision ahead of compaction.
    */
   progressed(revision: number): void {
     this.#exchange.send(`id: ${revision}\n\n`);
   }
 
   /**
-   * Reports the gap and continues after the compacted revision. Only the client knows which keys it has to read again.
+   * Notifies the client that it has missed compacted changes, and continues the watch after the compacted revision.
+   * Only the client knows which keys it has to read again.
    */
   compacted(revision: number): void {
     this.#sendGap(revision, `some changes up to revision ${revision} were removed by a compaction`);
@@ -145,8 +149,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
 
   ended(failure: CallFailure | null): void {
     this.#heartbeat?.cancel();
-    // A browser reconnects automatically, perhaps to another member. If it lacks permission, that request gets an error
-    // status.
+    // A browser reconnects automatically, perhaps to another member. If the user lacks permission, the reconnect
+    // request gets an HTTP error status.
     if (this.#heartbeat !== null) {
       if (failure !== null) this.#exchange.send(`event: ended\ndata: ${this.#endOf(failure)}\n\n`);
       this.#exchange.end();

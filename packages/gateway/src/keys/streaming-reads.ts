@@ -17,19 +17,25 @@ export interface ViewContext extends GatewayContext {
 }
 
 interface RevisionCheck {
-  /** A revision that the client has seen, or null. It is an error if the store has not reached it. */
+  /** A revision that the client has seen, or null. The request fails if the store has not reached that revision. */
   readonly known: number | null;
-  /** A revision from which the client resumes. It is not an error if the store has not reached it. Default: null. */
+  /**
+   * A revision from which the client resumes. The request does not fail if the store has not reached that revision.
+   * Default: null.
+   */
   readonly resumed?: number | null;
   /** If true, the member's local revision is acceptable, and no leader is needed. Default: false. */
   readonly isSerializable?: boolean;
 }
 
 /**
- * Performs the first read of a list, watch or wait, and passes the current revision to `go`. This pins a revision for
- * later reads, and checks read permission before the response starts. On failure it sends an error response. It is also
- * an error if the store has not reached the revision that the client knows, as after a restore from a backup, because
- * the client would miss all changes up to that revision. Throws BadRequest for a malformed staleness bound.
+ * Performs the first read of a list, watch or wait request, and passes the current revision to `go`. Later reads use
+ * that revision. The first read also checks read permission before the response starts, and on failure sends an error
+ * response.
+ *
+ * The request also fails if the store has not reached the revision that the client knows, as after a restore from a
+ * backup, because the client would miss all changes up to that revision. Throws BadRequest for a malformed staleness
+ * bound.
  */
 export function readCurrentRevision(
   services: Services,
@@ -45,8 +51,8 @@ export function readCurrentRevision(
     const call = services.unary(origin, RANGE, range, (failure, response) => {
       if (failure !== null) return respondWithFailure(request, failure);
       const newest = response!.header!.revision;
-      // Within the staleness bound, this member may lag behind the member that the client used before. Only an
-      // up-to-date read can detect a restore.
+      // The client knows a later revision than this member returned. Within the staleness bound, this member may just
+      // lag behind the member that the client used before. Only an up-to-date read can tell that apart from a restore.
       if (newest < (resumed ?? known ?? 0) && !isCurrent && isBounded(request)) return read(true);
       if (known === null || known <= newest) return go(newest);
       respondWithProblem(exchange, {

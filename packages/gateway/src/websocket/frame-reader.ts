@@ -13,11 +13,14 @@ export const Opcode = { Continuation: 0, Text: 1, Binary: 2, Close: 8, Ping: 9, 
 export const CloseCode = { Normal: 1000, GoingAway: 1001, ProtocolError: 1002 } as const;
 
 export interface FrameSink {
-  /** Called with each chunk of a text or binary message. The chunk is borrowed until return. */
+  /** Called with each chunk of a text or binary message. The chunk is valid only during the call. */
   received(bytes: Buffer): void;
   /** Called when a message is complete. The message may have been empty. */
   messageEnded(): void;
-  /** Called for a ping. The sink must reply with a pong that has the same bytes, which are borrowed until return. */
+  /**
+   * Called for a ping. The receiver must reply with a pong that has the same bytes, which are valid only during the
+   * call.
+   */
   ping(bytes: Buffer): void;
   /**
    * Called when the connection must be closed with `code`, which is null if the client's close frame had none. No more

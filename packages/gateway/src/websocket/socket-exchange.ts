@@ -24,8 +24,8 @@ import { CloseCode, FrameReader, type FrameSink, frameOf, Opcode } from "./frame
  */
 const FRAMES_PER_TURN = 100;
 /**
- * The idle timeout before the first request, since an unused connection occupies a slot that a gRPC client could use.
- * Idle gRPC connections have the same limit.
+ * The idle timeout of a WebSocket before its first request, since an unused connection occupies a connection slot that
+ * a gRPC client could use. Idle gRPC connections have the same limit.
  */
 export const UNUSED_MS = 300_000;
 export const CLOSING_MS = 60_000;
@@ -73,7 +73,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
 
   private constructor(outer: HttpExchange, socket: Duplex, hasOneRequest: boolean, timers: Timers) {
     const { target, host, isTls, version } = outer.request;
-    // etcd forwards only these headers.
+    // etcd's WebSocket proxy forwards only these request headers.
     const headers = new Map([
       ["authorization", authorizationOf(outer.request)],
       ["origin", outer.request.header("origin")],
@@ -150,8 +150,8 @@ export class SocketExchange implements HttpExchange, FrameSink {
   }
 
   /**
-   * Parses one event-loop turn's share of the received frames. While the client is not reading, nothing is processed,
-   * not even pings.
+   * Parses as many of the received frames as one event-loop turn allows. While the client is not reading the responses,
+   * no frames are processed, not even pings.
    */
   #readMore(): void {
     const socket = this.#socket;
@@ -236,8 +236,8 @@ export class SocketExchange implements HttpExchange, FrameSink {
   }
 
   /**
-   * Sends a close frame, and waits for the client to close the connection as long as it keeps reading the remaining
-   * data.
+   * Sends a close frame, and waits for the client to close the connection. The wait lasts as long as the client keeps
+   * reading the remaining data.
    */
   #close(code: number | null): void {
     const socket = this.#socket;
@@ -262,7 +262,10 @@ export class SocketExchange implements HttpExchange, FrameSink {
     else this.closed(CloseCode.GoingAway);
   }
 
-  /** Returns a progress counter. Bytes that arrive after the response is complete do not count as progress. */
+  /**
+   * Returns a counter that changes whenever the client sends or reads data. Bytes that arrive after the response is
+   * complete do not count.
+   */
   #moved(): number {
     return (this.#hasResponded ? 0 : this.#receivedBytes) - this.#socket.writableLength;
   }
