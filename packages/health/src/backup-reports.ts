@@ -56,26 +56,32 @@ export interface BackupsReport {
   /** Why the member could not delete expired backups after its latest backup. */
   readonly removalProblem?: string;
   /**
-   * The remaining backup pause after the member was killed during a backup while memory was low. Other members with
-   * little memory also pause.
+   * How much longer backups are paused, because the member was killed during a backup while memory was low. Other
+   * members with little memory also pause their backups.
    */
   readonly killPauseMs?: number;
   /** The backup series that the member's cluster has written. Absent in reports from earlier releases. */
   readonly series?: readonly BackupSeries[];
-  /** The backups exempt from retention, according to the member's latest listing of the destination. */
+  /**
+   * The backups that the retention policy does not delete, according to the member's latest listing of the backup
+   * destination.
+   */
   readonly kept?: KeptBackups;
 }
 
-/** The progress of a backup series: the backups whose owner markers have the same random ID. */
+/**
+ * The progress of a backup series: the backups that one cluster has written, which have the same random ID in their
+ * owner markers.
+ */
 export interface BackupSeries {
-  /** 8 hexadecimal digits. */
+  /** The series ID: 8 hexadecimal digits. */
   readonly id: string;
-  /** The highest Unix time and revision in the file names of the series. */
+  /** The highest Unix time and revision in the file names of this series' backups. */
   readonly lastTimeMs: number;
   readonly lastRevision: number;
   /**
-   * True if this record survived a reboot, which is indistinguishable from a cloned machine, so another cluster may
-   * have the same record.
+   * True if the member's record of this backup series dates from before a reboot. A reboot is indistinguishable from
+   * cloning the machine, so another cluster may have the same record.
    */
   readonly isInherited: boolean;
   /** The values of --backup-every and --backup-keep at the latest backup. */

@@ -50,7 +50,7 @@ export interface Diagnosis {
 }
 
 export interface DiagnosisOptions {
-  /** A report from one or two seconds earlier. Without it, lagging and slow members cannot be detected. */
+  /** A cluster report from one or two seconds earlier. Without it, lagging and slow members cannot be detected. */
   readonly earlier?: ClusterReport;
   /** Additional findings that only the caller can know, such as a wrong endpoint address. */
   readonly others?: readonly Finding[];
@@ -59,8 +59,8 @@ export interface DiagnosisOptions {
 const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 
 export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
-  // A member that only the reporting observer cannot reach is no cluster problem. Treat it as reachable but without a
-  // report.
+  // If the report comes from an observer, a member that only this observer cannot reach is not a cluster problem. Treat
+  // that member as reachable, but as having no self-report.
   const reachedByPeers = reachedOnlyByPeers(given);
   const members = withDisplaced(
     given.members.map((each): ReportedMember => (reachedByPeers.includes(each) ? { ...each, kind: "foreign" } : each)),

@@ -55,8 +55,8 @@ export interface Plan {
 }
 
 /**
- * Converts a report to member states. A member is caught up if it is near the commit index of `earlier`, a slightly
- * older report that defaults to the same one.
+ * Converts a cluster report to member states. A member counts as caught up if it is near the commit index in `earlier`,
+ * a slightly older report. `earlier` defaults to `report`.
  */
 export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = report): MemberState[] {
   const leader = leaderOf(report);
@@ -113,7 +113,10 @@ export function planOf(members: readonly MemberState[], change: Change): Plan {
   }
 }
 
-/** True if `step` removes the last running voter whose address clients knew when the membership was `before`. */
+/**
+ * True if `step` removes the last running voter whose address clients already knew before the membership change.
+ * `before` is the membership at that time.
+ */
 export function removesLastKnownVoter(
   step: Step,
   members: readonly MemberState[],

@@ -7,11 +7,11 @@ export interface ObserverState {
   /** The ID of the member that the observer replicates from; null if there is none. */
   readonly source: string | null;
   /**
-   * The replication lag in entries: those that the observer lacks although a member had applied them an election
-   * timeout ago.
+   * The replication lag: the number of Raft entries that the observer lacks although a member had applied them an
+   * election timeout ago.
    */
   readonly entriesBehind: number;
-  /** How long the observer has been lagging or without a source; 0 while it is caught up. */
+  /** How long the observer has been lagging, or has had no member to replicate from; 0 while it is caught up. */
   readonly behindMs: number;
   /** True while the observer fetches a whole database, because no member's Raft log reaches back far enough. */
   readonly isFetching: boolean;
@@ -38,6 +38,9 @@ export interface SeenObserver extends ObserverState {
 
 export interface ObserversReport {
   readonly connectedCount: number;
-  /** The observers. On the peer port the list is truncated to fit: see `forPeerPort` in observer-status.ts. */
+  /**
+   * The observers that the member knows. In a report sent over the peer port, the list is truncated to the size limit:
+   * see `forPeerPort` in observer-status.ts.
+   */
   readonly listed: readonly SeenObserver[];
 }

@@ -15,16 +15,19 @@ export interface Observer extends Omit<SeenObserver, "line"> {
 /** The conditions in sort order, the most severe first. */
 const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless", "behind", "fetching", "well"];
 /**
- * An observer sends four keepalives per election timeout. It counts as silent after three election timeouts, but no
- * sooner than this.
+ * An observer sends four keepalives per election timeout. It counts as silent after three election timeouts without a
+ * message, but never after less than this time.
  */
 const SILENT_LEAST_MS = 3000;
 const SILENT_ELECTIONS = 3;
-/** Shorter replication lag is ignored, because a restart, a change of source or a burst of writes can cause it. */
+/**
+ * Replication lag that lasts less than this is ignored, because a restart, a switch to another source member or a burst
+ * of writes can cause such lag.
+ */
 const LAGGING_MS = 3000;
 /**
- * Members count time in heartbeats and are queried at different moments, so their times for the same event differ by up
- * to this.
+ * The tolerance for comparing times from different members. Members count time in heartbeats and are queried at
+ * different moments, so their times for the same event differ by up to this much.
  */
 const SAME_MOMENT_MS = 1000;
 /**
@@ -42,8 +45,8 @@ export function observersOf(report: ClusterReport): Observer[] {
   ];
   const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
   const committedIndex = leaderOf(report)?.report?.committedIndex ?? 0;
-  // Count only members that support observers and have reported: an etcd, an earlier release or a member that is down
-  // is not the observer's problem.
+  // Count only the members that support observers and have sent a report. The observer is not at fault if it has no
+  // stream to an etcd member, an earlier release or a member that is down.
   const feeding = new Set(reports.flatMap(({ id, observers }) => (observers === undefined ? [] : id)));
   const byId = new Map<string, SeenObserver[]>();
   for (const view of views) byId.set(view.id, [...(byId.get(view.id) ?? []), view]);
@@ -97,8 +100,9 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
 export function forPeerPort(report: SelfReport): SelfReport {
   const { observers } = report;
   if (observers === undefined || observers.listed.length === 0) return report;
-  // Rank broken streams after all open streams: a broken stream proves nothing if another member may have omitted its
-  // open one.
+  // Rank observers with a broken replication stream after all observers with an open stream. A broken stream does not
+  // prove that the observer is gone, because another member may have omitted the observer's open stream from its own
+  // truncated list.
   const rank = (seen: SeenObserver): number =>
     seen.line === "open"
       ? rankOf({ ...seen, condition: conditionOf(seen, silenceLimitOf(report)) })
@@ -114,7 +118,10 @@ export function forPeerPort(report: SelfReport): SelfReport {
   return { ...report, observers: { ...observers, listed } };
 }
 
-/** Picks the authoritative view of one observer; null if its last message announced a clean shutdown. */
+/**
+ * Picks the authoritative view of one observer from the members' reports; null if the observer's last message announced
+ * a clean shutdown.
+ */
 function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver | null {
   const byAge = [...views].sort((a, b) => a.silentMs - b.silentMs);
   const open = byAge.find(({ line }) => line === "open");

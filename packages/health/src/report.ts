@@ -11,7 +11,7 @@ import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 export interface ClusterReport {
   /** The ID of the member that supplied the member list. */
   readonly askedId: string;
-  /** The store revision of that member. */
+  /** The store revision of the member that supplied the member list. */
   readonly revision: number;
   readonly members: readonly ReportedMember[];
   readonly alarms: readonly Alarm[];
@@ -35,11 +35,14 @@ export interface ReportedMember {
    */
   readonly kind: "reported" | "foreign" | "silent" | "refusing";
   readonly report: SelfReport | null;
-  /** The etcd version that a foreign member reports. */
+  /** The etcd version of a member that is not Quorate (kind "foreign"). */
   readonly etcdVersion: string | null;
   /** The response time of the query; null if it was not measured. */
   readonly roundTripMs: number | null;
-  /** The error that explains why a silent or refusing member has no report. */
+  /**
+   * The error that explains why a member has no report, if the member is unreachable ("silent") or denies access
+   * ("refusing").
+   */
   readonly problem: string | null;
 }
 
@@ -101,27 +104,30 @@ export interface SelfReport {
   readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
   /** True if the member runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
-  /** True if it runs as an observer. If it is in the member list, it is a learner that must not be promoted. */
+  /**
+   * True if the reporting process runs as an observer. An observer that is in the member list is a learner that must
+   * not be promoted.
+   */
   readonly isObserver?: boolean;
   /** The replication state. Present only for an observer that is not in the member list. */
   readonly upstream?: UpstreamReport;
   /** The observers connected to this member. Present for every member that observers can replicate from. */
   readonly observers?: ObserversReport;
   /**
-   * Present if members of the old cluster have contacted this member after a rescue, and hold writes that this cluster
-   * lacks.
+   * The members of the pre-rescue cluster that have contacted this member after the rescue, and hold writes that this
+   * cluster lacks. Absent if there are none.
    */
   readonly unmerged?: readonly UnmergedWrites[];
   /**
-   * Present if an operator has merged or dismissed such writes. It clears the finding on members that were down at the
-   * time.
+   * The records of unmerged writes that an operator has merged or dismissed, if any. They clear the unmerged-writes
+   * finding on members that were down at the time.
    */
   readonly dismissedWrites?: readonly UnmergedWrites[];
-  /** Present if other clusters claim the address of a member of this one. */
+  /** The other clusters that claim the address of one of this cluster's members; absent if there are none. */
   readonly foreignClusters?: readonly ForeignCluster[];
   /** Present if the member runs with a join secret. */
   readonly hasJoinSecret?: true;
-  /** Present if this cluster was created by a rescue. */
+  /** The point in the old cluster's history from which a rescue created this cluster; absent if there was no rescue. */
   readonly rescuedFrom?: RescuePoint | undefined;
 }
 
@@ -135,12 +141,12 @@ export interface ForeignCluster {
   readonly isCaller: boolean;
   /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
-  /** This and `hasWrites` are absent for etcd and earlier releases. */
+  /** The number of the other cluster's members. Like `hasWrites`, it is absent for etcd and earlier releases. */
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
   /**
-   * Present if a restore or rescue replaced one of the two clusters with the other: the other cluster's relation to
-   * this one.
+   * The other cluster's relation to this cluster. Present if a restore or rescue replaced one of the two clusters with
+   * the other.
    */
   readonly lineage?: "predecessor" | "successor";
 }
@@ -159,23 +165,28 @@ export interface RescuePoint {
  */
 export interface UnmergedWrites extends RescuePoint {
   /**
-   * How the clusters diverged. Absent after a rescue. "force": the revisions are those of --force-new-cluster, and
-   * `rescue.shared` may be too low. "secondRecovery": the member's cluster came from another rescue or restore of the
-   * same cluster, and shares no revision with this one. "split": the member ran its own cluster (split brain), and
-   * quarantined that data to rejoin; `lastEntry.index` is 0 if the data was unreadable.
+   * How the two clusters diverged. Absent if the cause was a rescue.
+   * - "force": the revisions are those of --force-new-cluster, and `rescue.shared` may be too low.
+   * - "secondRecovery": the member's cluster came from another rescue or restore of the same cluster, and shares no
+   *   revision with this cluster.
+   * - "split": the member ran its own cluster (split brain), and quarantined that data to rejoin. `lastEntry.index` is
+   *   0 if the data was unreadable.
    */
   readonly cause?: "force" | "secondRecovery" | "split";
   /**
-   * With "split": the time at which the member left that cluster. It tells such clusters apart, because with etcd's
-   * flags every cluster that a reinstalled machine starts has the same ID.
+   * If `cause` is "split": the time at which the member left its own separate cluster. The time tells such clusters
+   * apart, because with etcd's flags every cluster that a reinstalled machine starts has the same ID.
    */
   readonly leftAtMs?: number;
-  /** With "split": the quarantined directory. Absent if the member crashed while it moved the data. */
+  /** If `cause` is "split": the quarantined data directory. Absent if the member crashed while it moved the data. */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
-  /** The old member's revision when it made contact. Its WAL may have later writes that it had not applied. */
+  /**
+   * The revision of the old cluster's member when it contacted this cluster. That member's WAL may have later writes
+   * that it had not applied.
+   */
   readonly revision: number;
-  /** The last entry of the old member's WAL when it made contact. */
+  /** The last WAL entry of the old cluster's member when it contacted this cluster. */
   readonly lastEntry: LogEnd;
   /** Present if the old member has changed users or roles. */
   readonly hasAuthChanges?: true;
@@ -189,7 +200,10 @@ export interface RescueRevisions {
   readonly rescued: number;
   /** The first revision of the new cluster. */
   readonly first: number;
-  /** The version of the users and roles at `shared`, as computed by `authVersionOf` in packages/lifecycle. */
+  /**
+   * The version of the users and roles at the last shared revision (`shared`), as computed by `authVersionOf` in
+   * packages/lifecycle.
+   */
   readonly sharedAuthVersion: number;
 }
 
@@ -276,7 +290,8 @@ export interface HeavyHitter {
   readonly excess: "reads" | "writes" | "scans" | "calls";
   readonly perSecond: number;
   /**
-   * The client, and the method and prefix that account for most of the load. All values are printable; "" if unknown.
+   * The client, and the method and key prefix that account for most of its load. All values are printable text; "" if
+   * unknown.
    */
   readonly forRoot?: Readonly<Record<"user" | "address" | "program" | "method" | "prefix", string>>;
 }

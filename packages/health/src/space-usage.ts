@@ -18,8 +18,8 @@ export interface SpaceUsage {
 
 export interface SpaceReport extends SpaceUsage {
   /**
-   * The prefix that uses the most live space, and the most history. Absent while the database is not nearly full, or if
-   * no prefix dominates.
+   * The key prefix that uses the most space for live keys, and the prefix that uses the most space for history. Absent
+   * while the database is not nearly full, or if no prefix dominates.
    */
   readonly forRoot?: Readonly<Partial<Record<keyof Fullness, HeavyPrefix>>>;
 }
@@ -33,8 +33,8 @@ export interface HeavyPrefix {
 }
 
 /**
- * The used fractions of the quota and of the history limit; 0 if there is no limit, or the history is compacted
- * automatically.
+ * The used fractions of the quota and of the history limit. A fraction is 0 if there is no limit; that of the history
+ * is also 0 if the history is compacted automatically.
  */
 export interface Fullness {
   readonly live: number;

@@ -10,7 +10,7 @@ interface BackupMember extends BackupsReport {
   readonly name: string;
 }
 
-/** A backup is overdue this long after the following backup should have started. */
+/** A backup counts as overdue this long after the next scheduled backup should have started. */
 const GRACE_MS = 60_000;
 const LIST = ["backup list"];
 
@@ -37,8 +37,8 @@ export function backupsText(members: readonly ReportedMember[]): string {
 }
 
 /**
- * Reports that backups stopped after a restore or rescue. It is only a note, because the operator may have intended
- * that.
+ * Reports that scheduled backups stopped after a restore or rescue. The severity is only "note", because the operator
+ * may have intended that.
  */
 function stoppedFindings(members: readonly ReportedMember[]): Finding[] {
   const settings = backupSettingsOf(members.map(({ report }) => report));
@@ -76,7 +76,7 @@ function overdueFindings(backupMembers: readonly BackupMember[], last: LastBacku
   ];
 }
 
-/** Reports a member's failed backup attempt. It is only a note if another member has made a backup since. */
+/** Reports a member's failed backup attempt. The severity is only "note" if another member has made a backup since. */
 function failureFindings(
   { id, name, place: destination, failure }: BackupMember,
   last: LastBackup | undefined,

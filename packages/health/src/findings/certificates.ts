@@ -6,8 +6,8 @@ import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
 /**
- * Warn early enough to have a CA sign new certificates. Those from the built-in CA are renewed half a year before they
- * expire.
+ * How long before a certificate's expiry the warning starts: early enough to have a CA sign new certificates.
+ * Certificates from the built-in CA are renewed half a year before they expire.
  */
 const CERTIFICATE_WARNING_MS = 30 * DAY_MS;
 const AUDIENCES = { clients: "clients", members: "other members" } as const;
@@ -41,8 +41,8 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
 };
 
 /**
- * Returns the certificate findings. Certificates are usually renewed together, so each kind gets one finding for the
- * expired ones and one for those that expire soon.
+ * Returns the certificate findings. Certificates are usually renewed together, so each kind of certificate gets one
+ * finding for the expired certificates and one for those that expire soon.
  */
 export function certificateFindings(members: readonly ReportedMember[], nowMs: number): Finding[] {
   const all = namedReportsOf(members).flatMap(({ name, certificates }) =>

@@ -26,7 +26,7 @@ export function clusterSetupFindings(members: readonly ReportedMember[], voters:
     const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
     findings.push(finding("note", "unsynced", title, { advice, clusterCommand: ROLL }));
   }
-  // Ignore observers: in a cluster of etcd members their version differs permanently.
+  // Ignore observers when comparing versions: in a cluster of etcd members, an observer's version always differs.
   const versions = members
     .filter((member) => !isObserverMember(member))
     .flatMap(({ id, name, report, etcdVersion }) => {

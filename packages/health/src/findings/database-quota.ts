@@ -17,7 +17,7 @@ const REMEDIES: Readonly<Record<Part, string>> = {
 };
 
 export function quotaFindings(report: ClusterReport): Finding[] {
-  // The finding for the NOSPACE alarm already covers this.
+  // Report nothing during a NOSPACE alarm, because the alarm's own finding already covers the full database.
   if (report.alarms.some(({ type }) => type === "NOSPACE")) return [];
   const reported = namedReportsOf(report.members);
   return [
@@ -82,7 +82,8 @@ export function noSpaceRemedy(
       "by hand; only etcd members need the defragmentation.";
     return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
   }
-  // The alarm shows that automatic compaction did not free enough, so count the history as a possible cause.
+  // The NOSPACE alarm shows that automatic compaction did not free enough space, so count the history as a possible
+  // cause.
   const space = { ...reported.space, compactsForSpace: false };
   const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
   if (full.length === 0) {
@@ -92,7 +93,8 @@ export function noSpaceRemedy(
     return { advice, commands: [DISARM], alarm };
   }
   const causes = full.map((part) => usageText(space, part)).join("; ");
-  // Advise on the first cause only: freeing a prefix also compacts the history.
+  // If both live keys and history are nearly full, advise only on the live keys, because `space free` for a prefix also
+  // compacts the history.
   const first = full[0]!;
   return {
     advice: `${refuses}: ${causes}. ${REMEDIES[first]}`,

@@ -13,7 +13,7 @@ export function diskSpaceFindings(report: ClusterReport): Finding[] {
   return [...namedReportsOf(report.members), ...observers].flatMap((reported) => {
     const volume = fullestOf(reported);
     const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === reported.id);
-    // The finding for the NOSPACE alarm already covers this.
+    // Skip a volume that is full during a NOSPACE alarm, because the alarm's own finding already covers that volume.
     if (volume === undefined || (isAlarmed && volume.missingBytes > 0)) return [];
     const consequence = voters.includes(reported.id) ? "the cluster rejects writes" : "it lags behind";
     const when = volume.roomBytes > 0 ? `After ${sizeText(volume.roomBytes)} more` : "From now on";

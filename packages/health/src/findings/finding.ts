@@ -60,15 +60,18 @@ export type FindingKind =
  */
 export interface Finding {
   readonly kind: FindingKind;
-  /** "note": nothing is wrong, but it is worth knowing. "degraded": the cluster works, but with reduced safety. */
+  /**
+   * How serious the finding is. "note": nothing is wrong, but the finding is worth knowing. "degraded": the cluster
+   * works, but with reduced safety.
+   */
   readonly severity: "note" | "degraded" | "unknown" | "down";
   /** One sentence that states the problem. */
   readonly title: string;
   /** Further sentences: the consequences, and what to do. */
   readonly advice?: string;
   /**
-   * The affected member or observer, if there is exactly one. Together with `kind` it identifies a finding, so that log
-   * output does not repeat it.
+   * The ID of the affected member or observer, if there is exactly one. The ID and `kind` together identify a finding,
+   * so that log output does not repeat the finding.
    */
   readonly memberId?: string;
   /** True if the problem only affects an observer, and so does not make operations on members less safe. */
@@ -78,11 +81,11 @@ export interface Finding {
   /** Suggested `quorate ctl` commands, in order, such as "defrag --cluster". */
   readonly commands?: readonly string[];
   /**
-   * A suggested `quorate cluster` command, such as "replace m2". If `commands` is also set, those are the manual
-   * equivalent.
+   * A suggested `quorate cluster` command, such as "replace m2". If `commands` is also set, it lists the equivalent
+   * manual steps.
    */
   readonly clusterCommand?: string;
-  /** The alarm that the finding is about. It can be disarmed after the other steps are done. */
+  /** The alarm that the finding is about. The alarm can be disarmed after the other suggested commands have run. */
   readonly alarm?: Alarm;
 }
 

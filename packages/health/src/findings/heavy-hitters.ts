@@ -20,8 +20,8 @@ const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: 
 };
 
 /**
- * Returns the heavy-hitter findings. They are notes, because the cluster's safety is not affected and the load may be
- * intended.
+ * Returns the findings about clients that overload a member. Their severity is "note", because the cluster's safety is
+ * not affected and the load may be intended.
  */
 export function heavyHitterFindings(members: readonly ReportedMember[]): Finding[] {
   return namedReportsOf(members).flatMap(({ id: memberId, name, greedyClients = [] }) =>

@@ -6,8 +6,8 @@ import { type Finding, finding } from "./finding.ts";
 export const ROUNDED_FROM_REVISION = 100_000_000_000_000;
 
 /**
- * Reports a revision that Lua clients would round. It is only a note, because a revision never decreases and other
- * clients are not affected.
+ * Reports a revision that Lua clients would round. The severity is only "note", because a revision never decreases and
+ * other clients are not affected.
  */
 export function largeRevisionFindings({ revision }: ClusterReport): Finding[] {
   if (revision < ROUNDED_FROM_REVISION) return [];

@@ -6,11 +6,14 @@ import { durationText, type Finding, type FindingKind, finding, RECENT_LOAD } fr
 import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
-/** If more observers than this have the same problem, they share one finding that names this many. */
+/**
+ * If more observers than this have the same problem, they share one finding, which names only this many of the
+ * observers.
+ */
 const LISTED_MAX = 3;
 /**
- * After this time, a missing observer is only a note: it may have been removed on purpose, which cannot be announced to
- * the members.
+ * After an observer has been missing for this long, its finding drops to the severity "note". The observer may have
+ * been removed on purpose, and there is no way to announce that to the members.
  */
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
@@ -20,8 +23,8 @@ interface ObserverProblem {
   readonly severity: Finding["severity"];
   readonly has: (observer: Observer) => boolean;
   /**
-   * The title's predicate for one observer (given the names of the members that it cannot reach), and for several
-   * observers.
+   * The text that describes the problem in a finding's title. `one` is for a single observer, and receives the names of
+   * the members that the observer cannot reach. `several` is for a group of observers.
    */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;
@@ -94,7 +97,10 @@ export function observerFindings(report: ClusterReport, nowMs: number): Finding[
   return findingsFor(observersOf(report), report.askedObservers ?? [], report.members, nowMs);
 }
 
-/** Returns an observer's findings about itself, from its own report only. Cluster problems are left to the members. */
+/**
+ * Returns an observer's findings about itself, from its own report only. Problems of the cluster are reported by the
+ * members instead.
+ */
 export function ownObserverFindings(own: SelfReport, nowMs: number): Finding[] {
   const itself = selfViewOf(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
   return findingsFor(itself, [own], own.upstream?.lines ?? [], nowMs);

@@ -12,8 +12,8 @@ function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember,
 }
 
 /**
- * Reports network partitions between pairs of members. Both must report the failure, because from one side a member
- * that has just restarted looks the same.
+ * Reports network partitions between pairs of members. Both members must report the failure, because from one side a
+ * peer that has just restarted looks the same as a partition.
  */
 export function partitionFindings(report: ClusterReport): Finding[] {
   const leader = leaderOf(report);
@@ -30,11 +30,12 @@ export function partitionFindings(report: ClusterReport): Finding[] {
 }
 
 /**
- * etcd recommends an election timeout of ten round trips. At four, one lost packet is enough to trigger an election.
+ * etcd recommends an election timeout of ten round trips. With only four round trips, one lost packet is enough to
+ * trigger an election.
  */
 const ROUND_TRIPS_ADVISED = 10;
 const ROUND_TRIPS_LEAST = 4;
-/** Shorter round trips are ignored, because a busy CPU alone can delay probes by this much. */
+/** Round-trip times below this are ignored, because a busy CPU alone can delay probes by this much. */
 const NEAR_MS = 100;
 const ELECTION_MOST_MS = 50_000;
 
@@ -66,8 +67,8 @@ const CLOCK_ADVICE =
   'Synchronize the clocks with NTP: "timedatectl set-ntp true".';
 
 /**
- * Reports clock skew, using the measurements of the member that has probed the most peers. If a majority of clocks
- * agree, the others are reported as wrong.
+ * Reports clock skew, using the measurements of the member that has probed the most peers. If a majority of the clocks
+ * agree, the remaining clocks are reported as wrong.
  */
 export function clockSkewFindings(members: readonly ReportedMember[]): Finding[] {
   const seenBy = (observer: ReportedMember): { readonly member: ReportedMember; readonly aheadMs: number }[] =>

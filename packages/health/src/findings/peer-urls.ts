@@ -15,10 +15,11 @@ export function peerUrlFindings(members: readonly ReportedMember[]): Finding[] {
     const isProbed = members.some((each) =>
       each.report?.links?.some((link) => link.id === id && link.clockAheadMs !== undefined),
     );
-    // A sole member is never probed. But a listed loopback URL is unusable for a second member, whatever the advertised
-    // URL resolves to.
+    // No peer probes the only member of a cluster, so assume that its listed peer URL works. The exception is a
+    // loopback URL, which a second member could not use, whatever the advertised URL resolves to.
     const isAlone = members.length === 1 && !listed.some((url) => LOOPBACK.test(url));
-    // A DNS name and an IP address may refer to the same machine.
+    // Report no mismatch between a DNS name and an IP address if the listed URL seems to work, because both may refer
+    // to the same machine.
     if (
       (isProbed || isAlone) &&
       listed.some((url) => IP_ADDRESS.test(url)) !== advertised.some((url) => IP_ADDRESS.test(url))

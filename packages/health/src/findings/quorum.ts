@@ -22,7 +22,8 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
 }
 
 /**
- * Returns the members that the reporting observer cannot reach, although they responded to another member's last probe.
+ * For a report that an observer has collected, returns the members that this observer cannot reach, although they
+ * responded to another member's last probe.
  */
 export function reachedOnlyByPeers({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
   if (!isSeenByObserver) return [];
@@ -61,7 +62,10 @@ function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
 /** The suffix of `problem` for a member that is running, but whose client port the caller cannot reach. */
 export const CLIENT_PORT_CLOSED = "but other members are connected to it";
 
-/** Returns `members`, reclassifying a member that seems down as "refusing" if another member is connected to it. */
+/**
+ * Returns `members`, but reclassifies a member that seems down as "refusing" (running, but denying access) if another
+ * member is connected to it.
+ */
 export function withClosedClientPorts<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
   const links = members.flatMap(({ report }) => report?.links ?? []);
   return members.map((member) => {
@@ -204,7 +208,7 @@ export function leaderFindings(members: readonly ReportedMember[], { needed, rea
   return findings;
 }
 
-/** The findings that make a reachable voter unable to acknowledge writes if another voter fails. */
+/** The kinds of findings that mean that a reachable voter could not acknowledge writes if another voter failed. */
 const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
 
 /**

@@ -2,7 +2,9 @@
 import type { ReportedMember, ResourceUse } from "../report.ts";
 import { type Finding, finding, type NamedReport, namedReportsOf, RECENT_LOAD } from "./finding.ts";
 
-/** The fraction of a limit that causes a finding. etcd warns about file descriptors at the same threshold. */
+/**
+ * The used fraction of a resource limit that causes a finding. etcd warns about file descriptors at the same threshold.
+ */
 const NEARLY_ALL = 0.8;
 
 export function resourceFindings(members: readonly ReportedMember[]): Finding[] {

@@ -38,15 +38,15 @@ const WRITES_OF_A_ROW = 5;
 const STALLS_LEAST = 3;
 const SLOWER_FACTOR = 10;
 /**
- * After this long without a write, the finding mentions the age of its measurements. After an hour it is only a note,
- * because the disk may have recovered.
+ * After this long without a disk write, a slow-disk finding mentions the age of its measurements. After an hour its
+ * severity drops to "note", because the disk may have recovered.
  */
 const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;
 
 /**
- * Returns at most one finding per member, because the WAL and the database usually share a disk: the most severe, or
- * the WAL's in a tie.
+ * Returns at most one slow-disk finding per member, because the WAL and the database usually share a disk. The more
+ * severe of the two findings is returned, or the finding about the WAL in a tie.
  */
 export function slowDiskFindings(report: ClusterReport): Finding[] {
   const reported = namedReportsOf(report.members);

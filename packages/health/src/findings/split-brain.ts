@@ -6,7 +6,10 @@
 import { type ClusterReport, type ForeignCluster, hasOwnCa, nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding, replaceCommand } from "./finding.ts";
 
-/** The `problem` of a member whose machine has bootstrapped a new cluster. It proves that the member is not running. */
+/**
+ * The error text (`problem`) for a member whose machine has bootstrapped a new cluster. This error proves that the
+ * member is not running.
+ */
 export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its address";
 const OTHER_CLUSTER_THERE = "another cluster answers at its address";
 
@@ -20,8 +23,8 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
 }
 
 /**
- * True if `cluster rejoin` on that machine can dissolve the other cluster. etcd and earlier releases, which do not
- * report `hasWrites`, lack the command.
+ * True if `cluster rejoin`, run on the other cluster's machine, can dissolve that cluster. etcd and earlier releases
+ * lack that command; they are recognized by not reporting `hasWrites`.
  */
 export function canRejoin(other: ForeignCluster): boolean {
   return isLone(other) && other.hasWrites !== undefined;
@@ -36,8 +39,8 @@ function isLone({ memberCount, lineage }: ForeignCluster): boolean {
 }
 
 /**
- * Returns `members`, reclassifying a member as "silent" if another cluster responds at its address: no credentials
- * would help to reach it.
+ * Returns `members`, but reclassifies a member as "silent" (unreachable) if another cluster responds at its address,
+ * because no credentials would help to reach the member.
  */
 export function withDisplaced<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
   if (foreignClustersIn(members).length === 0) return members;

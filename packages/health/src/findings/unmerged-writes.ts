@@ -11,7 +11,8 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
     .flatMap(({ report }) => report?.unmerged ?? [])
     .sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
-  // With etcd's flags, a member may not listen at the default endpoint, and another cluster may, so name the endpoint.
+  // Name the endpoint in the suggested command if the cluster was started with etcd's flags: its member may not listen
+  // at the default endpoint, and another cluster may listen there.
   const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
   const ofSameCluster = ({ clusterId, leftAtMs }: UnmergedWrites): UnmergedWrites[] =>
     all.filter((each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs);

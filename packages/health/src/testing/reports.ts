@@ -5,7 +5,7 @@ import type { ClusterReport, ReportedMember, SelfReport } from "../report.ts";
 export const NOW_MS = 1_800_000_000_000;
 export const DAY_MS = 86_400_000;
 
-/** Returns a member that follows member 1 in term 2, unless overridden. */
+/** Returns a fake member that is a follower of member 1 in term 2, unless these fields are overridden. */
 export function member(
   n: number,
   report: Partial<SelfReport> = {},
