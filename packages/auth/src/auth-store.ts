@@ -63,14 +63,20 @@ interface UserEntry {
 
 /** The union of the permissions of all of a user's roles. */
 interface MergedPermissions extends Allowed {
-  /** The last store generation at which these permissions were known to be current. */
+  /**
+   * The last value of the store's change counter (`#generation`) at which these merged permissions were known to be
+   * current.
+   */
   generation: number;
-  /** The roles that were merged, excluding roles that do not exist. */
+  /** The user's roles whose permissions were merged, excluding roles that do not exist. */
   readonly roles: readonly Role[];
   readonly isAdmin: boolean;
 }
 
-/** Work is counted in steps of one or two microseconds: see {@link AuthStore.takeSteps}. */
+/**
+ * The number of row bytes that count as one step of the work budget. A step is one or two microseconds of work: see
+ * {@link AuthStore.takeSteps}.
+ */
 const ROW_BYTES_PER_STEP = 2048;
 const ROLES_PER_STEP = 16;
 
@@ -165,9 +171,9 @@ export class AuthStore {
   }
 
   /**
-   * Checks whether the caller may read or write all of these keys, which have one character per byte. Returns null if
-   * so, or if there are no keys. The cost depends on the number of the caller's permissions between the first and last
-   * key, not on the number of keys.
+   * Checks whether the caller may read or write all of these keys, which are strings with one character per byte.
+   * Returns null if so, or if there are no keys. The cost depends on the number of the caller's permissions between the
+   * first and last key, not on the number of keys.
    */
   authorizeKeys(caller: Identity | null, access: Access, keys: Ascending): ErrorKind | null {
     if (!this.#isEnabled || keys.atOrAfter("") === undefined) return null;
@@ -265,8 +271,8 @@ export class AuthStore {
   }
 
   /**
-   * Checks, as etcd does, whether a login is still valid when its entry is applied. The password was verified before
-   * the proposal.
+   * Checks, as etcd does, whether a login is still valid when its Raft log entry is applied. The password was already
+   * verified before the entry was proposed.
    */
   checkLogin(name: string): ErrorKind | null {
     if (!this.#isEnabled) return "AuthNotEnabled";
@@ -274,7 +280,10 @@ export class AuthStore {
     return user === undefined || user.options?.noPassword === true ? "AuthFailed" : null;
   }
 
-  /** Returns and resets the work done on writing and merging since the last call, in work-budget steps. */
+  /**
+   * Returns and resets the amount of work spent on writing rows and merging permissions since the last call. The unit
+   * is work-budget steps of one or two microseconds.
+   */
   takeSteps(): number {
     const steps = this.#steps;
     this.#steps = 0;
@@ -379,9 +388,9 @@ export class AuthStore {
   }
 
   /**
-   * Deletes a role and revokes it from all users. The role stops granting access from the first step on. The users'
-   * records are updated within the work budget, over many event-loop turns if there are a hundred thousand. Nothing
-   * else may change the store until this finishes.
+   * Deletes a role and revokes it from all users. The role stops granting access as soon as the deletion starts. The
+   * users' records are updated within the work budget, over many event-loop turns if there are a hundred thousand
+   * users. Nothing else may change the auth store until the deletion finishes.
    */
   *deleteRole(name: string, pace: WorkBudget): SlicedWork<ErrorKind | null> {
     if (this.#isEnabled && name === ROOT) return "InvalidAuthManagement";
@@ -485,10 +494,10 @@ export class AuthStore {
       return merged;
     }
     const isAdmin = isAdministrator(user);
-    // An administrator may access every key, so nothing needs to be merged.
+    // An administrator may access every key, so an administrator's permissions need not be merged.
     const granting = isAdmin ? [] : roles.filter(({ permissions }) => permissions.length > 0);
     for (const { permissions } of granting) this.#steps += permissions.length;
-    // Users with the same single role share that role's intervals.
+    // Users who have the same single role share that role's key intervals.
     const { read, write } =
       granting.length === 1 ? granting[0]!.allowed : allowedBy(granting.flatMap(({ permissions }) => permissions));
     user.merged = { generation: this.#generation, roles, isAdmin, read, write };
@@ -500,7 +509,7 @@ function isAdministrator({ roles }: UserEntry): boolean {
   return roles.includes(ROOT);
 }
 
-/** Returns the work, in steps, of scanning and storing a user's roles. */
+/** Returns the cost of scanning and storing a user's roles, in work-budget steps. */
 function stepsOf({ roles }: UserEntry): number {
   return 1 + Math.floor(roles.length / ROLES_PER_STEP);
 }

@@ -21,8 +21,8 @@ export type AuthTable = "auth" | "authUsers" | "authRoles";
 /** The database tables in which the auth store keeps its rows. */
 export interface AuthTables {
   /**
-   * Writes a row; a null value deletes it. Keys may have any length, like names. The store does not modify the bytes
-   * afterwards.
+   * Writes a row; a null value deletes the row. Keys may have any length, because user and role names may. The auth
+   * store does not modify the bytes afterwards.
    */
   put(table: AuthTable, key: Uint8Array, value: Uint8Array | null): void;
   /** Visits all rows of a table. The key and value are only valid until `visit` returns. */

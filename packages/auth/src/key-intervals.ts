@@ -32,7 +32,10 @@ export class Intervals {
   readonly #ranges: readonly KeyRange[];
   #tree: GrantTree | null = null;
 
-  /** Retains `ranges`. Invalid ranges (see {@link isGrantable}) allow nothing, should the tables contain any. */
+  /**
+   * Builds the key intervals from the permissions' `ranges`, and keeps a reference to `ranges`. If the stored
+   * permissions contain an invalid range (see {@link isGrantable}), that range allows nothing.
+   */
   constructor(ranges: readonly KeyRange[]) {
     this.#ranges = ranges;
     const intervals = ranges.map(intervalOf).filter(isNonEmpty).sort(byBegin);
@@ -65,8 +68,8 @@ export class Intervals {
   }
 
   /**
-   * True if all of these keys, which have one character per byte, are allowed. It examines only one key per interval
-   * and skips the rest.
+   * True if all of these keys, which are strings with one character per byte, are allowed. Examines only one key per
+   * allowed interval, and skips the other keys in that interval.
    */
   coverAll(keys: Ascending): boolean {
     for (let text = keys.atOrAfter(""); text !== undefined; ) {
@@ -79,7 +82,7 @@ export class Intervals {
     return true;
   }
 
-  /** Decides for a range whose end is not after its start. */
+  /** True if the permissions allow an empty or inverted key range, whose end is not after its start. */
   #coversEmptyRange(begin: Uint8Array, end: Uint8Array): boolean {
     this.#tree ??= new GrantTree(
       this.#ranges.map((range) => {
@@ -155,7 +158,7 @@ export interface Span {
 }
 
 interface Node extends Span {
-  /** The maximum end in this node's subtree. */
+  /** The maximum range end among the grants in this node's subtree. */
   last: Uint8Array | null;
   left: Node | null;
   right: Node | null;
@@ -181,7 +184,10 @@ interface Node extends Span {
 export class GrantTree {
   #root: Node | null = null;
 
-  /** Builds the tree. The order of the grants matters. Retains their bytes. */
+  /**
+   * Builds the interval tree. The order of the grants matters, because it determines the tree's shape. Keeps references
+   * to the grants' bytes.
+   */
   constructor(grants: readonly Span[]) {
     for (const { begin, end } of grants) {
       this.#root = inserted(this.#root, { begin, end, last: end, left: null, right: null, isRed: true });

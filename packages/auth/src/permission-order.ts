@@ -21,8 +21,8 @@ const INSERTION_COUNT_MAX = 12;
 const SHIFTING_COUNT_MIN = 50;
 
 /**
- * True if Go's sort is stable for a list of this length: the new permission goes after all smaller and equal keys, and
- * nothing else moves.
+ * True if Go's sort is stable for a permission list of this length: the new permission goes after all smaller and equal
+ * keys, and no other permission moves.
  */
 export function isStableSort(count: number): boolean {
   return count <= INSERTION_COUNT_MAX || count >= SHIFTING_COUNT_MIN;

@@ -19,7 +19,7 @@ export interface Permission {
   /** A value of PermissionType. Unknown values allow nothing. */
   readonly permType: number;
   readonly key: Uint8Array;
-  /** Empty for the single key; one zero byte for every key from `key` on. */
+  /** The end of the key range: empty for the single key; one zero byte for every key from `key` on. */
   readonly rangeEnd: Uint8Array;
 }
 
@@ -35,7 +35,7 @@ export class Role {
   #row: Uint8Array | null;
   #allowed: Allowed | null = null;
 
-  /** `row` is the role's canonical encoding, if the caller already has it. */
+  /** Creates a role. `row` is the role's canonical encoding, if the caller already has that encoding. */
   constructor(name: string, permissions: readonly Permission[], row: Uint8Array | null = null) {
     this.name = name;
     this.permissions = permissions;
@@ -55,9 +55,9 @@ export class Role {
   }
 
   /**
-   * Returns the role with a permission added. If the first permission with this key also has the same range end, only
-   * its type changes. Other permissions with the key are not examined, so duplicates can arise; etcd does the same, and
-   * a mixed cluster must agree.
+   * Returns the role with a permission added. If the role's first permission with this key also has the same range end,
+   * only that permission's type changes. Other permissions with the key are not examined, so duplicates can arise. etcd
+   * does the same, and etcd and Quorate members of one cluster must agree.
    */
   granting(permission: Permission): Role {
     const at = this.#firstNotBefore(permission.key);

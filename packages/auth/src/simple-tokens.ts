@@ -26,7 +26,8 @@ const NONCE_LENGTH = 16;
 const TOKENS_MAX = 65_536;
 const TOKENS_PER_USER_MAX = 4096;
 /**
- * At a limit, one in this many tokens is evicted in a single batch, because finding the oldest requires a full scan.
+ * When a token limit is reached, one in this many tokens is evicted in a single batch, because finding the oldest
+ * tokens requires a full scan.
  */
 const EVICTED_ONE_IN = 16;
 
@@ -93,8 +94,8 @@ export class SimpleTokens implements Tokens {
   }
 
   loggedIn(login: Login): void {
-    // A member configured for signed tokens proposes no nonce. Store nothing, because the rest of the token is
-    // guessable.
+    // A member that is configured for signed tokens (JWT) proposes a login without the random letters (`nonce`). Store
+    // no simple token then, because the rest of the token is guessable.
     if (login.nonce === "") return;
     const { user } = login;
     if (this.#tokenCountOf(user) >= this.#tokensPerUserMax) this.#evict(this.#tokensPerUserMax, user);
@@ -114,8 +115,8 @@ export class SimpleTokens implements Tokens {
   }
 
   /**
-   * Hot path: called for every call, with one lookup and no allocation. Reading the clock would double the cost, so it
-   * is read only once a second per token.
+   * Returns the user of a stored token. Hot path: runs for every RPC, with one lookup and no allocation. Reading the
+   * clock would double the cost, so the clock is read only once a second per token.
    */
   known(token: string): Identity | undefined {
     if (token !== this.#lastToken) {
@@ -137,7 +138,7 @@ export class SimpleTokens implements Tokens {
     if (identity !== undefined) done(identity);
     else if (this.#tokens.has(token)) done(null);
     else {
-      // The login's entry is the one after the index in the token.
+      // The token contains the Raft index just before its login's entry, so wait for the following entry.
       const ready = (): void => done(this.known(token) ?? null);
       this.#waiting.add(indexOf(token) + 1, source, ready, () => done("busy"));
     }
@@ -213,9 +214,15 @@ function indexOf(token: string): number {
   return match === null ? Number.NaN : Number(match[1]);
 }
 
-/** How long a call waits for its login to be applied. A follower that lags more cannot serve its clients anyway. */
+/**
+ * How long a call waits for this member to apply the login that issued the call's token. A follower that lags more
+ * cannot serve its clients anyway.
+ */
 const WAIT_MS = 5000;
-/** A token more than this many entries ahead does not wait, because its entry could not be applied in time. */
+/**
+ * A call does not wait if its token's Raft index is more than this many entries ahead of the applied index, because the
+ * login could not be applied in time.
+ */
 const AHEAD_MAX = 2_000_000;
 const WAITING_MAX = 1024;
 
@@ -230,9 +237,10 @@ interface Waiting {
 
 /**
  * Holds calls whose token belongs to a login that this member has not applied yet: a client can reach a follower before
- * the log entry does. Anyone can forge a token with a future index, so the number of waiting calls, the waiting time
- * and the index distance are all limited. When too many calls wait, the oldest call of the connection with the most is
- * rejected. A real login is applied within moments, so that is hardly ever a call with a real token.
+ * the login's Raft log entry does. Anyone can forge a token with a future index, so the number of waiting calls, the
+ * waiting time and the index distance are all limited. When too many calls wait, the connection with the most waiting
+ * calls has its oldest call rejected. A real login is applied within moments, so the rejected call hardly ever has a
+ * real token.
  */
 class WaitingTokens {
   readonly #clock: Pick<Clock, "monotonicMs">;
@@ -240,7 +248,7 @@ class WaitingTokens {
   /** The waiting calls in arrival order, which is also the order of their deadlines. */
   #waiting: Waiting[] = [];
   readonly #sources = new UsageTally();
-  /** The lowest index that a call waits for, so that other entries cost one comparison. */
+  /** The lowest Raft index that a call waits for, so that applying an earlier entry costs only one comparison. */
   #leastIndex: number = Number.POSITIVE_INFINITY;
 
   constructor(clock: Pick<Clock, "monotonicMs">, appliedIndex: number) {

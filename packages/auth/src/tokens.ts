@@ -23,7 +23,10 @@ export interface Login {
   readonly nonce: string;
   /** The auth revision at the time of the login. */
   readonly revision: number;
-  /** The index before the login's entry. etcd includes it in simple tokens, and it is the same on every member. */
+  /**
+   * The Raft index before the login's entry. etcd includes this index in simple tokens, and it is the same on every
+   * member.
+   */
   readonly index: number;
 }
 
@@ -49,11 +52,12 @@ export interface Tokens {
    */
   known(token: string): Identity | undefined;
   /**
-   * Looks up the user of a token, which may have to wait until this member has applied the login. `done` is called
-   * once. When too many tokens are waiting, one is evicted from the `source` (such as a connection) that has the most.
+   * Looks up the user of a token. The lookup may have to wait until this member has applied the login. `done` is called
+   * once. When too many lookups are waiting, one lookup is evicted from the `source` (such as a connection) that has
+   * the most waiting.
    */
   resolve(token: string, done: (identity: Resolved) => void, source?: unknown): void;
-  /** Called for every applied entry, because tokens may be waiting for it. */
+  /** Called for every applied Raft entry, because token lookups may be waiting for that entry. */
   applied(index: number): void;
   /** Revokes all tokens of a user who was deleted or has a new password. */
   dropUser(user: string): void;

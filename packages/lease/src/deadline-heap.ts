@@ -11,7 +11,7 @@ import { assert } from "@quorate/platform";
 export const NOT_IN_HEAP = -1;
 
 export interface DeadlineEntry {
-  /** The deadline. Only the heap may write this and `heapIndex`. */
+  /** The entry's deadline. Only the heap may write this field and `heapIndex`. */
   dueMs: number;
   heapIndex: number;
   readonly order: bigint;

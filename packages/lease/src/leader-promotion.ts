@@ -16,7 +16,10 @@ export class Promotion {
   readonly #perSecond: number;
   /** How many leases expire in each second. */
   readonly #counts = new Map<number, number>();
-  /** Maps each full second to a later second to try next, which may also be full. */
+  /**
+   * Maps each second that has reached its limit of lease expiries to a later second to try next, which may also be at
+   * the limit.
+   */
   readonly #next = new Map<number, number>();
 
   constructor(leases: Iterator<Lease>, startMs: number, perSecond: number) {
@@ -26,20 +29,23 @@ export class Promotion {
   }
 
   /**
-   * Returns the next lease that existed at the promotion; null after the last. It may have been revoked or renewed
-   * since.
+   * Returns the next lease that existed when this member became the leader; null after the last such lease. The lease
+   * may have been revoked or renewed since.
    */
   next(): Lease | null {
     const { done, value } = this.#leases.next();
     return done === true ? null : value;
   }
 
-  /** Returns the lease's earliest possible expiry, before spreading. */
+  /** Returns the lease's earliest possible expiry, before the expiries are spread out to limit the revoke rate. */
   earliestMs(lease: Lease): number {
     return this.#startMs + lease.secondsAfterFailover * 1000;
   }
 
-  /** Assigns the lease's expiry. Must be called only once per lease, because it counts the leases per second. */
+  /**
+   * Assigns the lease's expiry. Must be called only once per lease, because each call adds to the count of leases that
+   * expire in that second.
+   */
   expiryMs(lease: Lease): number {
     const second = this.#vacantFrom(lease.secondsAfterFailover);
     const count = this.#counts.get(second) ?? 0;
@@ -52,7 +58,8 @@ export class Promotion {
     const next = this.#next;
     let vacant = first;
     for (let second = next.get(vacant); second !== undefined; second = next.get(vacant)) vacant = second;
-    // Path compression, to speed up the next search.
+    // Point each full second on the search path directly at the second that has capacity (path compression), to speed
+    // up the next search.
     for (let second = first; second !== vacant; ) {
       const after = next.get(second)!;
       next.set(second, vacant);

@@ -10,7 +10,7 @@ import { type DeadlineEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
  */
 export class KeySet implements Ascending {
   #only: string | null = null;
-  /** All keys, if there are several; `#only` is null in that case. */
+  /** All keys of the lease, if there are several; `#only` is null in that case. */
   #many: SortedStringSet | null = null;
 
   get size(): number {
@@ -64,8 +64,8 @@ function textOf(key: Uint8Array): string {
 }
 
 /**
- * A keep-alive for an expired lease, which waits until the lease is revoked. Exactly one of its methods is called,
- * once.
+ * A keep-alive request for an expired lease, which waits until the lease is revoked. Exactly one of the two methods is
+ * called, once.
  */
 export interface RevokeWaiter {
   /** Called when the lease was revoked. The keep-alive responds with TTL 0. */
@@ -75,7 +75,8 @@ export interface RevokeWaiter {
 }
 
 /**
- * A lease's entry in the expiry heap or the checkpoint heap. The lease references it, so it is found without a search.
+ * A lease's entry in the expiry heap or the checkpoint heap. The lease references the entry, so the entry is found
+ * without a search.
  */
 export class LeaseEntry implements DeadlineEntry {
   readonly lease: Lease;
@@ -105,13 +106,13 @@ export class Lease {
   readonly keys: KeySet = new KeySet();
   readonly expiry: LeaseEntry = new LeaseEntry(this);
   /**
-   * The lease's entry in the checkpoint heap. Null until it is scheduled, because most leases are too short to be
-   * checkpointed.
+   * The lease's entry in the checkpoint heap. Null until a checkpoint is scheduled, because most leases have too short
+   * a TTL to be checkpointed.
    */
   checkpoint: LeaseEntry | null = null;
   /**
-   * The sequence number of the last checkpoint that this leader proposed, applied or not; 0 once it is known to be
-   * cleared.
+   * The sequence number of the last checkpoint that this leader proposed for the lease, applied or not; 0 once that
+   * checkpoint is known to be cleared.
    */
   ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;

@@ -50,8 +50,8 @@ const TTL_SECONDS_MAX = 9_000_000_000;
 const LEASE_COUNT_PER_EXPIRY = 500;
 
 /**
- * With at least this many leases, a new leader spreads out their expiries, to three quarters of the maximum revoke
- * rate.
+ * With at least this many leases, a new leader spreads out their expiries, so that leases expire at no more than three
+ * quarters of the maximum revoke rate.
  */
 const SPREAD_LEASE_COUNT_MIN = 1000;
 const SPREAD_PER_SECOND = 750;
@@ -85,8 +85,8 @@ export interface LessorOptions {
    */
   readonly minTtlSeconds: number;
   /**
-   * `expired` returns a lease again if it was not revoked within this time. Should be the request timeout. Default
-   * 3000.
+   * `expired` returns a lease again if the lease was not revoked within this time. The value should equal the request
+   * timeout. Default 3000.
    */
   readonly expiryRetryMs?: number;
   /**
@@ -181,8 +181,8 @@ export class Lessor {
   }
 
   /**
-   * Removes the lease and returns copies of its keys in ascending order. The caller must delete them in one write
-   * transaction, or start no transaction if there are no keys. That transaction may detach them. Throws
+   * Removes the lease and returns copies of its keys in ascending order. The caller must delete the keys in one write
+   * transaction, or start no transaction if there are no keys. That transaction may call `detach` for the keys. Throws
    * LeaseNotFoundError.
    */
   revoke(id: bigint): Uint8Array[] {
@@ -216,16 +216,16 @@ export class Lessor {
   }
 
   /**
-   * Attaches a copy of the key to a lease. An unknown lease is ignored: only a previously corrupted record can refer to
-   * one.
+   * Attaches a copy of the key to a lease. An unknown lease is ignored: only a previously corrupted key record can
+   * refer to an unknown lease.
    */
   attach(id: bigint, key: Uint8Array): void {
     this.#leases.get(id)?.keys.add(key);
   }
 
   /**
-   * Detaches a key from a lease. An unknown lease is ignored, because the deletions that follow a revoke also call
-   * this.
+   * Detaches a key from a lease. An unknown lease is ignored, because this method is also called when the keys of a
+   * just-revoked lease are deleted.
    */
   detach(id: bigint, key: Uint8Array): void {
     this.#leases.get(id)?.keys.remove(key);
@@ -306,9 +306,10 @@ export class Lessor {
   }
 
   /**
-   * Starts the timer of every lease, with its full or checkpointed TTL plus `extendMs`. That should be one election
-   * timeout, because clients cannot renew leases while there is no leader. Call this when the first entry of the new
-   * leader's term is applied, and then call {@link startClocks} in later event-loop turns while it returns true.
+   * Makes this member the lease leader: starts the timer of every lease, with its full or checkpointed TTL plus
+   * `extendMs`. `extendMs` should be one election timeout, because clients cannot renew leases while there is no
+   * leader. Call this method when the first entry of the new leader's term is applied. Then call {@link startClocks} in
+   * later event-loop turns while `startClocks` returns true.
    */
   promote(extendMs: number): void {
     assert(!this.#isPrimary, "a lessor is promoted once per leadership");
@@ -327,8 +328,8 @@ export class Lessor {
   }
 
   /**
-   * Starts the next batch of lease timers after a promotion with very many leases. Returns false once all are running.
-   * A lease cannot expire before its timer is started.
+   * Starts the next batch of lease timers on a new leader that has very many leases. Returns false once all timers are
+   * running. A lease cannot expire before its timer is started.
    */
   startClocks(): boolean {
     const promotion = this.#promotion;
@@ -341,7 +342,7 @@ export class Lessor {
         return false;
       }
       if (this.#leases.get(lease.id) !== lease) continue;
-      // A lease that was renewed since the promotion already has its expiry.
+      // A lease that was renewed since this member became the leader already has its expiry.
       if (lease.expiryMs === Number.POSITIVE_INFINITY) this.#expireAt(lease, promotion.expiryMs(lease));
       if (lease.checkpoint === null) this.#scheduleCheckpoint(lease, nowMs);
     }
@@ -379,10 +380,11 @@ export class Lessor {
     if (lease === undefined) return Renewal.NotFound;
     const nowMs = this.#clock.monotonicMs();
     if (lease.expiryMs <= nowMs) return Renewal.Overdue;
-    // The response promises the full TTL, so extend the lease by that even if an earlier leader left a checkpoint; etcd
-    // only grants the checkpointed remainder then. Extend it before the checkpoint is cleared, because clearing may be
-    // queued after an entry that takes longer to apply than the lease has left. Never shorten the extension from the
-    // promotion, which covers renewals that the previous leader may still be acknowledging.
+    // The keep-alive response promises the full TTL, so extend the lease by the full TTL even if an earlier leader left
+    // a checkpoint; etcd only grants the checkpointed remainder then. Extend the lease before the checkpoint is
+    // cleared, because the clearing entry may be queued after an entry that takes longer to apply than the lease has
+    // left. Never shorten the extension that the lease got when this member became the leader: it covers renewals that
+    // the previous leader may still be acknowledging.
     this.#expireAt(lease, Math.max(nowMs + lease.ttlSeconds * 1000, this.#expiryMsOf(lease)));
     if (this.#checkpointIntervalMs === null) return lease.ttlSeconds;
     if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === 0) return lease.ttlSeconds;
@@ -390,9 +392,9 @@ export class Lessor {
   }
 
   /**
-   * Call this when `renew` returned CheckpointFirst, and propose a checkpoint with a remaining TTL of 0. Call the
-   * returned function when that exact entry is applied, and never if it is lost. The entry does not clear a checkpoint
-   * that is proposed after it.
+   * Starts clearing a lease's checkpoint. Call this method when `renew` returned CheckpointFirst, and propose a
+   * checkpoint with a remaining TTL of 0. Call the returned function when that exact Raft entry is applied, and never
+   * if the entry is lost. The entry does not clear a checkpoint that is proposed later.
    */
   beginClearing(id: bigint): () => void {
     const lease = this.#leases.get(id)!;
@@ -436,7 +438,7 @@ export class Lessor {
       if (entry === null || entry.dueMs > nowMs) break;
       const lease = entry.lease;
       if (lease.expiryMs > nowMs) {
-        // The lease was renewed, which did not update the heap, so move its entry now.
+        // The lease was renewed, and a renewal does not update the expiry heap, so move the lease's heap entry now.
         this.#expiries.schedule(entry, lease.expiryMs);
         continue;
       }
@@ -461,7 +463,8 @@ export class Lessor {
       if (entry === null || entry.dueMs > nowMs) break;
       const lease = entry.lease;
       const remainingTtlSeconds = Math.ceil((lease.expiryMs - nowMs) / 1000);
-      // Reschedule immediately, so that checkpointing continues even if this proposal is lost.
+      // Schedule the lease's next checkpoint immediately, so that checkpointing continues even if this checkpoint's
+      // proposal is lost.
       this.#scheduleCheckpoint(lease, nowMs);
       // Skip an expired lease, which is about to be revoked, and a just-renewed lease, which has its full TTL.
       if (lease.expiryMs <= nowMs || remainingTtlSeconds >= lease.ttlSeconds) continue;
@@ -475,15 +478,18 @@ export class Lessor {
     this.#table.put(encodeLeaseKey(lease.id), encodeLeaseRecord(lease));
   }
 
-  /** Returns the lease's expiry, or its earliest possible expiry if the promotion has not started its timer yet. */
+  /**
+   * Returns the lease's expiry, or its earliest possible expiry if the new leader has not started the lease's timer
+   * yet.
+   */
   #expiryMsOf(lease: Lease): number {
     const isStarted = this.#promotion === null || lease.expiryMs < Number.POSITIVE_INFINITY;
     return isStarted ? lease.expiryMs : this.#promotion!.earliestMs(lease);
   }
 
   /**
-   * Sets a lease's expiry, which only ever moves later. An existing heap entry is not updated; `expired` corrects it
-   * lazily.
+   * Sets a lease's expiry, which only ever moves later. An existing entry in the expiry heap is not updated; `expired`
+   * corrects that entry lazily.
    */
   #expireAt(lease: Lease, expiryMs: number): void {
     lease.expiryMs = expiryMs;

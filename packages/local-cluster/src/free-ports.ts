@@ -9,19 +9,23 @@
 import { createServer, type Server } from "node:net";
 
 const FIRST = 12_000;
-/** Linux's default ip_local_port_range begins at 32768. */
+/**
+ * The end of the port range to allocate from. Linux's default ephemeral range (ip_local_port_range) begins at 32768.
+ */
 const END = 32_000;
 const BLOCK_PORTS = 50;
 const BLOCK_COUNT = (END - FIRST) / BLOCK_PORTS;
 
 /** Allocates ports from the blocks that this process owns, and claims a new block when one is used up. */
 class PortAllocator {
-  /** The next block to try. It starts at random, so that processes that start together seldom collide. */
+  /**
+   * The next block of ports to try. The first block is random, so that processes that start together seldom collide.
+   */
   #block = Math.floor(Math.random() * BLOCK_COUNT);
   /** The unused ports of the current block range from `#next` up to, but not including, `#end`. */
   #next = 0;
   #end = 0;
-  /** Settles when a new block has been claimed. Concurrent callers all wait for this promise. */
+  /** Settles when a new block of ports has been claimed. Concurrent callers all wait for this promise. */
   #taking: Promise<void> | null = null;
 
   async take(): Promise<number> {

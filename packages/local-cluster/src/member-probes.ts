@@ -1,7 +1,7 @@
 /** HTTP probes of a member: whether it is serving, which leader it follows, and its member list. */
 import { get } from "node:http";
 
-/** A member that takes longer to respond is overloaded or about to be killed. */
+/** The timeout of an HTTP probe. A member that takes longer to respond is overloaded or about to be killed. */
 const RESPONSE_TIMEOUT_MS = 2000;
 
 /**
@@ -21,8 +21,8 @@ export interface RaftStatus {
 }
 
 /**
- * Resolves with null if the member does not respond in time. A member that is starting holds the request until it is
- * ready.
+ * Fetches a member's view of who the Raft leader is. Resolves with null if the member does not respond in time. A
+ * member that is starting delays its response until it is ready.
  */
 export async function raftStatusOf({
   name,
@@ -39,8 +39,8 @@ export async function raftStatusOf({
 
 /**
  * Returns the member that claims leadership and has a quorum of connected followers, itself included; undefined if
- * there is none. Followers may still name a leader that was paused, killed or partitioned, but that leader does not
- * respond or reaches too few of them.
+ * there is none. Followers may still name a leader that was paused, killed or partitioned, but such a leader does not
+ * respond, or reaches too few followers.
  */
 export function leaderOf(
   seen: readonly RaftStatus[],
@@ -59,7 +59,7 @@ export function follows({ leader, term }: RaftStatus, leading: RaftStatus): bool
 
 /** An entry in the cluster's member list. */
 export interface ListedMember {
-  /** Empty until the member has started. */
+  /** The member's name; empty until the member has started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
@@ -80,7 +80,7 @@ export async function membersAt(peerUrl: string): Promise<readonly ListedMember[
   }
 }
 
-/** Resolves with null if the request fails or times out. */
+/** Sends an HTTP GET. Resolves with null if the request fails or times out. */
 function httpGet(url: string): Promise<{ readonly status: number | undefined; readonly text: string } | null> {
   return new Promise((resolve) => {
     const request = get(url, { agent: false, timeout: RESPONSE_TIMEOUT_MS }, (response) => {

@@ -109,7 +109,7 @@ export class MemberProcess {
     }
     this.#ended = new Promise((resolve) => {
       const ended = (end: MemberExit): void => {
-        // A "close" event may follow a spawn error.
+        // Report the exit only once, because a "close" event may follow a spawn error.
         if (this.hasExited) return;
         this.#state = this.#state === "ending" ? "killed" : "fallen";
         onExit?.(end);

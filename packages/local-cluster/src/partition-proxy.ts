@@ -13,7 +13,10 @@ export class PartitionProxy {
   readonly #names: readonly string[];
   readonly #servers: Server[] = [];
   readonly #connections = new Set<Connection>();
-  /** Two members can communicate if some group contains both. Null if there is no partition. */
+  /**
+   * The groups of the simulated network partition: two members can communicate if some group contains both. Null if
+   * there is no partition.
+   */
   #groups: readonly ReadonlySet<string>[] | null = null;
 
   constructor(names: readonly string[]) {
@@ -76,8 +79,8 @@ export class PartitionProxy {
 }
 
 /**
- * One proxied connection between two members. While it is blocked nothing passes, not even a close. Data sent in the
- * meantime is delivered afterwards, as with TCP retransmission.
+ * One proxied connection between two members. While a partition blocks the connection, nothing passes, not even a
+ * close. Data sent in the meantime is delivered afterwards, as with TCP retransmission.
  */
 class Connection {
   readonly from: string;

@@ -27,7 +27,7 @@ export interface TestClusterSpec {
 export type Request =
   | { readonly kind: "start"; readonly plan: TestClusterSpec }
   | { readonly kind: "pause" | "resume" | "kill" | "stop" | "restart" | "log"; readonly member: string }
-  /** Two members can communicate if some group contains both. */
+  /** Partitions the network. Two members can communicate if some group contains both. */
   | { readonly kind: "partition"; readonly groups: readonly (readonly string[])[] }
   | { readonly kind: "heal" | "leader" | "close" };
 
@@ -42,8 +42,8 @@ export interface MemberAddress {
 }
 
 /**
- * For "start": the members, then the observers. For "leader": a name. For "log": the log output. For other requests:
- * null.
+ * The supervisor's response to a request. For "start": the addresses of the members, then of the observers. For
+ * "leader": the leader's name. For "log": the log output. For other requests: null.
  */
 export type Result = readonly MemberAddress[] | string | null;
 
@@ -52,7 +52,8 @@ export type SupervisorMessage =
   /** `error` is a user-facing message. */
   | { readonly id: number; readonly error: string }
   /**
-   * What the test's process must clean up if the supervisor exits now, or null for nothing. Sent whenever it changes.
+   * The processes and the directory that the test's process must clean up if the supervisor exits now, or null for
+   * nothing. Sent whenever they change.
    */
   | { readonly leftovers: Leftovers | null };
 
@@ -74,9 +75,9 @@ export class SupervisorClient {
   #closing: Promise<void> | null = null;
 
   constructor() {
-    // The supervisor must not inherit this process's Node flags, such as a TypeScript loader or a debugger port. Its
-    // own process group shields it from Ctrl-C and from test runners that kill all their children, because it has to
-    // clean up in those cases.
+    // The supervisor must not inherit this process's Node flags, such as a TypeScript loader or a debugger port. It
+    // runs in its own process group, so that it survives Ctrl-C and test runners that kill all their children: it has
+    // to clean up in those cases.
     const child = fork(SUPERVISOR_PROGRAM, [], {
       execArgv: [],
       env: environment(),

@@ -116,11 +116,11 @@ export function checkAdd(members: readonly MemberConnectivity[], isLearner: bool
   if (!isLearner && !isFirstOfTwo && startedAmong(voters) < quorumOf(voters.length + 1)) {
     return "NotEnoughStartedMembers";
   }
-  // Skip the connectivity check for a single voter. Otherwise it could never add a second, because the quorum of two
-  // voters is both.
+  // Skip the connectivity check for a single voter. Otherwise a second voter could never be added, because a quorum of
+  // two voters needs both to be connected.
   if (voters.length === 1) return null;
-  // A learner does not affect the quorum, so it may catch up while the dead voter that it replaces is still a member.
-  // etcd counts it as a voter.
+  // Adding a learner does not raise the quorum, so the learner may catch up while the dead voter that it replaces is
+  // still a member. etcd, in contrast, counts the new learner as a voter here.
   const needed = quorumOf(isLearner ? voters.length : voters.length + 1);
   return connectedAmong(voters) < needed ? "UnhealthyCluster" : null;
 }
@@ -169,7 +169,7 @@ export function checkReady(candidate: PromotionCandidate): "MemberNotFound" | "L
   const { match, leaderMatch, isLearner, isConnected } = candidate;
   if (match === null) return "MemberNotFound";
   if (match / leaderMatch < READY_RATIO) return "LearnerNotReady";
-  // A voter passes this check, and is rejected when the change is applied.
+  // A member that is already a voter passes this check, and its promotion is rejected when the change is applied.
   return isLearner && !isConnected ? "LearnerNotReady" : null;
 }
 

@@ -80,8 +80,8 @@ export function isDowngradeDone(target: string, servers: readonly (string | null
 }
 
 /**
- * True if a server is older than the cluster version. It must not run then, because the Raft log may have entries that
- * it cannot apply.
+ * True if a server is older than the cluster version. Such a server must not run, because the Raft log may have entries
+ * that the server cannot apply.
  */
 export function isOlderThanCluster(server: string, cluster: string): boolean {
   const own = parseVersion(server);
@@ -100,9 +100,9 @@ export function tooOldMessage(server: string, cluster: string | null): string | 
 
 /**
  * True if a server of version `server` may join a running cluster. `clusterVersions` are the cluster versions that the
- * members report; null or an invalid string means unknown. At least one must be known, and none may be above the
- * server's version. During a downgrade all must be exactly one minor version above it, because only the target version
- * may join.
+ * members report; null or an invalid string means unknown. At least one cluster version must be known, and none may be
+ * above the server's version. During a downgrade, all must be exactly one minor version above the server's version,
+ * because only the target version may join.
  */
 export function mayJoin(
   server: string,

@@ -10,7 +10,7 @@ export interface Member {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** Empty until the member has started and published its name. */
+  /** The member's name; empty until the member has started and published its name. */
   readonly name: string;
   readonly clientUrls: readonly string[];
 }
@@ -66,7 +66,10 @@ function raftAttributes(member: Member): string {
   return `"peerURLs":${strings(member.peerUrls)}${member.isLearner ? ',"isLearner":true' : ""}`;
 }
 
-/** Encodes the name and client URLs. `before` is prepended unless both are empty. */
+/**
+ * Encodes the member's name and client URLs as JSON fields. The separator `before` is prepended unless both the name
+ * and the URLs are empty.
+ */
 function encodeAttributes(member: Member, before: "" | ","): string {
   const fields: string[] = [];
   if (member.name !== "") fields.push(`"name":${string(member.name)}`);
@@ -153,7 +156,7 @@ interface Node {
   readonly Path: string;
   readonly CreatedIndex: number;
   readonly ModifiedIndex: number;
-  /** Go's zero time, which means that the node never expires. */
+  /** Go's zero time, which in etcd's v2 store means that the node never expires. */
   readonly ExpireTime: "0001-01-01T00:00:00Z";
   readonly Value: string;
   /** The children of a directory node; null for a leaf node. */

@@ -131,7 +131,8 @@ export class Membership {
         return present.isLearner ? null : "MemberNotLearner";
       case "remove":
         if (present === undefined) return "MemberNotFound";
-        // Raft rejects a configuration without voters, which would crash the process again on every replay of the log.
+        // Never remove the last voter. Raft rejects a configuration without voters, which would crash the process again
+        // on every replay of the log.
         return !present.isLearner && this.voters().length === 1 ? "NotEnoughStartedMembers" : null;
       case "updatePeerUrls":
         if (present === undefined) return "MemberNotFound";
