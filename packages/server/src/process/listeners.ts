@@ -134,8 +134,9 @@ export class Listeners {
   }
 
   /**
-   * Returns the options for handling a rejected client certificate. Clients get an explanation. Peers get no response,
-   * because they would treat it as this member's, and a 403 would mean that they were removed.
+   * Returns the options for handling a rejected client certificate. Clients get an explanation over HTTP. Peers get no
+   * response, because they would treat it as coming from this member, and a 403 would tell them that they were removed
+   * from the cluster.
    */
   #rejectionOptions(
     traffic: Traffic,
@@ -241,7 +242,7 @@ export function trafficHandlers(
     const isNamed = isTls && tls.usesCommonNames;
     return { isTcp: !isTls, isTls, ...(isNamed ? { commonName: () => nameOfClient(socket as TLSSocket) } : {}) };
   };
-  /** Serves HTTP/2. */
+  /** Creates the handler for a port's HTTP/2 connections. */
   const http2 =
     (traffic: "grpc" | "http" | "grpc+http") =>
     (socket: Socket, received: Buffer): ConnectionUse =>

@@ -85,7 +85,7 @@ export class MemberThread {
     try {
       rmSync(this.#options.settings.get("data-dir")!, { recursive: true, force: true, maxRetries: 2 });
     } catch {
-      // The member may still be writing to the directory.
+      // Ignore a failure to remove the temporary directory: the member may still be writing to it.
     }
   }
 }

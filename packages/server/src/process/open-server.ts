@@ -99,7 +99,10 @@ export interface OpenedServer {
   readonly guard: QuorumGuard | null;
   /** Manages joins and certificates. Null unless this is a member of a cluster with a built-in CA. */
   readonly joinController: JoinController | null;
-  /** Null unless this is an observer, which has no `joinController`. */
+  /**
+   * Manages the tasks that are specific to an observer. Null unless this is an observer; an observer has no
+   * `joinController`.
+   */
   readonly observerController: ObserverController | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
@@ -118,7 +121,10 @@ export interface OpenedServerListener {
   removed(): void;
   /** Called when the member must stop taking part in the cluster; see IdentityMonitorOptions.interrupt. */
   fenced(interruption: Interruption): void;
-  /** Called when the peer `by` has rejected a Raft stream because this member's cluster has been superseded. */
+  /**
+   * Called when the peer `by` has rejected a Raft stream because a rescue or restore has replaced this member's
+   * cluster.
+   */
   streamRejected(by: bigint, supersession: string): void;
 }
 
@@ -191,7 +197,8 @@ export async function openServer(
     if (!directory.parts.isObserver) config = await bind(true);
     const tracing = await tracingOf(config, platform, log);
 
-    // No closure below may capture `directory`, or its state would stay in memory after a snapshot has replaced it.
+    // No closure below may capture `directory`. Otherwise the state loaded at startup would stay in memory after a
+    // snapshot has replaced that state.
     const { id: memberId, isInitialized, isObserver } = directory.parts;
     const { clusterId } = directory.parts.state.membership;
     const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
@@ -285,7 +292,7 @@ export async function openServer(
     );
 
     restoreCorruptionState(member, config, log);
-    // An observer never takes backups, and must not delete any based on its own view of the cluster.
+    // An observer never takes backups, and must not delete backups based on its own view of the cluster.
     const backups: BackupController | null = isObserver
       ? null
       : await backupSchedulerOf(config, member, client, log.for("backups"));
@@ -331,7 +338,7 @@ export async function openServer(
       });
     let router: RequestListener | null = null;
     const peers: RequestListener = (request, response) => {
-      // An observer has neither a transport nor a peer port.
+      // Only an observer has no Raft transport, and an observer has no peer port on which a request could arrive.
       assert(transport !== null, "a member has its transport before its peer port opens");
       router ??= routerOf(transport.port);
       router(request, response);

@@ -25,8 +25,8 @@ import { Listeners } from "./listeners.ts";
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 
 /**
- * Creates the platform and the connection limiters. If the disk runs out of file descriptors, it closes a client
- * connection to free one.
+ * Creates the platform (disk, clock, timers, random numbers and logger) and the connection limiters. If opening a file
+ * fails for lack of file descriptors, a client connection is closed to free a descriptor.
  */
 export function processResourcesOf(
   config: Config,

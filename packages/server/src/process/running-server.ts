@@ -34,11 +34,11 @@ import { StartupProgress } from "./startup-progress.ts";
  * The time that in-flight calls have to finish at shutdown. Watches and keep-alive streams never finish on their own.
  */
 const DRAIN_MS = 1000;
-/** The longest time that startup waits for the JIT warm-up. An idle host needs half of it. */
+/** The longest time that startup waits for the JIT warm-up. On an idle host the warm-up takes half of this time. */
 const WARM_UP_MS = 300;
 /**
- * The delay before the warm-up, during which the member connects to its peers. The leader can then prepare the missing
- * entries concurrently.
+ * The delay before the JIT warm-up, during which the member connects to its peers. The leader can then prepare the
+ * entries that this member lacks while the warm-up runs.
  */
 const CONNECT_MS = 30;
 /** The longest time that a stopping leader waits for the leadership transfer. */
@@ -56,7 +56,7 @@ export interface ServeCallbacks {
 }
 
 export class RunningServer {
-  /** Null until {@link serve} is called. */
+  /** The callbacks that were passed to {@link serve}, or null until it is called. */
   #callbacks: ServeCallbacks | null = null;
   readonly #opened: OpenedServer;
   readonly #intervals: Intervals;
@@ -127,8 +127,8 @@ export class RunningServer {
   }
 
   /**
-   * True if this member's own Raft log records its removal. After the interruption "removed" it may be false, if only
-   * peers reported the removal.
+   * True if this member's own Raft log records its removal. It may be false even after the member was interrupted as
+   * "removed", if only peers reported the removal.
    */
   get isRemoved(): boolean {
     const { id, state } = this.#opened.member;
@@ -144,7 +144,8 @@ export class RunningServer {
     try {
       return await this.#serve();
     } catch (error) {
-      // {@link stop} is in progress. It needs the locks until the files are consistent, and releases them itself.
+      // Startup failed while {@link stop} is in progress. Keep the directory locks: `stop` needs them until the files
+      // are consistent, and then releases them.
       if (this.#isStopping) return false;
       releaseResources(this.#opened.listeners, this.#opened.locks);
       throw error;
@@ -171,8 +172,8 @@ export class RunningServer {
     if (this.#isStopping) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
     if (this.#isStopping) return false;
-    // Starting registers the peers. If the peer port opened first, their requests would be rejected as coming from
-    // unknown members.
+    // Start the member before opening the peer port, because starting registers the peers. Otherwise their requests
+    // would be rejected as coming from unknown members.
     member.start();
     this.#hasStarted = true;
     if (this.#isStopping) return false;
@@ -225,7 +226,8 @@ export class RunningServer {
         listeners.openToEarlyProbes();
       },
       waiting: (text) => {
-        // A disaster recovery may have replaced the cluster, on this host or another one.
+        // While the member waits to change its address, a disaster recovery on this host or another one may replace the
+        // cluster. Check for both cases.
         this.#recovery.checkForStagedDirectory();
         void this.#recovery.askOthers();
         if (text === lastLogged) return;
@@ -258,13 +260,14 @@ export class RunningServer {
   }
 
   /**
-   * Call before the final {@link stop}. If the member's StatefulSet was scaled down, the member leaves the cluster,
-   * which interrupts it. With --keep-quorum, this resolves only when the quorum no longer needs the member, or when
-   * `isUrgent` returns true.
+   * Call before the final {@link stop}. If the member's StatefulSet was scaled down, the member leaves the cluster, and
+   * is interrupted as a result. With --keep-quorum, the promise resolves only when the quorum no longer needs the
+   * member, or when `isUrgent` returns true.
    */
   async prepareStop(isUrgent: () => boolean): Promise<void> {
     const { guard } = this.#opened;
-    // Check again in each iteration, because the StatefulSet may be scaled down during the wait.
+    // Check in each iteration whether the member must leave the cluster, because its StatefulSet may be scaled down
+    // while it waits to stop.
     do await this.#leave();
     while (guard !== null && this.#hasStarted && !this.#isStopping && !isUrgent() && !(await guard.tryToStop()));
   }
@@ -278,8 +281,8 @@ export class RunningServer {
   }
 
   /**
-   * Runs the initial corruption check. Rejects if this member's keys differ from its peers'. An observer resyncs
-   * instead.
+   * Runs the initial corruption check. Rejects if this member's keys differ from its peers' keys. An observer whose
+   * keys differ resyncs from scratch instead.
    */
   #checkBeforeServing(): Promise<void> {
     const { member, askHash, log } = this.#opened;
@@ -294,13 +297,14 @@ export class RunningServer {
 
   /**
    * Runs the JIT warm-up while the member waits for a leader. A single member or an observer has no such wait, so the
-   * warm-up would only delay it. It is also skipped without fsync, which indicates a test that wants a fast start and
-   * sends little load.
+   * warm-up would only delay its start. The warm-up is also skipped without fsync, which indicates a test that wants a
+   * fast start and sends little load.
    */
   async #warmUp(): Promise<void> {
     const { config, log, platform, rpc, member } = this.#opened;
     if (config.initialCluster.length < 2 || member.options.observes || !config.isSynced) return;
-    // Test suites that start many members save half of each start's CPU time with this.
+    // QUORATE_WARM_UP=0 skips the JIT warm-up. That halves the CPU time of each start for test suites that start many
+    // members.
     if (process.env.QUORATE_WARM_UP === "0") return;
     const { clock, timers } = platform;
     await sleep(timers, CONNECT_MS);
@@ -341,7 +345,9 @@ export class RunningServer {
   }
 
   async #removed(): Promise<void> {
-    // A cluster that has superseded this member's also responds "removed", and may expect the member under another ID.
+    // Peers also respond "removed" if a rescue or restore has replaced this member's cluster, and the new cluster may
+    // expect this member under another ID. So ask the peers first, unless the member's own Raft log records the
+    // removal.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
     if (!this.#isStopping && this.isRemoved) this.#opened.joinController?.removed();
     this.#interrupt({ kind: "removed" });
@@ -362,7 +368,10 @@ export class RunningServer {
     return answerProbesDuring(this.#opened.probeListeners(), work);
   }
 
-  /** Like the instance method, for use after {@link open} has failed on the data directory. */
+  /**
+   * Responds to liveness probes while `work` runs. This static variant is for use after {@link open} has failed on the
+   * data directory.
+   */
   static answeringProbes<T>(config: Config, log: ZapLog, work: () => Promise<T>): Promise<T> {
     const { platform, limiters } = processResourcesOf(config, log);
     const tls = openTls(config, platform, log.for("tls"));

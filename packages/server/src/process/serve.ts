@@ -199,7 +199,8 @@ class ProcessLifecycle implements ServerListener {
   }
 
   #signalled(signal: StopSignal): void {
-    // Only SIGINT forces the stop. A container runtime repeats SIGTERM when the runtime itself restarts.
+    // Only SIGINT aborts the wait of --keep-quorum. A second SIGTERM does not, because a container runtime repeats
+    // SIGTERM when the runtime itself restarts.
     this.#isInterrupted ||= signal === "SIGINT";
     if (this.#phase === "stopping") return;
     this.#options.log.info("received signal; shutting down", {

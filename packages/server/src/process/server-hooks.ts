@@ -16,7 +16,7 @@ import type { PeerHooks } from "../peers/request-hooks.ts";
 export interface ServerHooks {
   readonly calls?: RpcHooks;
   readonly peers?: PeerHooks;
-  /** Called when nothing has been written for a while: a good moment to release memory. */
+  /** Called when the member has had no writes for a while, which is a good moment to release memory. */
   readonly resting?: () => void;
   /**
    * Called with a progress message every few seconds while startup converts a database from an earlier release or from
@@ -27,7 +27,10 @@ export interface ServerHooks {
   readonly waiting?: (text: string) => void;
 }
 
-/** Returns hooks that call `first` and then `second`. `first` must not use the call's slot. */
+/**
+ * Returns RPC hooks that call `first` and then `second`. `first` must not use the call's slot for hook state, which is
+ * left to `second`.
+ */
 export function combineHooks(first: RpcHooks, second: RpcHooks | undefined): RpcHooks {
   if (second === undefined) return first;
   return {

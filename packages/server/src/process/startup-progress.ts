@@ -37,7 +37,8 @@ export class StartupProgress {
       if (text === this.#text && ++this.#checks % REPEAT_CHECKS !== 0) return;
       if (text !== this.#text) this.#checks = 0;
       this.#text = text;
-      // Warn only if the operator has to act. The other waits resolve on their own, though more slowly on a busy host.
+      // Log a warning only if the operator has to act. Other reasons for waiting resolve on their own, though more
+      // slowly on a busy host.
       if (isStuck) log.warn(text, fields);
       else log.info(text, fields);
       notify(text);

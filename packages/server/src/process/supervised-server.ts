@@ -52,7 +52,7 @@ export class SupervisedServer implements Host {
   #config: Config;
   /** The most recently opened server, or null before the first. */
   #server: RunningServer | null = null;
-  /** Settles when that server has stopped. Null until its shutdown begins. */
+  /** Settles when the most recently opened server has stopped. Null until its shutdown begins. */
   #closed: Promise<void> | null = null;
 
   constructor(config: Config, log: ZapLog, hooks: ServerHooks, listener: ServerListener) {
@@ -177,7 +177,8 @@ export class SupervisedServer implements Host {
     let hasServed = false;
     return new Promise((resolve, reject) => {
       const callbacks: ServeCallbacks = {
-        // During startup, serve() rejects with the same error.
+        // A failure during startup rejects the promise with the same error that serve() rejects with. Only a failure
+        // after the member has served goes to the listener.
         onFailure: (error) => (hasServed ? this.#listener.failed(error) : reject(error)),
         onWaiting: (text) => this.#hooks.waiting?.(text),
         onInterrupted: (interruption) => resolve({ kind: "interrupted", interruption, hasServed }),
@@ -215,7 +216,8 @@ export class SupervisedServer implements Host {
     if (kind === "convert") checkImport(config, log);
     else if (config.builtInCa !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);
-    // Manifests written for etcd also probe the client port.
+    // Respond to health probes on the client port too during the conversion, because Kubernetes manifests written for
+    // etcd may probe that port.
     const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
     await RunningServer.answeringProbes({ ...config, listenMetricsUrls }, this.#log, () =>
       kind === "convert" ? importInPlace(config, log, onProgress) : finishInPlace(config, log),
@@ -240,7 +242,8 @@ export class SupervisedServer implements Host {
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
     const { log } = this.#platform;
     const { rejoin } = await import("../recovery/member-rejoin.ts");
-    // With a join secret the process waits for its cluster instead of exiting, so log the cause now.
+    // With a join secret the process waits to rejoin its cluster instead of exiting with the error, so log the error
+    // now.
     if (error !== null && this.#config.builtInCa?.autoBootstrap) {
       const text = `this member was ${cause}, and is waiting to rejoin; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });

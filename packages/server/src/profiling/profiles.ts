@@ -12,7 +12,10 @@ import { Writer } from "@quorate/protobuf";
 export class Profiles {
   readonly #timers: Timers;
   readonly #clock: Clock;
-  /** Samples allocations from startup, so that a heap profile includes memory that was allocated long ago. */
+  /**
+   * The inspector session that samples heap allocations. It runs from startup, so that a heap profile includes memory
+   * that was allocated long ago.
+   */
   readonly #heap: Session;
   #isTiming = false;
 
@@ -263,7 +266,10 @@ class ProfileWriter {
     this.#out.varint(value);
   }
 
-  /** Uses a bigint, because a number cannot hold the nanoseconds since 1970 exactly. */
+  /**
+   * Writes a time field in nanoseconds. It uses a bigint, because a number cannot hold the nanoseconds since 1970
+   * exactly.
+   */
   #nanoseconds(tag: number, ms: number): void {
     this.#out.byte(tag);
     this.#out.varintBig(BigInt(Math.round(ms)) * 1_000_000n);

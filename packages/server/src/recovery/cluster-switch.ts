@@ -53,14 +53,17 @@ export interface SwitchOutcome {
 }
 
 /**
- * Leaves the old cluster after the other one has admitted the member. Quarantines the member's files, and resolves with
- * the configuration to reopen it with.
+ * Leaves the old cluster after the other cluster has admitted the member. Quarantines the member's files, and resolves
+ * with the configuration with which to reopen the member.
  */
 type Leave = () => Promise<Config>;
 
 const RESPONSE_TIMEOUT_MS_MIN = 2000;
 
-/** Writes a switch request, which the member picks up immediately or at its next start. Throws file system errors. */
+/**
+ * Writes a request to switch clusters, which the member picks up immediately or at its next start. Throws file system
+ * errors.
+ */
 export function requestSwitch(dataDirectory: string, text: string): void {
   const path = markerPath(dataDirectory, "switchRequested");
   for (const each of [outcomePath(dataDirectory), `${path}.new`]) rmSync(each, { force: true });
@@ -70,7 +73,7 @@ export function requestSwitch(dataDirectory: string, text: string): void {
   renameSync(`${path}.new`, path);
 }
 
-/** Deletes the switch request. Returns false if the member has already picked it up. */
+/** Deletes the request to switch clusters. Returns false if the member has already picked up the request. */
 export function withdrawSwitch(dataDirectory: string): boolean {
   try {
     rmSync(markerPath(dataDirectory, "switchRequested"));
@@ -81,7 +84,7 @@ export function withdrawSwitch(dataDirectory: string): boolean {
   }
 }
 
-/** Returns the outcome of the last switch request, or null if there is none yet. */
+/** Returns the outcome of the last request to switch clusters, or null if there is no outcome yet. */
 export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
   const path = outcomePath(dataDirectory);
   return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as SwitchOutcome) : null;
@@ -130,7 +133,8 @@ export async function switchAtStart(config: Config, failure: Error, platform: Pl
 
 /**
  * Requests admission to the other cluster, without changing anything locally. `isExplicit` is true if the operator
- * asked to leave this cluster. Rejects with a BootstrapError whose message can follow "because".
+ * asked to leave this cluster. Rejects with a BootstrapError whose message is a clause that the caller appends after
+ * "because".
  */
 async function admission(
   config: Config,
@@ -148,7 +152,8 @@ async function admission(
   }
   if ("token" in request) return admissionByToken(config, request.token, isExplicit, platform);
   if (secret === undefined) return admissionByFlags(config, request.peerUrls, cached!, platform);
-  // In the handshake each side proves that it has the secret, so neither relies on the other's CA.
+  // In the discovery handshake each side proves that it knows the join secret, so neither side has to trust the other's
+  // CA.
   const network = await Handshakes.of(secret, platform.timers);
   const decision = await askForJoinToken(request.peerUrls.map(parseUrl), network, request.peerUrls.join());
   if (decision.kind === "join") return admissionByToken(config, decision.token, isExplicit, platform);
@@ -168,14 +173,14 @@ async function admissionByToken(
     throw new BootstrapError("the join token is one of its own cluster");
   }
   const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);
-  // A cluster with no member at this address may be unrelated, and the command may have been run in the wrong
-  // directory.
+  // Unless the operator asked explicitly, refuse to switch to a cluster that has no member at this machine's address.
+  // That cluster may be unrelated, and the command may have been run in the wrong directory.
   if (!isExplicit && answer.hasMemberThere !== true) {
     throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
   }
   return async () => {
-    // Quarantine a copy of the old CA with the data, because the old cluster's client files are valid only with that
-    // CA.
+    // Copy the old CA into the member directory, so that it is quarantined with the data. The old cluster's client
+    // certificates are valid only with that CA.
     cpSync(ca.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
     await quarantine(config, "split", platform);
     ca.accept(answer.certificate, answer.authority, codeIn(token));
@@ -201,7 +206,8 @@ async function admissionByFlags(
     );
   }
   return async () => {
-    // Stage a WAL with the new identity. It overrides the flags, which would bootstrap another empty cluster.
+    // Stage a WAL with the member's identity in the new cluster. A stored identity overrides the flags, which would
+    // otherwise bootstrap another empty cluster.
     stage(buildFollower(config.dataDirectory, identity, platform), config.dataDirectory, "following", platform);
     await adoptStaged(config, platform);
     return config;
@@ -221,14 +227,15 @@ async function leaveCluster(
   const quarantineDirectory = resolve(quarantineDirectoryOf(config.dataDirectory));
   const names = (): string[] => (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []);
   const before = names();
-  // Write the record first, so that a crash cannot leave quarantined writes that `cluster status` does not report.
+  // Record the unmerged writes before quarantining the member's files, so that a crash cannot leave quarantined writes
+  // that `cluster status` does not report.
   if (record !== null) unmerged.replace(record);
   const admitted = await leave();
   const path = resolve(quarantineDirectory, names().find((name) => !before.includes(name)) ?? "");
   if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
   const directory = shellQuote(path);
   const target = config.builtInCa === null ? ` --endpoints=${shellQuote(config.advertiseClientUrls[0]!)}` : "";
-  // Both clusters started empty, so revision 1 is all that they have in common.
+  // Both clusters of the split brain started empty, so revision 1 is the only history that they have in common.
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +
     `cluster, run here: quorate cluster merge ${directory} --after-revision 1${target}`;

@@ -25,7 +25,10 @@ export function ownerFor(dataDirectory: string): Owner {
   return { uid, gid, directory };
 }
 
-/** Returns why a member that runs as `owner` could not adopt a directory staged by root, or null if it could. */
+/**
+ * Returns why a member that runs as `owner` could not move into place a directory that root has staged for it, or null
+ * if the member could.
+ */
 export function ownerProblem({ uid, directory }: Owner): string | null {
   const status = statSync(directory, { throwIfNoEntry: false });
   // A group-writable directory is accepted, because the member's user may be in that group.

@@ -45,8 +45,9 @@ export async function rejoin(
     quarantine: async () => void (await quarantine(config, cause, platform)),
   });
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
-  // The new join token is stored in the directory, and the one from --join may be the old token of the original join.
-  // With --join-secret the stored token is passed on, because otherwise the machine would run discovery again.
+  // Drop the token from --join, which may be the old token of the original join; the new join token is stored in the
+  // data directory. With --join-secret, pass on the stored token, because otherwise the machine would run discovery
+  // again.
   const joinToken = config.builtInCa?.autoBootstrap ? new BuiltInCa(config.builtInCa.directory).invitation : null;
   const ca = config.builtInCa === null ? null : { ...config.builtInCa, joinToken };
   return {
@@ -108,7 +109,7 @@ async function isAwaited(config: Config, cached: CachedMemberList | null, platfo
 
 /**
  * True if --join has a token for a new member. False for the token with which this member originally joined, which may
- * still be in its unit file.
+ * still be in its systemd unit file.
  */
 function hasUnusedToken({ builtInCa: ca }: Config, cached: CachedMemberList | null): boolean {
   const code = ca?.joinToken ?? null;
@@ -116,8 +117,8 @@ function hasUnusedToken({ builtInCa: ca }: Config, cached: CachedMemberList | nu
 }
 
 /**
- * Issues a join token for this machine with its own CA key, if it can rejoin. If the result is "now", the token is
- * stored in the data directory.
+ * Uses this machine's own copy of the CA key to issue a join token for itself, and resolves with when it can rejoin. If
+ * the result is "now", the token is stored in the data directory.
  */
 async function issueOwnJoinToken(
   config: Config,

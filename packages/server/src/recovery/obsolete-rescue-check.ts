@@ -1,6 +1,6 @@
 /**
- * Probes the members of the old cluster before a staged rescue is adopted
- * (lifecycle/src/disaster-recovery/staged-rescue.ts).
+ * Probes the members of the old cluster before the directory that `quorate cluster rescue` has staged replaces the
+ * member's files (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
@@ -11,7 +11,7 @@ import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { clientOf } from "./member-rejoin.ts";
 
-/** Discards the staged rescue if the old cluster has regained its quorum. */
+/** Discards the directory that `quorate cluster rescue` has staged, if the old cluster has regained its quorum. */
 export async function cancelRescueIfObsolete(config: Config, platform: Platform): Promise<void> {
   const cached = readCachedMemberList(config.dataDirectory);
   if (cached === null) return;

@@ -55,17 +55,26 @@ export class RecoveryMonitor {
     });
   }
 
-  /** See {@link LineageInquiry.rejectedBy}. */
+  /**
+   * Handles a peer's rejection of a Raft stream, which may mean that a rescue or restore has replaced this cluster. See
+   * {@link LineageInquiry.rejectedBy}.
+   */
   streamRejected(by: bigint, supersession: string): void {
     this.#inquiry.rejectedBy(by, supersessionIn(supersession));
   }
 
-  /** See {@link LineageInquiry.reported}. */
+  /**
+   * Resolves when the cluster that has replaced this one has received this member's final Raft log position, or the
+   * request has failed. See {@link LineageInquiry.reported}.
+   */
   reported(): Promise<void> {
     return this.#inquiry.reported();
   }
 
-  /** See {@link LineageInquiry.askOthers}. */
+  /**
+   * Asks each disconnected peer whether a rescue or restore has replaced this cluster. See
+   * {@link LineageInquiry.askOthers}.
+   */
   askOthers(): Promise<void> {
     return this.#inquiry.askOthers();
   }
@@ -83,14 +92,14 @@ export class RecoveryMonitor {
     }
   }
 
-  /** Interrupts the member if a directory is staged. */
+  /** Interrupts the member if a rescue or restore has staged a directory to replace its files. */
   checkForStagedDirectory(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
     if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
     const kind = stagedIn(dataDirectory);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
-    // The cluster has a leader again, and may have acknowledged writes that the rescued copy lacks.
+    // Cancel the rescue: the cluster has a leader again, and may have acknowledged writes that the rescued data lacks.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }
 }

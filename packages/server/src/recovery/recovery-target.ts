@@ -86,17 +86,21 @@ export interface CorruptDirectory {
 
 export interface NewClusterPlan extends NewClusterOptions {
   readonly copy: Copy;
-  /** The other copies that were read. One of them may contain the CA key. */
+  /**
+   * The other copies of the cluster's data (snapshots or data directories) that were read. One of them may contain the
+   * CA key.
+   */
   readonly others: readonly Copy[];
   /**
-   * The other members of `old` that the new cluster retains. A member with a `dataDirectory` is local and stopped, so
-   * its directory is prepared here.
+   * The other members of the old cluster (`old`) that the new cluster retains. A member with a `dataDirectory` is on
+   * this machine and stopped, so this command prepares its directory too.
    */
   readonly along: readonly (OldMember & { readonly dataDirectory?: string })[];
 }
 
 /**
- * A running member checks for a staged directory twice per second, and then gives its open calls one second to finish.
+ * How long to wait for a running member to switch to a staged directory. The member checks for such a directory twice
+ * per second, and then gives its open calls one second to finish.
  */
 const ADOPTION_TIMEOUT_MS = 20_000;
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -112,7 +116,7 @@ export class RecoveryTarget {
   readonly #isNew: boolean;
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
-  /** The kind of staged directory that the running member has yet to adopt, or null. */
+  /** The kind of staged directory that the running member has not switched to yet, or null if there is none. */
   #offered: "rescued" | "restored" | null = null;
 
   /**
@@ -136,8 +140,8 @@ export class RecoveryTarget {
       );
     }
     makeDurably(target.#scratch, target.#platform);
-    // Change the owner right away: if this command is killed, the next one derives the owner from the directories
-    // created here.
+    // Change the new directory's owner right away: if this command is killed, the next recovery command derives the
+    // owner from the directories created here.
     if (target.#isNew && existsSync(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
     target.#lock = await DirectoryLock.acquire(target.#scratch);
     rmSync(`${target.#scratch}/work`, { recursive: true, force: true });
@@ -167,15 +171,16 @@ export class RecoveryTarget {
   }
 
   /**
-   * The user who will own the new files if this command runs as root. Null for any other user, who remains the owner.
+   * The user who will own the new files if this command runs as root. Null if the command runs as another user, who
+   * then owns the files.
    */
   get owner(): Owner | null {
     return isRoot() ? this.#owner : null;
   }
 
   /**
-   * Returns the backup settings that the local member or one of the copies has recorded. Settings files take precedence
-   * over the settings inside a copy's data.
+   * Returns the backup settings that the local member or one of the data copies has recorded. Settings files take
+   * precedence over the settings stored inside a copy's data.
    */
   backupSettingsOf(copies: readonly Copy[]): BackupSettings | undefined {
     const directories = [this.config.dataDirectory, ...copies.map(({ path }) => path)];
@@ -192,8 +197,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * Reads the copy at `path`, by default the local data directory. `walOfPath` defaults to member/wal in the copy.
-   * Rejects with an Error that describes the problem with the copy.
+   * Reads the snapshot file or data directory at `path`, by default the local data directory. `walOfPath` defaults to
+   * member/wal below `path`. Rejects with an Error that describes the problem with the files.
    */
   read(path?: string, walOfPath?: string): Promise<Copy> {
     const { dataDirectory, walDirectory } = this.config;
@@ -282,7 +287,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * True if a log rollback was detected: the local member lacks entries that it had acknowledged, and refuses to start.
+   * True if the local member has detected that its Raft log was rolled back: it lacks entries that it had acknowledged,
+   * and refuses to start.
    */
   get isRolledBack(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "rolledBack"));
@@ -304,14 +310,15 @@ export class RecoveryTarget {
   }
 
   /**
-   * Builds the first member of the new cluster, and resolves with a function that stages it. Nothing changes until that
-   * function is called. If the local member `isRunning`, the function waits until it has adopted the staged directory,
-   * and rejects with RefusedError if it does not.
+   * Builds the data directory of the new cluster's first member, and resolves with a function that stages that
+   * directory. Nothing changes until the function is called. If the local member `isRunning`, the function waits until
+   * the member has switched to the staged directory, and rejects with RefusedError if the member does not.
    */
   async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = plan;
     const platform = this.#platform;
-    // A snapshot has no identity file, so it is assumed to share the history of the local data directory.
+    // A snapshot file has no identity file, so the snapshot is assumed to share the history of the local data
+    // directory.
     const [source, ids] =
       plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
@@ -400,8 +407,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * Provides a CA for a new machine or a former learner. It adopts the CA of a copy if possible, so that client
-   * certificates stay valid, and otherwise creates one.
+   * Provides a CA for a new machine or a former learner, which have no CA key. If possible, it takes the CA from one of
+   * the data copies, so that client certificates stay valid. Otherwise it creates a new CA.
    */
   #provideCa(plan: NewClusterPlan): void {
     const ca = this.#keylessCa();

@@ -24,8 +24,8 @@ export class UnmergedWritesFile {
   readonly #log: Log;
   #ledger: Ledger;
   /**
-   * The contents of the files on disk. After a failed write this differs from `#ledger`, and the next update writes
-   * again.
+   * The contents of unmerged.json and dismissed.json on disk. After a failed write this differs from `#ledger`, and the
+   * next update writes the files again.
    */
   #stored: Ledger;
 
@@ -46,19 +46,22 @@ export class UnmergedWritesFile {
   }
 
   /**
-   * Durably records an old member that has contacted this one. The file is written only for new information, which
-   * happens a few times after a rescue.
+   * Durably records a member of the replaced cluster that has contacted this member. The file is written only for new
+   * information, which happens a few times after a rescue.
    */
   recordCaller(lineage: Lineage, caller: OldCaller): void {
     for (const record of withCaller([], lineage, caller)) this.add(record);
   }
 
-  /** Like {@link recordCaller}, for a member of a cluster with a competing history. */
+  /**
+   * Durably records the unmerged writes of a member whose cluster has a competing history. Compare
+   * {@link recordCaller}.
+   */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
   /**
-   * Like {@link add}, after a split brain. Replaces any record for the same cluster that has no directory, which an
-   * interrupted quarantine leaves behind.
+   * Durably records the unmerged writes that remain after a split brain. Unlike {@link add}, it replaces any record for
+   * the same cluster that names no quarantine directory, which an interrupted quarantine leaves behind.
    */
   replace(record: UnmergedWrites): void {
     const others = this.records.filter(
@@ -67,7 +70,7 @@ export class UnmergedWritesFile {
     this.#save({ ...this.#ledger, open: [...others, record] });
   }
 
-  /** Merges in the records from the other members' status reports, skipping malformed ones. */
+  /** Copies the records of unmerged writes from the other members' status reports, skipping malformed records. */
   copyFrom({ members }: ClusterReport): void {
     const others = members.map(({ report }) => ({
       open: recordsAmong(report?.unmerged),

@@ -24,10 +24,16 @@ import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
-/** This many files fit within the file descriptors that every member reserves (http/connection-limiter.ts). */
+/**
+ * The number of files that the database may always keep open. They fit within the file descriptors that every member
+ * reserves (http/connection-limiter.ts).
+ */
 const OPEN_FILES_MIN = 16;
 
-/** @param disk The disk for the calling thread. Default: the same kind as the worker threads use. */
+/**
+ * Returns the platform on which the storage engine runs, with the real disk and worker threads.
+ * @param disk The disk for the calling thread. Default: the same kind as the worker threads use.
+ */
 export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   const own = storageDisk(isSynced);
   const prefetcher = new FilePrefetcher();

@@ -26,8 +26,8 @@ export interface StorageWorkerData {
 }
 
 /**
- * After each maintenance step, the thread sleeps for as long as the step took, up to this limit, to leave CPU and disk
- * to other work.
+ * During background maintenance, the thread sleeps after each unit of work for as long as that work took, up to this
+ * limit, to leave CPU and disk to other work.
  */
 const PAUSE_MS_MAX = 20;
 

@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
  */
 const SHORT_BYTES = 16 * 1024 ** 3;
 const CODE_RANGE_MB = 32;
-/** The total address space that a thread needs with that cap. */
+/** The total address space that a thread needs when its reservation for compiled code is capped at CODE_RANGE_MB. */
 const THREAD_LEAST_BYTES = 256 * 1024 ** 2;
 /** Addresses at or above this one belong to the kernel, and are too large to be exact as numbers. */
 const USER_SPACE_END = 2 ** 52;

@@ -13,7 +13,10 @@ import { FileLock } from "./file-lock.ts";
 import { lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
-/** Every release reads the holder from a file of this name, and skips that name when it moves a directory's contents. */
+/**
+ * The name of the PID file. Every release reads the lock holder from a file of this name, and skips that name when it
+ * moves a directory's contents.
+ */
 const PID_FILE = "lock.999999999999999";
 /** Matches the PID file, and the other lock files and sockets that a killed process of an earlier release leaves behind. */
 const LEFTOVER = /^lock\.([0-9]{1,16}$|own\.)/;
@@ -69,8 +72,8 @@ export class DirectoryLock {
    */
   static async isHeld(directory: string): Promise<boolean> {
     const path = `${directory}/${FILE}`;
-    // Only a running or killed holder leaves the PID file. Without it, do not try the lock, which could make another
-    // process's start fail.
+    // The PID file exists only if the lock holder is running or was killed. Without the file, do not try to take the
+    // lock, because the attempt could make another process's start fail.
     const mayBeHeld = fs.existsSync(`${directory}/${PID_FILE}`) && fs.existsSync(path);
     try {
       if (lockedFiles([path])?.length) return true;
@@ -102,7 +105,8 @@ export class DirectoryLock {
 
 const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
 /**
- * Do not follow links or block: another user with write access could have put a symlink or a FIFO at the PID file's path.
+ * The flags for opening the PID file. They neither follow links nor block, because another user with write access could
+ * have put a symlink or a FIFO at that path.
  */
 const PID_FILE_FLAGS = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK;
 

@@ -71,7 +71,8 @@ export class FileLock {
 async function locker(): Promise<LockFile> {
   const sqlite = sqliteLocker();
   if (sqlite === null) return descriptionLocker();
-  // Only embedded members run in a worker thread. Without koffi they fall back to SQLite's lock.
+  // Prefer the system call lock in a worker thread, where only embedded members run. If the koffi package is missing,
+  // they fall back to SQLite's lock.
   return isMainThread ? sqlite : descriptionLocker().catch(() => sqlite);
 }
 
@@ -98,7 +99,8 @@ function createFile(path: string): void {
     return;
   }
   shareAs(dirname(path), descriptor);
-  // Closing a descriptor cannot drop a lock here, because the file is new.
+  // Closing a file descriptor drops the process's fcntl locks on that file. That is safe here, because the file is new
+  // and not locked yet.
   closeSync(descriptor);
 }
 
@@ -108,12 +110,12 @@ function shareAs(directory: string, descriptor: number): void {
   const ownId = process.getuid?.();
   try {
     fchmodSync(descriptor, 0o600 | ((mode & 0o022) * 3));
-    // If root runs a tool on a user's directory, that user must be able to lock the file afterwards. If others can also
-    // write to the directory, root stays the owner, because it may lack permission to open a file that it has given
-    // away.
+    // If root runs a tool on a user's directory, give the lock file to that user, who must be able to lock it
+    // afterwards. If others can also write to the directory, root stays the owner, because root may lack permission to
+    // open a file that it has given away.
     if (ownId === 0) fchownSync(descriptor, (mode & 0o022) === 0 ? uid : ownId, gid);
   } catch {
-    // Some file systems and containers do not support this owner.
+    // Ignore the error: some file systems and containers cannot give the file this owner.
   }
 }
 
@@ -163,8 +165,8 @@ export function sqliteLocker(): LockFile | null {
 /** Tries to take the lock through `connection`, and closes the connection on failure. */
 function isLockedBy(connection: DatabaseSync): boolean {
   try {
-    // IMMEDIATE needs a single lock, whereas concurrent EXCLUSIVE attempts can all fail. On a read-only file SQLite
-    // would begin without any lock, so the last statement forces an error.
+    // BEGIN IMMEDIATE needs a single lock, whereas concurrent BEGIN EXCLUSIVE attempts can all fail. On a read-only
+    // file SQLite would begin without any lock, so the last statement attempts a write to force an error.
     connection.exec("PRAGMA journal_mode=MEMORY; BEGIN IMMEDIATE; PRAGMA user_version=1");
     return true;
   } catch (error) {

@@ -11,8 +11,8 @@ export function mountKindOf(path: string): "mount" | "link" | null {
   if (status === undefined) return null;
   if (status.isSymbolicLink()) return "link";
   const real = realpathSync(path);
-  // The device alone is not enough: on overlayfs a regular file may differ from its directory, and a bind mount may
-  // not.
+  // The device number alone does not identify a mount point. On overlayfs a regular file may have a different device
+  // than its directory, and a bind mount may have the same device as its parent.
   const hasOwnDevice = status.isDirectory() && status.dev !== statSync(dirname(real)).dev;
   return hasOwnDevice || mountPoints().includes(real) ? "mount" : null;
 }

@@ -57,7 +57,8 @@ function locksOn(table: string, device: bigint, inode: bigint): RegExpExecArray[
     if (match === null || BigInt(match[6]!) !== inode) continue;
     const major = BigInt(`0x${match[4]}`);
     const minor = BigInt(`0x${match[5]}`);
-    // On overlayfs and btrfs, the file and its lock appear on different anonymous devices, both with major number 0.
+    // On overlayfs and btrfs, stat and /proc/locks report different anonymous devices for the same file, both with
+    // major number 0.
     const isSame = major === majorOf(device) && minor === minorOf(device);
     if (isSame || (major === 0n && majorOf(device) === 0n)) locks.push(match);
   }

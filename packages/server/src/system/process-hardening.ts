@@ -18,7 +18,10 @@ const COREDUMP_FILTER = "/proc/self/coredump_filter";
 const COREDUMP_DEFAULT = 0x33;
 const COREDUMP_WITHOUT_MEMORY = 0x10;
 
-/** Applies all of the restrictions above, for the lifetime of the process. */
+/**
+ * Restricts Node's debugger, core dumps and diagnostic reports, as described at the top of this file, for the lifetime
+ * of the process.
+ */
 export function hardenProcess(log: Log): void {
   if (process.listenerCount("SIGUSR1") === 0) process.on("SIGUSR1", () => {});
   limitDebugger(log);
@@ -74,7 +77,7 @@ function leaveMemoryOutOfCoreDumps(): void {
     const filter = Number.parseInt(readFileSync(COREDUMP_FILTER, "latin1"), 16);
     if (filter === COREDUMP_DEFAULT) writeFileSync(COREDUMP_FILTER, String(COREDUMP_WITHOUT_MEMORY));
   } catch {
-    // Not Linux, or /proc is read-only.
+    // The core dump filter cannot be set, because the system is not Linux or /proc is read-only.
   }
 }
 

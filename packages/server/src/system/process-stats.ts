@@ -25,8 +25,8 @@ function processLimits(): string {
 /** Returns the number of open file descriptors, or NaN if it is unknown. */
 export function descriptorsUsed(): number {
   try {
-    // Since Linux 6.2 the directory's size is the count. Listing tens of thousands of entries would block the event
-    // loop.
+    // Since Linux 6.2 the size of /proc/self/fd is the number of open file descriptors. Prefer that, because listing
+    // tens of thousands of entries would block the event loop.
     return statSync(OWN).size || readdirSync(OWN).length;
   } catch {
     return Number.NaN;
@@ -132,8 +132,8 @@ function textOf(path: string): string {
 }
 
 /**
- * Returns how many extra files the database may keep open under this file descriptor limit, beyond its fixed minimum.
- * Each open file saves reopening it for reads of up to 128 MiB of records.
+ * Returns how many extra files the database may keep open under this file descriptor limit, beyond its fixed minimum. A
+ * file holds up to 128 MiB of records, and keeping it open avoids reopening it for each read.
  */
 export function extraDatabaseFiles(limit: number): number {
   return limit < 2048 ? 0 : Math.min(Math.floor(limit / 16), 1024);

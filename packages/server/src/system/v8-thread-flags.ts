@@ -8,7 +8,7 @@
  *   the compiler threads, so the two can deadlock (nodejs/node#54918).
  */
 
-// An ES import would evaluate every export of the module.
+// Load node:v8 through getBuiltinModule, because an ES import would evaluate every export of the module.
 const { setFlagsFromString } = process.getBuiltinModule("node:v8");
 
 /** Sets the flags. Call it before the program's modules are loaded, if possible. */
@@ -35,7 +35,8 @@ function stopBackgroundCodeBuilds(): void {
     finishing.runInThisContext();
     setFlagsFromString("--no-maglev-build-code-on-background");
   } catch {
-    // A later V8 may lack the intrinsic. It then keeps building code in the background.
+    // Ignore the error: a later V8 may lack the intrinsic that finishes pending compilations. V8 then keeps building
+    // code in the background.
   } finally {
     setFlagsFromString("--no-allow-natives-syntax");
   }

@@ -14,10 +14,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-/** Defined by the build. It is "" for the workers in the archive. */
+/**
+ * The hash of the workers' code, which the build defines. It is "" inside the workers that are packed into the archive.
+ */
 declare const WORKERS_HASH: string;
 
-/** "" in the sources and in the archive, where the names of scripts have no hash. */
+/**
+ * The hash in the file names of worker scripts. It is "" in the sources and in the archive, where script names have no
+ * hash.
+ */
 const HASH: string = typeof WORKERS_HASH === "string" ? WORKERS_HASH : "";
 
 interface Archive {

@@ -14,7 +14,7 @@ export interface GatewayEndpoint {
   readonly weight?: number;
 }
 
-/** If some endpoints have a weight, those without one receive one in this many connections. */
+/** If some endpoints have a weight, the endpoints without a weight receive one out of this many connections. */
 const UNWEIGHTED_ODDS = 100;
 
 /** Formats an endpoint as "host:2379" or "[::1]:2379". */

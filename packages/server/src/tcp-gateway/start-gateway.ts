@@ -29,7 +29,7 @@ export interface GatewayOptions {
   readonly trustedCaFile: string;
 }
 
-/** The default of a member's --max-client-connections. */
+/** The gateway's connection limit, which equals the default of a member's --max-client-connections. */
 const CONNECTIONS_MAX = 32_768;
 /** The file descriptors reserved for Node itself, DNS and probes. */
 const DESCRIPTORS_RESERVED = 64;
@@ -65,7 +65,7 @@ export async function startGateway(options: GatewayOptions): Promise<void> {
   const ownAddresses = Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
   await checkEndpoints(endpoints, { host, port, ownAddresses }, machineNames);
 
-  // Each client connection needs two sockets.
+  // Each client connection needs two file descriptors: one for the client's socket and one for the endpoint's.
   const connectionsMax = Math.max(1, Math.min(CONNECTIONS_MAX, (descriptorLimit() - DESCRIPTORS_RESERVED) / 2)) | 0;
   const proxy = new TcpProxy({ endpoints, retryDelayMs, connectionsMax, timers, random: new MachineRandom(), log });
   const bound = await proxy.listen(host, port).catch((cause: Error) => {

@@ -138,7 +138,7 @@ export class TcpProxy {
   #adopt(socket: Socket): void {
     keepAlive(socket);
     this.#sockets.add(socket);
-    // Ignore errors and handle the "close" event, which follows each one.
+    // Ignore socket errors, because a "close" event follows each error and does the cleanup.
     socket.on("error", () => {}).once("close", () => this.#sockets.delete(socket));
   }
 

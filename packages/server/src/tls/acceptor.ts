@@ -117,7 +117,7 @@ export class TlsAcceptor {
       secure.destroy(error);
     };
     secure.on("error", fail);
-    // Without a tls.Server, OpenSSL's errors and a handshake's timeout are emitted under this name.
+    // Without a tls.Server, the socket emits OpenSSL's errors and handshake timeouts as the internal "_tlsError" event.
     secure.on("_tlsError", fail);
     // Debug level, because port scans and health checks close the connection without a handshake and would flood the
     // log.
@@ -171,7 +171,8 @@ export class HandshakeQueue {
   readonly #nextTurn: (run: () => void) => void;
   readonly #turn: () => void = () => this.#beginOne();
   /**
-   * The queued handshakes, in arrival order. Those before index `#at` have started; new ones are appended to `#later`.
+   * The current batch of queued TLS handshakes, in arrival order. The handshakes before index `#at` have started; new
+   * handshakes are appended to `#later`.
    */
   #batch: (() => void)[] = [];
   #at = 0;

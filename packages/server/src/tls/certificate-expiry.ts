@@ -47,7 +47,8 @@ function expiriesIn(
   const leaves = chains.map(([first]) => first!);
   const trusted = pems.trusted === null ? [] : certificatesIn(pems.trusted);
   const cas = chains.flatMap((chain) => issuersOf(chain, trusted, nowMs));
-  // The member renews the built-in CA's certificate together with its own.
+  // Report a single validity period for the member's and the built-in CA's certificates, because the member renews both
+  // together.
   if (renewer !== "operator") return [{ shownTo, ...validityOf([...leaves, ...cas]), renewer }];
   const own = { shownTo, ...validityOf(leaves), renewer };
   return cas.length === 0 ? [own] : [own, { shownTo, ...validityOf(cas), renewer: "authority" }];

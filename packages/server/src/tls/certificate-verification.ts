@@ -220,10 +220,10 @@ function textOf(bytes: Buffer, { tag, start, end }: Element): string {
     case Tag.Ia5String:
       return bytes.toString("utf8", start, end);
     case Tag.TeletexString:
-      // Go reads this obsolete encoding as Latin-1.
+      // Go reads the obsolete TeletexString encoding as Latin-1.
       return bytes.toString("latin1", start, end);
     default:
-      // Go supports no other encodings. The empty name matches no user.
+      // Go supports no other string encodings for a common name. Return the empty name, which matches no user.
       return "";
   }
 }

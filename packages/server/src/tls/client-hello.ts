@@ -25,9 +25,9 @@ export function speaksOnlyHttp2(received: Buffer): boolean | null {
   try {
     let at = BEFORE_SESSION_ID;
     at += 1 + hello.readUInt8(at);
-    at += 2 + hello.readUInt16BE(at); // cipher suites
-    at += 1 + hello.readUInt8(at); // compression methods
-    at += 2; // the length of all extensions
+    at += 2 + hello.readUInt16BE(at); // Skip the cipher suites.
+    at += 1 + hello.readUInt8(at); // Skip the compression methods.
+    at += 2; // Skip the field with the length of all extensions.
     while (at < hello.length) {
       const type = hello.readUInt16BE(at);
       const end = at + 4 + hello.readUInt16BE(at + 2);

@@ -32,7 +32,10 @@ import { type KeyPair, readPair, readRevoked, readTrusted, type TrustedCas } fro
 
 /** The minimum interval between checks for changed files. */
 const RECHECK_MS = 1000;
-/** What OpenSSL expects: a name, an encryption key and an authentication key of 16 bytes each. */
+/**
+ * The size of the TLS session ticket keys that OpenSSL expects: a name, an encryption key and an authentication key of
+ * 16 bytes each.
+ */
 const TICKET_KEY_BYTES = 48;
 
 /** A consistent view of the TLS files, as loaded at one point in time. */
@@ -171,7 +174,7 @@ class WatchedFiles<T> {
    * per change.
    */
   recheck(): boolean {
-    // Taken before reading, so that a change during the reading is noticed the next time.
+    // Take the files' fingerprint before reading them, so that a change during the read is detected by the next check.
     const fingerprint = fingerprintOf(this.files);
     if (fingerprint === this.#fingerprint) return false;
     this.#fingerprint = fingerprint;
@@ -225,8 +228,8 @@ function sessionOptions(): SecureContextOptions {
 }
 
 /**
- * The cache size, which takes about 10 MB. Beyond it the oldest entries are evicted, and those clients are verified
- * again from the certificates they present.
+ * The maximum number of cached verified client certificates, which take about 10 MB. Beyond it the oldest entries are
+ * evicted, and those clients are verified again from the certificates they present.
  */
 const LEAVES_MAX = 65_536;
 

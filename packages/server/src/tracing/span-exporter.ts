@@ -10,7 +10,10 @@ import { RpcClient, type RpcError, StatusCode } from "@quorate/rpc";
 import type { TracingConfig } from "../config/tracing.ts";
 import type { Attributes, Scope, Span } from "./span.ts";
 
-/** These four are the defaults of OpenTelemetry's own exporters. */
+/**
+ * The span queue limit, batch size, export interval and export timeout are the defaults of OpenTelemetry's own
+ * exporters.
+ */
 const QUEUE_SPANS_MAX = 2048;
 const BATCH_SPANS = 512;
 const PAUSE_MS = 5000;
@@ -45,7 +48,10 @@ export class SpanExporter {
   #isPartial = false;
   #isStopped = false;
   #timer: Timer | null = null;
-  /** Set during shutdown. Called when all spans have been sent, or when sending fails. */
+  /**
+   * The callback that completes the shutdown, or null before the shutdown. It is called when all spans have been sent,
+   * or when sending fails.
+   */
   #drained: (() => void) | null = null;
 
   constructor(collector: TracingConfig["collector"], resource: Attributes, deps: ExporterDeps) {
@@ -121,7 +127,8 @@ export class SpanExporter {
         this.#client = this.#newClient();
       }
       const isStopping = this.#drained !== null;
-      // After a rejection the next batch waits for the timer, unless the exporter is stopping.
+      // The number of queued spans needed to send the next batch immediately. After a failed export the next batch
+      // waits for the timer, unless the exporter is stopping.
       const enough = isStopping ? 1 : error === null ? BATCH_SPANS : Number.POSITIVE_INFINITY;
       if (pauseMs === null && this.#queue.length >= enough) this.#send();
       else if (this.#drained !== null) this.#drained();
@@ -131,7 +138,7 @@ export class SpanExporter {
 
   /** Returns the delay before the failed batch is retried, or null if it must be dropped. */
   #retryDelayMs(error: RpcError): number | null {
-    // The collector never received the batch, so it has not rejected it.
+    // The collector never received the batch, so retry without counting this as a rejection.
     if (error.isUnseen) return 0;
     const pauseMs = retryAfterMs(error);
     if (pauseMs === null) return null;
@@ -161,7 +168,10 @@ export class SpanExporter {
 
 const EXPORT_PATH = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-/** Scopes are named as etcd's, so that searches for etcd's spans find ours. */
+/**
+ * The OTLP instrumentation scopes have the same names as in etcd, so that searches for etcd's spans also find
+ * Quorate's.
+ */
 const SCOPES: Readonly<Record<Scope, string>> = {
   calls: "go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc",
   operations: "go.etcd.io/etcd",

@@ -39,7 +39,7 @@ const SAMPLED = 1;
 const WATCH = "/etcdserverpb.Watch/Watch";
 const GRANT = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
-/** Matches the methods that are proposed through Raft but have no operation span. */
+/** Matches the gRPC methods that are proposed through Raft but get no child span for a store operation. */
 const PROPOSING = /^\/etcdserverpb\.(?:Auth\/|Maintenance\/Alarm$)/;
 const SENT = "Send raft proposal";
 const RECEIVED = "Receive raft result";
@@ -78,7 +78,7 @@ interface TracedCall {
   readonly span: Span;
   /** The span of the store operation, or null if there is none yet. */
   operation: Span | null;
-  /** The span to which the proposal events are added. */
+  /** The span that receives the events "Send raft proposal" and "Receive raft result", or null if there is none. */
   proposing: Span | null;
   /** The spans of a stream's requests: watches by watch ID, and lease renewals in response order. */
   readonly parts: Map<number, Span>;

@@ -36,7 +36,7 @@ export class MemoryClient {
   /** Resolves when the connection accepts requests. */
   static async connect(server: RpcServer): Promise<MemoryClient> {
     const client = new MemoryClient(server);
-    // A stream starts flowing one tick after its "data" listener is added.
+    // Wait one tick, because a Node stream starts flowing only one tick after its "data" listener is added.
     await new Promise<void>((resolve) => process.nextTick(resolve));
     return client;
   }
@@ -91,7 +91,7 @@ export class MemoryClient {
     const known = this.#blocks.get(path);
     if (known !== undefined) return known;
     const inserted = this.#table.length;
-    const parts = [Buffer.from([0x83, 0x86])]; // :method POST, :scheme http
+    const parts = [Buffer.from([0x83, 0x86])]; // The HPACK static table entries for `:method POST` and `:scheme http`.
     const headers = [`:path ${path}`, ":authority member", "content-type application/grpc", "te trailers"];
     for (const header of headers) {
       const at = this.#table.indexOf(header);
@@ -103,7 +103,7 @@ export class MemoryClient {
       parts.push(Buffer.from([0x40, name.length]), Buffer.from(name), Buffer.from([value.length]), Buffer.from(value));
       this.#table.unshift(header);
     }
-    // New entries in the table have changed the indexes of the old ones.
+    // New entries in the HPACK table shift the indexes of the old entries, which invalidates the cached header blocks.
     if (this.#table.length > inserted) this.#blocks.clear();
     else this.#blocks.set(path, Buffer.concat(parts));
     return Buffer.concat(parts);

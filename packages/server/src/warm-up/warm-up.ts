@@ -99,9 +99,12 @@ const SEGMENT_BYTES = 1024 * 1024;
 const KEYS = 100;
 const ROUNDS_PER_HEARTBEAT = 50;
 const HEARTBEAT_MS = 100;
-/** A bound on the promise steps for opening a member, far above what is needed. */
+/** The maximum number of in-memory event-loop turns to wait for a warm-up member to open, far above what is needed. */
 const OPENING_STEPS_MAX = 1000;
-/** A bound on the heartbeats for an election, far above what is needed. */
+/**
+ * The maximum number of heartbeat intervals to wait for the warm-up cluster to elect a leader, far above what is
+ * needed.
+ */
 const ELECTION_HEARTBEATS_MAX = 1000;
 const VALUE = Buffer.alloc(256, "v");
 const DIRECTORY = "/rehearsal";
@@ -254,7 +257,8 @@ async function openParts(at: number, platform: MemoryPlatform): Promise<MemberRe
   }).finally(() => {
     isOpen = true;
   });
-  // Opening waits for the WAL, whose disk completes only in the next in-memory turn, so drive the turns here.
+  // Opening the member waits for the WAL, whose in-memory disk completes writes only in the next simulated event-loop
+  // turn. So run those turns here.
   for (let i = 0; i < OPENING_STEPS_MAX && !isOpen; i++) {
     platform.turn();
     await Promise.resolve();

@@ -103,9 +103,9 @@ export class HttpRouter {
       exchange.respond(rejection.status, rejection.headers, rejection.body);
       return false;
     }
-    // Reject a client certificate with a common name, as etcd does, whose gateway would call the services under its own
-    // identity. The console is exempt, because it needs this API and a browser cannot omit its certificate. The common
-    // name is not used for authentication in either case.
+    // Reject a client certificate with a common name, as etcd does, because etcd's gateway would call the services
+    // under its own identity. Requests from the web console are exempt, because the console needs this API and a
+    // browser cannot omit its certificate. The common name is not used for authentication in either case.
     const isOwnPage = request.header("sec-fetch-site") === "same-origin";
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
     if (isNamed && this.#deps.isAuthEnabled()) {

@@ -19,9 +19,15 @@ class ConversionError extends Error {
 }
 
 const REPORT_MS = 5000;
-/** The throughput assumed until one has been measured. One core of a small machine reaches it with small records. */
+/**
+ * The conversion throughput that is assumed until the real throughput has been measured. One core of a small machine
+ * reaches this rate with small records.
+ */
 const ASSUMED_BYTES_PER_MS = 30_000;
-/** The fraction of the total time that the copy step takes. The compare step takes the rest. */
+/**
+ * The fraction of the total conversion time spent copying the database. Comparing the copy with the original takes the
+ * rest.
+ */
 const COPY_SHARE = 0.7;
 
 /** Runs `convertDirectories` in a worker thread. Rejects with StorageCorruptError or {@link ConversionError}. */

@@ -56,7 +56,10 @@ export type ConversionMessage =
 const RECORDS = "key";
 /** Progress is reported, and free space is checked, each time this many bytes have been processed. */
 const REPORT_INTERVAL_BYTES = 8 * 1024 * 1024;
-/** The copy fails instead of using the last bytes of a disk that other processes may share. */
+/**
+ * The free disk space that the conversion leaves unused. The conversion fails instead of using the last bytes of a disk
+ * that other processes may share.
+ */
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
 /**
@@ -154,8 +157,8 @@ function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: Progr
       addRow: (table, key, value) => found.addRow(table, key, value),
     });
   } catch (error) {
-    // Wrap the error: a corruption error would make the member quarantine its database, although the old file is
-    // intact.
+    // Rethrow corruption in the new files as a plain Error. A StorageCorruptError would make the member quarantine its
+    // database, although the old file is intact.
     if (!(error instanceof StorageCorruptError)) throw error;
     throw new Error(`the new files do not read back: ${error.message}`, { cause: error });
   }
@@ -191,7 +194,8 @@ class ContentDigest implements SnapshotTarget {
   }
 
   #add(part: Uint8Array | Float64Array): void {
-    // Skip empty views: for one without backing memory, zlib returns the initial CRC instead of the running value.
+    // Skip empty byte arrays: for an array without backing memory, zlib returns the initial CRC instead of the running
+    // value.
     if (part.byteLength > 0) this.#checksum = crc32(part, this.#checksum);
     this.sizeBytes += part.byteLength;
   }
@@ -238,7 +242,8 @@ class ProgressMeter {
     const freeBytes = this.#machine.freeBytes(this.#directories[0]!);
     this.#reportedBytes = doneBytes;
     this.#report({ step: this.#step, totalBytes, doneBytes, writtenBytes: this.#writtenBytes(), freeBytes });
-    // The compression ratio is not known in advance, so the copy continues as long as it might fit.
+    // The final size of the new files depends on the unknown compression ratio, so keep copying as long as the rest
+    // might fit on the disk.
     if (this.#step === "copy" && freeBytes < Math.min(totalBytes - doneBytes, RESERVE_BYTES)) {
       throw Object.assign(new Error("the disk is nearly full"), { code: "ENOSPC" });
     }
@@ -262,8 +267,8 @@ function withOldFile<Result>(disk: Disk, directory: string, use: (file: LmdbFile
 }
 
 /**
- * Removes the output of an earlier attempt. It cannot be reused, because the earlier release may have changed `db`
- * since.
+ * Removes the files that an earlier conversion attempt wrote. They cannot be reused, because the earlier release may
+ * have changed `db` since.
  */
 function removeCopy(disk: Disk, directory: string): void {
   removeFiles(disk, directory, isDatabaseFile);

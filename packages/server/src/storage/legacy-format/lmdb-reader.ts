@@ -58,7 +58,10 @@ const DEPTH_MAX = 32;
  */
 const RUN_PAGES = 16;
 
-/** The key is `key[keyStart, keyEnd)` and the value `value[valueStart, valueEnd)`; both are borrowed until return. */
+/**
+ * Receives one key-value pair of an LMDB tree. The key is `key[keyStart, keyEnd)` and the value `value[valueStart,
+ * valueEnd)`; both are borrowed until the visitor returns.
+ */
 type PairVisitor = (
   key: Buffer,
   keyStart: number,
@@ -102,7 +105,7 @@ export class LmdbFile {
     this.#run = Buffer.allocUnsafeSlow(RUN_PAGES * this.#pageBytes);
     this.#scan(treeAt(meta, MAIN_TREE), (key, keyStart, keyEnd, value, start, end) => {
       if (end - start !== TREE_BYTES) this.#failIn(key, keyStart, "a name without a tree");
-      // Some versions of the npm package store names with a trailing NUL.
+      // Some versions of the LMDB npm package store tree names with a trailing NUL.
       this.#trees.set(key.toString("latin1", keyStart, keyEnd).replace(/\0$/, ""), treeAt(value, start));
     });
     this.scannedBytes = 0;
@@ -145,7 +148,8 @@ export class LmdbFile {
       const sizeBytes = page.readUInt32LE(node);
       const isLarge = (page.readUInt16LE(node + 4) & LARGE_FLAG) !== 0;
       if (keyEnd + (isLarge ? 8 : sizeBytes) > this.#pageBytes) this.#failIn(page, node, "a node longer than its page");
-      // This check also stops a walk that reaches the same leaf twice.
+      // Keys must be strictly ascending. This check also stops the scan of a corrupt tree that reaches the same leaf
+      // twice.
       if (compareBytes(lastKey, 0, lastKeyBytes, page, keyStart, keyEnd) >= 0) {
         this.#failIn(page, node, "a key that is not greater than the one before");
       }

@@ -40,7 +40,7 @@ function applyEntry(backend: Backend, index: number): void {
 }
 
 function run(directory: string): void {
-  // Small files, so that some are being rewritten all the time.
+  // Use small database files, so that some file is always being rewritten when the test kills this process.
   const storage = new RevisionStorage({ platform: storageMachine(), directory, fileBytes: 8192 });
   const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 16_384 });
   const round = (): void => {
