@@ -22,7 +22,7 @@ function Shell() {
   const page = PAGES.find((each) => each.name === name) ?? PAGES[0];
   useEffect(() => {
     document.title = `${page.title} · Quorate`;
-    // A phone shows only a part of the menu.
+    // Scroll the current page's menu entry into view, because a phone shows only part of the menu.
     document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
   }, [page]);
   return (

@@ -17,9 +17,15 @@ export class Page {
   /** The number of components still waiting for their first response. */
   readonly firstLoads: PageState<number> = new PageState(0);
   readonly drafts: Drafts = new Drafts();
-  /** Retained so that the charts keep their data when the user returns to the "Load" page. */
+  /**
+   * The load metric samples, kept here so that the charts still have their data when the user returns to the "Load"
+   * page.
+   */
   readonly samples: Samples = new Samples();
-  /** Retained so that the other members' addresses are known even if this member fails while another page is open. */
+  /**
+   * The recent cluster status reports. They are kept here so that the other members' addresses are known even if the
+   * member that serves the console fails while another page is open.
+   */
   readonly reports: PageState<SeenReports> = new PageState<SeenReports>({ user: null, seen: [] });
 }
 
@@ -41,7 +47,9 @@ export function useSession(): LoginState {
 }
 
 export interface Live<Value> {
-  /** Undefined until the first response. The last successful value is kept while later attempts fail. */
+  /**
+   * The last successfully loaded value, which is kept while later attempts fail. Undefined until the first response.
+   */
   readonly value: Value | undefined;
   /** Why the latest attempt failed; null if it did not. */
   readonly error: Error | null;
@@ -96,9 +104,9 @@ const RETRY_MS = 3000;
 const REFUSED_MS = 30_000;
 
 /**
- * Keeps keys up to date with a watch. The first change in the ranges that `load` returns cancels the watch, the keys
- * are reloaded, and the next watch starts after the revision that was read. A thousand changes per second therefore
- * cost as little as one, and nothing is missed after an interruption.
+ * Keeps keys up to date with a watch. `load` reads the keys and returns the ranges to watch. The first change in those
+ * ranges cancels the watch and reloads the keys, and the next watch starts after the revision that was read. A thousand
+ * changes per second therefore cost no more than one change, and no change is missed after an interruption.
  *
  *     read ──▶ watch from the next revision on ──▶ first change ──▶ a second has passed ──▶ read …
  */
@@ -115,7 +123,7 @@ export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly
       return { value, next };
     },
     (error) => {
-      // The login dialog has been shown once. Do not reopen it by retrying.
+      // After a 401, do not retry: the login dialog has already been shown, and a retry would reopen it.
       if (error instanceof CallError && error.status === 401) return Number.POSITIVE_INFINITY;
       return isRefusal(error) ? REFUSED_MS : RETRY_MS;
     },
@@ -124,8 +132,8 @@ export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly
 }
 
 /**
- * Calls `load` in a loop while the page is visible. Its `next` resolves when the next call is due; `retryMs` gives the
- * delay after a failure.
+ * Calls `load` in a loop while the page is visible. The `next` in the result of `load` resolves when the next call is
+ * due; `retryMs` gives the delay after a failure.
  */
 function useRounds<Value>(
   load: Load<{ readonly value: Value; readonly next: (signal: AbortSignal) => Promise<void> }>,

@@ -53,7 +53,7 @@ export class Namespace extends KeyView {
     return new Namespace(this.pool, Buffer.concat([this.prefix, toBuffer(prefix)]));
   }
 
-  /** Returns an election. `ttl`: the seconds after which a dead leader is replaced. Default: 60. */
+  /** Returns an election. `ttl` is the number of seconds after which a dead leader is replaced. Default: 60. */
   election(name: string, ttl?: number): Election {
     return new Election(this.namespace(`${Election.prefix}/${name}/`), name, ttl);
   }

@@ -13,6 +13,8 @@ import type { Watcher } from "./watch.ts";
 const TTL_S = 60;
 
 /**
+ * A leader election. Created by `client.election`.
+ *
  * @example
  * const election = client.election("nightly-job");
  * const campaign = election.campaign(hostname());
@@ -66,11 +68,11 @@ export class Campaign extends EventEmitter {
   readonly #view: KeyView;
   readonly #lease: Lease;
   #state: "campaigning" | "elected" | "over" = "campaigning";
-  /** The key's current value, or its initial value until it is created. */
+  /** The current value of this candidate's key, or its initial value until the key is created. */
   #value: Buffer;
   /** Resolves with the key's create revision once it exists. */
   readonly #created: Promise<string>;
-  /** The last `proclaim`. Each waits for the previous one, so that the last call wins. */
+  /** The promise of the latest `proclaim` call. Each call waits for the previous call, so that the last value wins. */
   #proclaimed: Promise<void> = Promise.resolve();
   readonly #watchers: Set<Watcher> = new Set();
 
@@ -85,7 +87,7 @@ export class Campaign extends EventEmitter {
     this.#run().catch((error: Error) => this.#fail(error));
   }
 
-  /** This candidate is the leader, until it resigns or `error` is emitted. */
+  /** Emitted when this candidate becomes the leader. It leads until it resigns or `error` is emitted. */
   override on(event: "elected", handler: () => void): this;
   /** The campaign has failed. A leader must stop immediately, since another candidate may soon be elected. */
   override on(event: "error", handler: (error: Error) => void): this;
@@ -248,9 +250,9 @@ export class ElectionObserver extends EventEmitter {
     return this.#leader !== undefined;
   }
 
-  /** The leader or its value has changed; undefined if there is no leader. */
+  /** Emitted when the leader or its value has changed. The value is undefined if there is no leader. */
   override on(event: "change", handler: (value: string | undefined) => void): this;
-  /** The connection to the member was lost. The observer resumes on another. */
+  /** Emitted when the connection to the member is lost. The observer resumes on another member. */
   override on(event: "disconnected", handler: (value: Error) => void): this;
   /** The observer has failed permanently. */
   override on(event: "error", handler: (value: Error) => void): this;
@@ -291,7 +293,8 @@ export class ElectionObserver extends EventEmitter {
     this.#watcher = watcher;
     watcher.on("data", ({ events }) => this.#changed(events));
     watcher.on("disconnected", (error) => emitSafely(this.#view.pool.platform, this, "disconnected", error));
-    // The revision may have been compacted, so start over. The read reports any permanent error.
+    // The watch may have failed because its revision was compacted, so read the candidates again. That read reports any
+    // permanent error.
     watcher.on("error", () => {
       this.#begin().catch((error: Error) => emitSafely(this.#view.pool.platform, this, "error", error));
     });

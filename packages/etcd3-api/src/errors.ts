@@ -83,7 +83,7 @@ export class EtcdInvalidAuthTokenError extends NamedError {}
 /** The user lacks permission. */
 export class EtcdPermissionDeniedError extends NamedError {}
 
-/** A member closed the watch stream gracefully. The watch resumes on another. */
+/** A member closed the watch stream gracefully. The watch resumes on another member. */
 export class EtcdWatchStreamEnded extends NamedError {
   constructor(options?: ErrorOptions) {
     super("the member has ended the watch stream", options);

@@ -1,4 +1,4 @@
-/** The key operations of a namespace. Locks and elections build on it; programs use its subclass Namespace. */
+/** The key operations of a namespace. Locks and elections build on this class; programs use its subclass Namespace. */
 
 import { type ILeaseOptions, Lease } from "./lease.ts";
 import type { Pool } from "./pool.ts";

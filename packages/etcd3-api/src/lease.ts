@@ -41,7 +41,8 @@ export class Lease extends EventEmitter {
     this.#client = new LeaseClient(pool);
     this.#space = space;
     this.#ttl = Math.ceil(ttl);
-    // The deadline is an absolute time, so it applies only to the grant.
+    // The caller's deadline is an absolute time, so it applies only to the grant. Later calls keep only the abort
+    // signal.
     this.#options = { signal: options.signal };
     this.#granted = this.#begin(autoKeepAlive && !pool.isMocked, options);
   }
@@ -78,7 +79,7 @@ export class Lease extends EventEmitter {
   /** Builds a write of a key that is attached to the lease. */
   put(key: string | Buffer): PutBuilder {
     const id = this.grant();
-    // The error is reported when the builder is awaited.
+    // Ignore a failed grant here: the error is reported when the put builder is awaited.
     id.catch(() => {});
     return new PutBuilder(this.#calls(), this.#space, key).lease(id);
   }
@@ -165,7 +166,7 @@ export class Lease extends EventEmitter {
   }
 
   #renewed(ttlSeconds: number): void {
-    // The grant counts as the first renewal.
+    // The grant itself is reported as a renewal, before `#kept` is set. Emit no keepalive events for it.
     if (this.#kept === null) return;
     this.#emit("keepaliveFired");
     this.#emit("keepaliveSucceeded", { header: null, ID: String(this.#kept.id), TTL: String(ttlSeconds) });

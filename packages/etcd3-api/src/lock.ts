@@ -50,7 +50,7 @@ export class Lock {
       throw error;
     }
     if (created !== null) return this;
-    // Not awaited: the lease has no keys, so it blocks no other client.
+    // The revocation is not awaited: the lease has no keys, so it blocks no other client.
     lease.revoke().catch(() => {});
     throw new EtcdLockFailedError(`somebody else holds the lock ${this.#key}`);
   }

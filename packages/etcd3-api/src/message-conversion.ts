@@ -89,7 +89,7 @@ interface Names {
   readonly byName: ReadonlyMap<string, number>;
 }
 
-/** A process-wide cache, keyed by the enum tables. */
+/** A process-wide cache of the names of enum values, keyed by the protobuf enum tables. */
 const namesOf: WeakMap<EnumNames, Names> = new WeakMap();
 
 function namesFor({ names }: Field): Names {

@@ -30,7 +30,7 @@ const METHODS: Readonly<Record<string, AnyMethod>> = methods as unknown as Recor
 export class Pool implements ICallable {
   readonly platform: ClientPlatform;
   readonly core: ClientCore;
-  /** Calls, watches and leases keep the process alive. */
+  /** The reference count by which pending calls, watches and leases keep the process alive. */
   readonly eventLoopRefs: EventLoopRefs;
   readonly #cluster: Cluster;
   readonly #options: IOptions;
@@ -101,7 +101,7 @@ export class Pool implements ICallable {
       const wallMs = typeof deadline === "number" ? deadline : deadline.getTime();
       return { ...limits, timeoutMs: Math.max(0, wallMs - this.platform.clock.wallMs()) };
     }
-    // Defragmenting a large database takes minutes.
+    // Maintenance calls have no default timeout, because defragmenting a large database takes minutes.
     return context.service === "Maintenance" ? { ...limits, timeoutMs: Number.POSITIVE_INFINITY } : limits;
   }
 }

@@ -99,7 +99,7 @@ export class SoftwareTransaction {
   /** Runs one attempt. Returns null after a conflict. */
   async #run<T>(fn: (tx: this) => T | PromiseLike<T>): Promise<{ readonly value: T } | null> {
     for (const key of this.#options.prefetch) {
-      // The error is reported when `fn` reads the key.
+      // Ignore a failed prefetch here: the error is reported when `fn` reads the key.
       this.#record.range(inSpace(this.#space, { key: toBuffer(key) })).catch(() => {});
     }
     const value = await fn(this);
@@ -123,10 +123,13 @@ const READ_ONE_KEY_NOW = [
   "max_create_revision",
 ] as const;
 
-/** The read set and the buffered writes of a software transaction. Its builders call this instead of the store. */
+/**
+ * The read set and the buffered writes of a software transaction. The transaction's request builders send their
+ * requests to this class instead of the store.
+ */
 class TransactionRecord implements KeyCalls {
   readonly #kv: KeyCalls;
-  /** True if all reads use the revision of the first. */
+  /** True if all reads use the revision of the transaction's first read. */
   readonly #isSnapshot: boolean;
   #first: Promise<IRangeResponse> | null = null;
   /** The store revision of the first completed read. */
@@ -162,7 +165,7 @@ class TransactionRecord implements KeyCalls {
     });
   }
 
-  // Called by the builders.
+  // The KV methods, called by the transaction's request builders.
 
   async range(request: IRangeRequest): Promise<IRangeResponse> {
     refuse("reads", request, READ_ONE_KEY_NOW);
@@ -212,7 +215,10 @@ class TransactionRecord implements KeyCalls {
     return response;
   }
 
-  /** Returns the key according to the buffered writes; undefined if they do not determine its value. */
+  /**
+   * Returns the result of reading `key` from the buffered writes; undefined if those writes do not determine the key's
+   * value.
+   */
   #written(key: Buffer): IRangeResponse | undefined {
     for (const { request_put: put, request_delete_range: deletion } of this.#writes.toReversed()) {
       if (put?.key?.equals(key) && !put.ignore_value) return answer([{ key, value: put.value } as IKeyValue]);

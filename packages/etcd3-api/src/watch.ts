@@ -22,15 +22,15 @@ import {
 const CHANGE_EVENTS: ReadonlySet<string | symbol> = new Set(["data", "put", "delete"]);
 
 export class Watcher extends EventEmitter {
-  /** Null while the watcher is not connected to a member. */
+  /** The watch ID; null while the watcher is not connected to a member. */
   id: string | null = null;
-  /** The full keys, and the revision from which to resume. */
+  /** The watch request: the keys with their namespace prefix, and the revision from which to resume. */
   readonly request: IWatchCreateRequest;
   readonly #pool: Pool;
   readonly #space: ByteSpace;
   readonly #subscription: NotifyingSubscription;
   #header: IResponseHeader | null = null;
-  /** Buffered events: their revision is incomplete, or there is no listener yet. */
+  /** Events that are held back because their revision is incomplete, or because there is no listener yet. */
   #waiting: Event[] = [];
   #hasListener = false;
   #isOver = false;
@@ -79,7 +79,7 @@ export class Watcher extends EventEmitter {
   override on(event: "connecting", handler: (req: IWatchRequest) => void): this;
   /** A member has created the watcher. */
   override on(event: "connected", handler: (res: IWatchResponse) => void): this;
-  /** A batch of changes. A revision is never split. */
+  /** Emitted with a batch of changes. The changes of one revision are never split across batches. */
   override on(event: "data", handler: (res: IWatchResponse) => void): this;
   /** One key was written. `previous` needs `withPreviousKV()`. */
   override on(event: "put", handler: (kv: IKeyValue, previous?: IKeyValue) => void): this;
@@ -87,7 +87,10 @@ export class Watcher extends EventEmitter {
   override on(event: "delete", handler: (kv: IKeyValue, previous?: IKeyValue) => void): this;
   /** The watch was canceled, or its client closed. */
   override on(event: "end", handler: () => void): this;
-  /** The connection to the member was lost. The watch resumes on another, after the last delivered change. */
+  /**
+   * Emitted when the connection to the member is lost. The watch resumes on another member, after the last delivered
+   * change.
+   */
   override on(event: "disconnected", handler: (err: Error) => void): this;
   /** The watch has failed: permission was denied, or undelivered changes were compacted. */
   override on(event: "error", handler: (err: Error) => void): this;
@@ -123,7 +126,8 @@ export class Watcher extends EventEmitter {
   #received(events: readonly Event[], endsRevision: boolean): void {
     this.#waiting.push(...events);
     if (!endsRevision) return;
-    // Without a listener, pause; later changes are read from the store's history once there is one.
+    // If the program has no listener yet, pause the watch. Once a listener is added, later changes are read from the
+    // store's history.
     if (this.#hasListener) this.#pass();
     else this.#subscription.stop();
   }
@@ -257,7 +261,7 @@ export class WatchBuilder {
   /** Delivers only puts, or only deletions. */
   only(...operations: Operation[]): this {
     const wanted = new Set(operations);
-    // If both operations are named, nothing is filtered.
+    // If both "put" and "delete" are requested, no events are filtered.
     this.#request.filters = wanted.size === 1 ? operations.map((operation) => LEFT_OUT_BY[operation]) : [];
     return this;
   }

@@ -23,7 +23,7 @@ export interface MemberOptions extends MemberFlags {
 
 export interface LogEntry {
   readonly level: "debug" | "info" | "warn" | "error";
-  /** RFC 3339, in the local time zone. */
+  /** The time of the log line, in RFC 3339 format and the local time zone. */
   readonly time: string;
   readonly message: string;
   readonly fields: Readonly<Record<string, unknown>>;
@@ -37,8 +37,8 @@ export interface Member extends AsyncDisposable {
    */
   readonly clientUrls: readonly string[];
   /**
-   * The URL for this program to use: a local one that needs no client certificate, or else the first of `clientUrls`.
-   * With `address`, `clientUrls` require a certificate.
+   * The client URL for this program to use: a local URL that needs no client certificate, or else the first of
+   * `clientUrls`. With the `address` option, the URLs in `clientUrls` require a certificate.
    */
   readonly localUrl: string;
   /** The member's peer URLs: `initialAdvertisePeerUrls`, with port 0 replaced by the real port. */
@@ -174,8 +174,8 @@ function checked(options: MemberOptions, callSite: Error): CheckedOptions {
   if (typeof options !== "object" || options === null) refuse("startMember takes an object with options");
   const { temporary, log, signal, ...flags } = options;
   const { dataDir, logOutputs } = flags;
-  // Peers rely on this member to persist its votes and entries, so it gets the data directory that `quorate serve`
-  // would use.
+  // A member of a multi-host cluster must persist its votes and log entries. So by default it gets the data directory
+  // that `quorate serve` would use, not a temporary directory.
   const isAmongOthers = flags.address !== undefined || flags.join !== undefined;
   const isTemporary = temporary ?? (dataDir === undefined && !isAmongOthers);
   if (typeof isTemporary !== "boolean") refuse("temporary has to be true or false");

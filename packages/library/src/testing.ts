@@ -160,9 +160,9 @@ function rejectUnknownOptions(options: TestClusterOptions): void {
 
 /** A member of a {@link TestCluster}, which runs in its own process. */
 export interface TestMember {
-  /** `"m1"`, `"m2"` and so on. */
+  /** The member's name: `"m1"`, `"m2"` and so on. */
   readonly name: string;
-  /** Such as `"http://127.0.0.1:12001"`. It stays the same over restarts. */
+  /** The member's client URL, such as `"http://127.0.0.1:12001"`. It stays the same across restarts. */
   readonly clientUrl: string;
   /**
    * Freezes the process (SIGSTOP). Its connections stay open, and calls hang until they time out or {@link resume} is

@@ -6,13 +6,15 @@ export const NO_BYTES: Buffer = Buffer.alloc(0);
 /** From this length on, a native copy is faster than a JavaScript loop. */
 const NATIVE_BYTES_MIN = 48;
 /**
- * From this length on, bytes are copied with Buffer's fill(), using the source as the pattern. set(), and copy() in
- * older Node versions, copy byte by byte if either side is shared memory, as the record log is, and take ten times as
- * long for 12 kB.
+ * Copies of at least this length use Buffer's fill(), with the source as the fill pattern. The alternatives, set() and,
+ * in older Node versions, copy(), go byte by byte if either buffer is shared memory, as the store's record log is. That
+ * takes ten times as long for 12 kB.
  */
 const LONG_BYTES_MIN = 512;
 
-/** Both work on any Uint8Array. They are looked up once, because the global `Buffer` is a getter. */
+/**
+ * Buffer's `copy` and `fill` work on any Uint8Array. They are looked up once, because the global `Buffer` is a getter.
+ */
 const { copy, fill } = Buffer.prototype;
 
 /**
@@ -25,7 +27,8 @@ export function copyBytes(from: Uint8Array, start: number, end: number, into: Ui
   if (length >= LONG_BYTES_MIN && end <= from.length && from.buffer !== into.buffer) {
     fill.call(into, from.subarray(start, end), at, at + length);
   } else if (length >= NATIVE_BYTES_MIN) {
-    // Unlike set(), copy() needs no subarray of the source. But it would silently truncate what does not fit.
+    // Use copy(), which unlike set() needs no subarray of the source. Check the size first, because copy() would
+    // silently truncate bytes that do not fit.
     if (at + length > into.length) throw new RangeError("the target is too small for the bytes to be copied");
     copy.call(from, into, at, start, end);
   } else for (let i = 0; i < length; i++) into[at + i] = from[start + i]!;

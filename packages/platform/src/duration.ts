@@ -5,8 +5,8 @@
 const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   ns: 1,
   us: 1e3,
-  µs: 1e3, // U+00B5
-  μs: 1e3, // U+03BC
+  µs: 1e3, // The micro sign, U+00B5.
+  μs: 1e3, // The Greek letter mu, U+03BC.
   ms: 1e6,
   s: 1e9,
   m: 60e9,
@@ -23,8 +23,9 @@ export const SPAN_UNIT_MS: Readonly<Record<string, number>> = {
 };
 
 /**
- * True if a duration has the unit "M", which other programs read as months, without hours or seconds that would show it
- * means minutes. Case-insensitive parsers check this first, and reject the text with {@link MONTHS_OR_MINUTES}.
+ * True if a duration is ambiguous: it has the unit "M", which other programs read as months, and no hours or seconds to
+ * show that minutes are meant. Case-insensitive parsers check this first, and reject the text with
+ * {@link MONTHS_OR_MINUTES}.
  */
 export function mayMeanMonths(text: string): boolean {
   return /\d\s*M(?![A-Za-z])/.test(text) && !/\d\s*[hs]/i.test(text);

@@ -1,16 +1,17 @@
 /**
  * Fair-share eviction: decides whose items to drop when a limit is reached. A limit applies to all clients together,
- * and one client may use all capacity that no other client needs. When another client needs some, it is taken from the
- * heaviest holder.
+ * and one client may use all the capacity that no other client needs. When another client needs capacity, it is taken
+ * from the client that uses the most (the "heaviest holder").
  */
 
 /** Returns the key that identifies the holder of an item, such as its user or connection. */
 export type HolderOf<Item> = (item: Item) => unknown;
 
 /**
- * Returns the items of the heaviest holder. Several `holders` narrow the result in order: by user and connection, it is
- * the items of the heaviest user's heaviest connection. On a tie, the items of all tied holders are returned. Their
- * order is preserved, and the result is empty only if `items` is.
+ * Returns the items of the holder (such as a user or a connection) that uses the most. Several `holders` narrow the
+ * result in order: given user and connection, the result is the items of the heaviest user's heaviest connection. On a
+ * tie, the items of all tied holders are returned. The order of the items is preserved, and the result is empty only if
+ * `items` is empty.
  */
 export function itemsOfHeaviestHolder<Item>(
   items: Iterable<Item>,
@@ -31,8 +32,8 @@ function heaviestOf<Item>(items: readonly Item[], holderOf: HolderOf<Item>, weig
 }
 
 /**
- * Keeps running totals per holder, to find the heaviest without scanning all items. For limits that untrusted clients
- * can hit thousands of times per second.
+ * Keeps a running usage total for each holder (such as a user or a connection), to find the holder that uses the most
+ * without scanning all items. Use it for limits that untrusted clients can hit thousands of times per second.
  */
 export class UsageTally {
   /** The nonzero totals by holder, in order of arrival. */

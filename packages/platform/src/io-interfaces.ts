@@ -27,7 +27,7 @@ export interface Timers {
 }
 
 export interface Timer {
-  /** Cancelling twice, or after firing, does nothing. */
+  /** Cancels the timer. Canceling twice, or after the timer has fired, does nothing. */
   cancel(): void;
 }
 
@@ -69,7 +69,7 @@ export interface Disk {
 
 /** The size and free space of a file system. Values are infinite if it has no limit or reports none. */
 export interface VolumeSpace {
-  /** Equal for directories of the same file system. */
+  /** The device ID, which is the same for all directories of one file system. */
   readonly device: number;
   readonly totalBytes: number;
   /** The space available to unprivileged users: the column "Available" of `df`. */

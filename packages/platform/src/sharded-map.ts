@@ -4,7 +4,7 @@
  * is split into 256 shards by a hash of the key.
  */
 
-/** Moving this many entries takes a few milliseconds. */
+/** The number of entries at which the map is split into shards. Moving this many entries takes a few milliseconds. */
 export const SHARDING_THRESHOLD = 16_384;
 const MAP_COUNT_BITS = 8;
 

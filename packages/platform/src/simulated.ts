@@ -63,12 +63,15 @@ export class ManualPlatform implements Clock, Timers {
     return turns.length > 0;
   }
 
-  /** Runs turns until no deferred callbacks remain. */
+  /** Runs simulated event-loop turns until no deferred callbacks remain. */
   turn(): void {
     while (this.runTurn()) {}
   }
 
-  /** Advances time by `ms`, firing the due timers in order and running all turns after each. */
+  /**
+   * Advances the simulated time by `ms`. Fires the due timers in order, and runs all deferred callbacks after each
+   * timer.
+   */
   pass(ms: number): void {
     const untilMs = this.nowMs + ms;
     this.turn();

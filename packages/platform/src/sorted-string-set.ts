@@ -9,7 +9,10 @@
  * changes if a view may still read it.
  */
 
-/** The most strings that an insertion or deletion moves: 4 KB, a few hundred nanoseconds. */
+/**
+ * The maximum number of strings in a leaf, which limits what one insertion or deletion moves: 4 KB, in a few hundred
+ * nanoseconds.
+ */
 export const LEAF_CAPACITY = 512;
 
 /** A collection whose strings can be read in ascending order. */
@@ -20,7 +23,10 @@ export interface Ascending {
 
 interface Leaf {
   readonly texts: string[];
-  /** The number of views created before this leaf. Any later view may still read it. */
+  /**
+   * The number of views (snapshots of the set) that were created before this leaf. A view created later may still read
+   * the leaf, so the leaf must then be copied before it is changed.
+   */
   readonly views: number;
 }
 
@@ -45,7 +51,8 @@ export class SortedStringSet implements Ascending {
     if (texts.length < LEAF_CAPACITY) {
       this.#writableLeaf(at).splice(position, 0, text);
     } else if (position === LEAF_CAPACITY) {
-      // When strings are added in ascending order, full leaves stay full instead of being split.
+      // The string sorts after all strings of a full leaf, so start a new leaf instead of splitting. This keeps leaves
+      // full when strings are added in ascending order.
       leaves.splice(at + 1, 0, this.#leaf([text]));
     } else {
       const both = texts.toSpliced(position, 0, text);

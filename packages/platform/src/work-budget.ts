@@ -12,7 +12,10 @@
 import type { Timers } from "./io-interfaces.ts";
 
 export class WorkBudget {
-  /** The number of keys that may still be touched before yielding. The driver sets it above zero before each `next`. */
+  /**
+   * The number of keys that the work may still process before it yields. The caller that drives the generator sets it
+   * above zero before each `next`.
+   */
   left: number;
 
   constructor(left: number) {
@@ -21,21 +24,25 @@ export class WorkBudget {
 }
 
 /**
- * Work that yields whenever its budget is spent. Any `next` may throw the errors that the creating function documents.
+ * A long operation, as a generator that yields whenever its work budget is spent. Any `next` call may throw the errors
+ * that are documented on the function that created the generator.
  */
 export type SlicedWork<Result> = Generator<undefined, Result, undefined>;
 
 /** Runs the work to completion synchronously. `budget` must be the one that the work was created with. */
 export function runToCompletion<Result>(work: SlicedWork<Result>, budget: WorkBudget): Result {
   for (;;) {
-    // Reset before each step, because the work may overwrite the budget.
+    // Reset the work budget before each resumption of the generator, because the generator may overwrite the budget.
     budget.left = Number.POSITIVE_INFINITY;
     const step = work.next();
     if (step.done === true) return step.value;
   }
 }
 
-/** Returns an unlimited budget, for work that runs synchronously, through {@link runToCompletion} or in one step. */
+/**
+ * Returns an unlimited work budget, for work that runs synchronously: through {@link runToCompletion}, or in a single
+ * `next` call.
+ */
 export function unlimitedBudget(): WorkBudget {
   return new WorkBudget(Number.POSITIVE_INFINITY);
 }
@@ -57,12 +64,12 @@ export class SlicedTask {
     this.#slice = slice;
   }
 
-  /** True if a slice is scheduled for the next turn. */
+  /** True if a time slice of this task is scheduled for the next event-loop turn. */
   get isDue(): boolean {
     return this.#isDue;
   }
 
-  /** Call whenever there may be work. Repeated calls are harmless. */
+  /** Schedules the task. Call it whenever there may be work; repeated calls are harmless. */
   begin(): void {
     if (this.#isDue || this.#isStopped) return;
     this.#isDue = true;

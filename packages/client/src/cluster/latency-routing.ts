@@ -21,8 +21,8 @@ const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });
 /** The number of round trips per measurement, of which the shortest counts. The first includes connecting. */
 const TRIPS = 4;
 /**
- * The client moves to another member only if that member's round-trip time is lower by both MARGIN_MS and the fraction
- * defined below. Smaller differences are noise.
+ * The client moves to another member only if that member's round-trip time is lower by at least this time and also by
+ * the fraction MARGIN. Smaller differences are noise.
  */
 const MARGIN_MS = 2;
 const MARGIN = 0.25;

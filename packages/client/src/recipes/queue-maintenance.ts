@@ -200,7 +200,8 @@ export class QueueRequeuer {
     for await (const batch of ends.batches()) {
       const keys = new Set(batch.map(({ key }) => key));
       for (const key of keys) {
-        // A consumer that finishes an item deletes the item's `taken` and `held` keys in one transaction.
+        // Finishing an item deletes its `taken` and `held` keys in one transaction. If only the `held` key was deleted,
+        // the consumer's lease has expired, so requeue the item.
         const name = key.slice(HELD.length);
         if (key.startsWith(HELD) && !keys.has(TAKEN + name)) void this.#requeue(name);
       }

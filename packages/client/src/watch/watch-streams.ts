@@ -160,7 +160,7 @@ class SharedStream implements StreamHandler {
   #revision = 0;
   #isOver = false;
 
-  /** `key` is a key that the client has permission to read. */
+  /** `key` is a key that the client has permission to read, for the reads that check the member's staleness. */
   constructor(streams: WatchStreams, key: Uint8Array) {
     const { maxAgeMs } = streams;
     const age = maxAgeMs === Number.POSITIVE_INFINITY ? undefined : { maxAgeMs, key };

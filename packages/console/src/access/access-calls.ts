@@ -80,7 +80,7 @@ export async function manage(member: Member, method: string, request: object): P
   });
 }
 
-/** `password` "": the user can log in only by a client certificate. */
+/** Adds a user. With an empty `password`, the user can log in only with a client certificate. */
 export function addUser(member: Member, name: string, password: string): Promise<void> {
   return manage(member, "user/add", { name, password, options: { no_password: password === "" } });
 }
@@ -120,7 +120,7 @@ export async function logIn(member: Member, user: string, password: string): Pro
 export interface RoleUsers {
   readonly names: readonly string[];
   readonly checkedCount: number;
-  /** There are users who were not checked. */
+  /** True if the limit was reached, so that some users were not checked for the role. */
   readonly hasMore: boolean;
 }
 

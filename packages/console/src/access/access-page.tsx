@@ -144,7 +144,7 @@ function Roles({ roles }: { roles: readonly string[] | null | undefined }) {
   );
 }
 
-/** Users other than root may see only themselves. */
+/** Shows the logged-in user's own roles and permissions. Users other than root may see only their own account. */
 function OwnAccess() {
   const { session } = useSession();
   const { value, error } = useLive(

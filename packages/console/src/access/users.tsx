@@ -157,7 +157,7 @@ function ChangePassword({ name, onClose }: UserDialogProps) {
       onClose={onClose}
     >
       <div class="stack">
-        {/* Tells password managers whose password it is. */}
+        {/* The read-only user field tells password managers which account the password belongs to. */}
         <label>
           User
           <input name="username" autocomplete="username" value={name} readOnly />

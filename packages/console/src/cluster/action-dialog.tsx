@@ -20,7 +20,7 @@ interface DialogProps {
 
 interface ActionDialogProps extends DialogProps {
   readonly action: Action;
-  /** A slightly older cluster report, for comparison. */
+  /** A slightly older cluster status report, to compare with the current report. */
   readonly earlier: ClusterReport;
   /** Called to switch to another action. */
   readonly onAction: (action: Action) => void;

@@ -29,9 +29,9 @@ import { ObserverList } from "./observer-list.tsx";
 
 /** The polling interval. Together with the member's own timeouts, a failure appears within two seconds. */
 const EVERY_MS = 400;
-/** The number of reports retained, which covers two seconds. */
+/** The number of recent cluster status reports to keep, which covers two seconds. */
 const SEEN_MAX = 5;
-/** A report is compared with one that is at least this much older. */
+/** The latest cluster status report is compared with a report that is at least this much older. */
 const EARLIER_MS = 400;
 
 export function ClusterPage(_: PageProps) {
@@ -144,8 +144,8 @@ function isolated(text: string): string {
 }
 
 /**
- * Groups findings with the same advice into one card. All members store the same data, so several often have the same
- * problem.
+ * Groups findings (detected health problems) with the same advice into one card. All members store the same data, so
+ * several members often have the same problem.
  */
 function cardsOf(findings: readonly Finding[]): readonly (readonly Finding[])[] {
   return [
@@ -164,7 +164,7 @@ const BADGES = {
 } as const;
 
 interface FindingCardProps {
-  /** The findings of this card; never empty. */
+  /** The health problems shown on this card; never empty. */
   readonly findings: readonly Finding[];
   readonly members: readonly ReportedMember[];
   readonly user: string | null;
@@ -179,8 +179,8 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
     ({ id }) => !alarms.some(({ type, memberId }) => type === "CORRUPT" && memberId === id),
   );
   const lines = commands.map((each) => ctl(others, each, user));
-  // Removing a member clears its alarm and hides this advice, so the remaining commands go in the same block as the
-  // removal.
+  // Show `member remove` and the commands after it as one block to copy. Removing a member clears its alarm, which
+  // hides this advice before the user could copy the remaining commands.
   const removal = commands.findIndex((each) => each.startsWith("member remove"));
   const blocks = removal < 0 ? lines : [...lines.slice(0, removal), lines.slice(removal).join(" &&\n")];
   return (
@@ -212,7 +212,7 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
   );
 }
 
-/** Members that have no name yet come last. */
+/** Sorts members by name. Members that have no name yet come last. */
 function byName(a: ReportedMember, b: ReportedMember): number {
   if (a.name === "" || b.name === "") return Number(a.name === "") - Number(b.name === "");
   return a.name.localeCompare(b.name, "en", { numeric: true });

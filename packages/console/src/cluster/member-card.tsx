@@ -21,7 +21,7 @@ interface MemberCardProps {
   readonly isLeader: boolean;
   /** True if this member serves the page. */
   readonly isAsked: boolean;
-  /** The number of entries that the member has yet to apply; null if unknown. */
+  /** The number of Raft log entries that the member has yet to apply; null if unknown. */
   readonly behind: number | null;
   readonly onAction: (action: Action) => void;
 }
@@ -99,7 +99,7 @@ function Writes({ report: { writes } }: { report: SelfReport }) {
   return times.length === 0 ? null : <Fact name="Last writes">{times.join(", ")}</Fact>;
 }
 
-/** Defragmenting to free less than this is pointless, because the next writes reuse the space. */
+/** Defragmenting is pointless if it frees fewer bytes than this, because the next writes reuse the space. */
 const WORTH_FREEING_BYTES = 64 * 1024 * 1024;
 
 function Database({ report }: { report: SelfReport }) {

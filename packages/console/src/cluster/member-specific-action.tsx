@@ -53,7 +53,7 @@ export function MemberSpecificAction({
       <p>{why}</p>
       {at !== undefined && url !== undefined && (
         <>
-          {/* An etcd member has no console. */}
+          {/* Link to the console only for a Quorate member, because an etcd member has no console. */}
           {at.kind === "reported" ? (
             <p>
               Continue <a href={`${url}/ui/`}>at the console of {nameOf(at)}</a>, or run:

@@ -11,7 +11,10 @@ import {
 import { Card } from "../components/lists.tsx";
 import { countText } from "../components/number-format.ts";
 
-/** The maximum number of rows. Unhealthy observers sort first, so the rest are only counted. */
+/**
+ * The maximum number of observers listed. Unhealthy observers sort first, and observers beyond the limit are only
+ * counted.
+ */
 const ROWS_MAX = 20;
 
 const COLORS: Readonly<Record<Observer["condition"], string>> = {

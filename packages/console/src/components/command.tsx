@@ -13,14 +13,15 @@ export function ctl(members: readonly ReportedMember[], words: string, user: str
   return `quorate ctl ${accessFlags(members, user)} ${words}`;
 }
 
-/** A command of `quorate` itself, as in "top --since 5m". The arguments are those of {@link ctl}. */
+/** Builds a top-level `quorate` command, such as "top --since 5m". The parameters are the same as for {@link ctl}. */
 export function ownCommand(members: readonly ReportedMember[], words: string, user: string | null): string {
   return `quorate ${words} ${accessFlags(members, user)}`;
 }
 
 function accessFlags(members: readonly ReportedMember[], user: string | null): string {
   const urls = members.flatMap(({ clientUrls, isLearner }) => (isLearner ? [] : clientUrls.slice(0, 1)));
-  // With a built-in CA the command finds the certificates on a member's machine, and a CA without a certificate would be rejected.
+  // Omit --cacert if the cluster uses the built-in CA: on a member's machine the command finds the certificates itself,
+  // and --cacert without a client certificate would be rejected.
   const caFlag = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
   const caller = user === null ? "" : ` --user=${quoted(user)}`;
   return `--endpoints=${urls.map(quoted).join(",")}${caFlag}${caller}`;
@@ -39,7 +40,7 @@ export function clusterCommand(members: readonly ReportedMember[], words: string
   return `quorate cluster ${words} --endpoints=${urls.map(quoted).join(",")}${caller}`;
 }
 
-/** `flags`: curl's own, as in "-T FILE". */
+/** Builds a curl command. `flags` are curl's own flags, such as "-T FILE". */
 export function curl(flags: string, url: string, user: string | null): string {
   const caFlag = isSecure(url) ? " --cacert CA-FILE" : "";
   const caller = user === null ? "" : ` -u ${quoted(user)}`;

@@ -16,14 +16,15 @@ interface DialogProps {
 /** A modal dialog that traps keyboard focus and closes on Escape. */
 export function Dialog({ title, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
-  // useEffect would run after the next paint, and until then the page behind the dialog would take what the user types.
+  // Use a layout effect: useEffect would run after the next paint, and until then keystrokes would go to the page
+  // behind the dialog.
   useLayoutEffect(() => {
     const dialog = element.current;
     const opener = document.activeElement;
     dialog?.showModal();
     return () => {
       dialog?.close();
-      // The browser gives the focus back only if the dialog is still part of the page.
+      // Restore the focus explicitly, because the browser does so only if the dialog is still in the DOM.
       if (opener instanceof HTMLElement) opener.focus();
     };
   }, []);

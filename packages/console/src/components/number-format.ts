@@ -2,7 +2,7 @@
 
 const SIZES = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 
-/** 1536 is "1.5 KiB". */
+/** Formats a size in bytes: 1536 becomes "1.5 KiB". */
 export function sizeText(bytes: number): string {
   let size = bytes;
   let unit = 0;
@@ -13,12 +13,12 @@ export function sizeText(bytes: number): string {
   return `${size >= 100 || unit === 0 ? Math.round(size) : size.toFixed(1)} ${SIZES[unit]}`;
 }
 
-/** 1234567 is "1,234,567". */
+/** Formats a count with thousands separators: 1234567 becomes "1,234,567". */
 export function countText(count: number): string {
   return Math.round(count).toLocaleString("en");
 }
 
-/** 90 is "1 min 30 s". */
+/** Formats a duration in seconds: 90 becomes "1 min 30 s". */
 export function durationText(seconds: number): string {
   if (seconds < 1) return `${seconds === 0 ? 0 : (seconds * 1000).toPrecision(2).replace(/\.0$/, "")} ms`;
   const whole = Math.round(seconds);

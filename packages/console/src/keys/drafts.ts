@@ -6,10 +6,10 @@ import type { KeyRecord } from "./key-calls.ts";
 import { bytesOfHex, hexText, readValue } from "./value/value.ts";
 
 export interface Draft {
-  /** The record when editing began; null if the key did not exist. */
+  /** The key's stored value and metadata when editing began; null if the key did not exist. */
   readonly base: KeyRecord | null;
   readonly edited: EditedValue;
-  /** The contents of a file, in place of what is in the editor. */
+  /** The contents of an uploaded file, which are saved instead of the editor's text. */
   readonly file: Uint8Array | null;
   /** The TTL for a new key, as the user typed it. */
   readonly timeToLive: string;
@@ -26,7 +26,7 @@ export class Drafts {
     if (user === null) return this.#ofNobody;
     if (this.#user !== user) this.#ofUser.clear();
     this.#user = user;
-    // A user who was asked to log in while writing keeps these drafts.
+    // Move drafts written before the login to this user, so that a user who had to log in while editing keeps them.
     for (const [text, draft] of this.#ofNobody) this.#ofUser.set(text, draft);
     this.#ofNobody.clear();
     return this.#ofUser;
@@ -61,7 +61,10 @@ export function bytesOfEdited({ form, text }: EditedValue): Uint8Array | null {
 /** The number of seconds in each duration unit. */
 const SECONDS: Readonly<Record<string, number>> = { "": 1, s: 1, m: 60, min: 60, h: 3600, d: 86_400 };
 
-/** "90", "30s", "5m", "1h 30m" and "2d" in seconds; null for anything else, and for less than a second. */
+/**
+ * Parses a duration such as "90", "30s", "5m", "1h 30m" or "2d" into seconds. Returns null for invalid text, and for
+ * less than a second.
+ */
 export function secondsOf(text: string): number | null {
   const compact = text.toLowerCase().replace(/\s+/g, "");
   if (!/^(\d+(s|min|m|h|d)?)+$/.test(compact)) return null;

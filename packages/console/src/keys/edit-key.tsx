@@ -26,7 +26,7 @@ interface EditKeyProps {
   readonly onChange: (draft: Draft) => void;
   /** Called with the new revision after a save, or with null if the draft is discarded. */
   readonly onEnd: (revision: number | null) => void;
-  /** Called when a save finds that `current` is outdated. */
+  /** Called when saving fails because the key has changed since `current` was read. */
   readonly onOutdated: () => void;
 }
 
@@ -179,7 +179,7 @@ async function store(
   }
 }
 
-/** Browsers get slow with more text in a field. */
+/** The largest value that can be edited in the text area. Browsers become slow with more text. */
 const EDITED_BYTES_MAX = 256 * 1024;
 
 interface ValueEditorProps {

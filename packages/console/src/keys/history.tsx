@@ -15,7 +15,7 @@ import { DiffView } from "./value/diff-view.tsx";
 
 interface HistoryViewProps {
   readonly keyBytes: Uint8Array;
-  /** null: the key has been deleted. */
+  /** The key's current record; null if the key has been deleted. */
   readonly current: KeyRecord | null;
   /** The newest revision to include. */
   readonly revision: number;
@@ -168,9 +168,9 @@ function titleOf({ revision, version }: Version): string {
 /** One uncompacted version of a key. */
 interface Version {
   readonly revision: number;
-  /** How many times the key had been written since it was created; 0: the key was deleted here. */
+  /** The number of writes to the key since its creation; 0 if this version is a deletion. */
   readonly version: number;
-  /** Empty if the key was deleted here. */
+  /** The key's value; empty if this version is a deletion. */
   readonly value: Uint8Array;
   readonly stamp: RevisionMetadata;
 }
@@ -193,7 +193,7 @@ interface JsonVersion extends RevisionMetadata {
   readonly valueBase64?: string;
 }
 
-/** Reads the versions of `revision` and before. */
+/** Reads one page of the key's history, from `revision` backward. */
 async function readVersions(member: Member, key: Uint8Array, revision: number, signal: AbortSignal): Promise<Versions> {
   const path = `/kv/${pathOfKey(key)}?history&limit=${VERSIONS}&revision=${revision}`;
   const asked = member.readWithFallback((isSerializable, signal) => {

@@ -26,7 +26,7 @@ const MARKED_MS = 6000;
 const ROLES_MAX = 20;
 
 interface KeyBrowserProps {
-  /** The text of the key that is open. */
+  /** The selected key, as display text. */
   readonly openKey: string;
   /** The past point in time being viewed; null for the present. */
   readonly past: Past | null;

@@ -18,7 +18,7 @@ export interface KeyRecord {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly createRevision: number;
-  /** The revision of the last change. */
+  /** The revision at which the key was last modified. */
   readonly modRevision: number;
   /** How many times the key was written since it was created. */
   readonly version: number;
@@ -26,7 +26,7 @@ export interface KeyRecord {
   readonly lease: string | null;
 }
 
-/** From `key` up to but not including `end`. */
+/** The keys from `key` (inclusive) to `end` (exclusive). */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly end: Uint8Array;
@@ -35,7 +35,7 @@ export interface KeyRange {
 /** A key, or a group of all keys with the prefix `name`, which ends in the separator. */
 export interface ListEntry {
   readonly name: Uint8Array;
-  /** The name as `textOfKey` shows it. */
+  /** The key or prefix as display text, formatted by `textOfKey`. */
   readonly text: string;
   /** The revision of the key's last change; null for a group. */
   readonly revision: number | null;
@@ -55,7 +55,10 @@ export interface ListRequest {
   /** The list starts after this name, and after all keys in its group. Null starts at the beginning. */
   readonly after: Uint8Array | null;
   readonly limit: number;
-  /** Only names that contain these bytes after the prefix. A page may be empty and still have a next page. */
+  /**
+   * List only keys that contain these bytes after the prefix. With this filter, a page may be empty and still have a
+   * next page.
+   */
   readonly contains?: Uint8Array;
   /** The revision to read at. Default 0: the latest. */
   readonly revision?: number;
@@ -85,7 +88,7 @@ interface JsonName {
 export async function listKeys(member: Member, request: ListRequest, signal?: AbortSignal): Promise<ListPage> {
   const { prefix, separator, after, limit, contains, revision = 0 } = request;
   const path = pathOfKey(prefix);
-  // Browsers normalize these two paths away, so use the range API instead.
+  // Browsers remove "." and ".." from URL paths, so list these two prefixes with the Range API instead.
   if (path === "." || path === "..") return listByRange(member, request, signal);
   const query = [
     "list",
@@ -215,7 +218,7 @@ export function writeKey(
   return change(member, key, modRevision, { request_put: { ...put, ...leaseFields } });
 }
 
-/** Removes the key if its last change is still that of `modRevision`. */
+/** Deletes the key if its mod revision is still `modRevision`. */
 export function removeKey(member: Member, key: Uint8Array, modRevision: number): Promise<Outcome> {
   return change(member, key, modRevision, { request_delete_range: { key: base64Of(key) } });
 }

@@ -16,7 +16,7 @@
 import { compareBytes, joined, textOfKey } from "../member/bytes.ts";
 import type { ListEntry, ListPage, ListRequest } from "./key-calls.ts";
 
-/** The number of entries loaded for a level initially, and by each "more". */
+/** The number of entries loaded for a tree level initially, and with each click on "show more". */
 const FIRST_PAGE = 200;
 export const NEXT_PAGE = 1000;
 /** The maximum depth to which groups that contain only one subgroup are expanded automatically. */
@@ -49,7 +49,7 @@ export interface Search {
 export type Row =
   | {
       readonly kind: "key" | "group";
-      /** Different for each row. */
+      /** A unique ID of the row. */
       readonly id: string;
       readonly depth: number;
       readonly entry: ListEntry;
@@ -70,7 +70,7 @@ export type ListKeys = (request: ListRequest, signal?: AbortSignal) => Promise<L
 export class KeyTree {
   readonly separator: string;
   readonly #list: ListKeys;
-  /** Called after each change. */
+  /** Called whenever the tree has changed. */
   readonly #changed: () => void;
   readonly #levels: Map<string, Level> = new Map();
   readonly #open: Set<string> = new Set();
@@ -79,7 +79,7 @@ export class KeyTree {
   #inside: Level | null = null;
   #rows: readonly Row[] | null = null;
 
-  /** `separator` empty: no groups. */
+  /** With an empty `separator`, keys are listed flat instead of grouped by prefix. */
   constructor(separator: string, list: ListKeys, changed: () => void) {
     this.separator = separator;
     this.#list = list;
@@ -91,7 +91,7 @@ export class KeyTree {
     return this.#root;
   }
 
-  /** Shows only what begins with `prefix`. Rejects if `signal` aborts. */
+  /** Shows only the keys that begin with `prefix`. Rejects if `signal` aborts. */
   async showBelow(prefix: Uint8Array, signal: AbortSignal): Promise<void> {
     const level = this.#levelOf(prefix);
     if (level.entries === null) await this.#load(level, FIRST_PAGE, signal);
@@ -102,14 +102,14 @@ export class KeyTree {
     if (level.entries?.length === 1) await this.#openOnly(level);
   }
 
-  /** Also shows the names that contain `text`, as they are found. */
+  /** Adds the keys that contain `text` to the search results, as they are found. */
   async showInside(text: Uint8Array, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
     this.#inside = newLevel(new Uint8Array(), { text, behind: null });
     await this.#searchOn(this.#inside, signal);
   }
 
-  /** False for a level of another tree, whose rows may still be on the screen. */
+  /** True if `level` belongs to this tree. Rows of a previous tree may still be on the screen. */
   has(level: Level): boolean {
     return this.#levels.get(textOfKey(level.prefix)) === level;
   }
@@ -147,9 +147,9 @@ export class KeyTree {
     }
   }
 
-  /** Opens the groups that are open in another tree, as far as this one has them. */
+  /** Expands the groups that are expanded in the tree `other`, if they exist in this tree. */
   async openLike(other: KeyTree, signal: AbortSignal): Promise<void> {
-    // Rows come from top to bottom, so a group is open before those in it are looked for.
+    // Rows are ordered from top to bottom, so each group is expanded before its subgroups are looked up.
     for (const row of other.rows) {
       if (signal.aborted) return;
       if (row.kind === "group" && row.isOpen && this.rows.some(({ id }) => id === row.id)) await this.open(row.entry);
@@ -168,7 +168,7 @@ export class KeyTree {
    */
   renew(level: Level, after: Uint8Array | null, page: ListPage, nowMs: number): void {
     const before = level.entries ?? [];
-    // Ignore entries after the last loaded one; "more" loads those.
+    // Ignore entries after the last loaded entry; they are loaded when the user clicks "show more".
     const last = level.hasMore ? before.at(-1)?.name : undefined;
     const entries = last === undefined ? page.entries : page.entries.slice(0, firstAfter(page.entries, last));
     const end = entries.length < page.entries.length ? last! : page.next;
@@ -263,7 +263,8 @@ export class KeyTree {
       const contains = search === null ? {} : { contains: search.text };
       const { entries, next } = await this.#list({ prefix, separator, after, limit, ...contains }, signal);
       const shown = search === null ? entries : entries.filter(({ name }) => !beginsWith(name, search.text));
-      // A search and `reveal` may load a level's first page concurrently, so a first page replaces the entries.
+      // A search and `reveal` may both load a level's first page at the same time. So a first page replaces the level's
+      // entries, and only later pages are appended.
       level.entries = after === null ? shown : [...(level.entries ?? []), ...shown];
       level.hasMore = next !== null;
       if (search !== null) {

@@ -20,9 +20,9 @@ import { KIND_NAMES, readValue } from "./value/value.ts";
 import { ValueView } from "./value/value-view.tsx";
 
 interface Seen {
-  /** The record at the point in time being viewed. */
+  /** The key's record at the point in time being viewed. */
   readonly record: KeyRecord | null;
-  /** The record at `revision`, the latest revision. */
+  /** The key's record at `revision`, the store's latest revision. */
   readonly current: KeyRecord | null;
   readonly revision: number;
 }
@@ -47,9 +47,9 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
     },
     [text],
   );
-  /** The last version that was seen, which still shows when the key has been deleted. */
+  /** The last version of the key that this view has seen. It stays on display after the key is deleted. */
   const last = useRef<KeyRecord | null>(null);
-  /** The revision of the first version that was seen. */
+  /** The mod revision of the key when this view first loaded it, to detect later changes. */
   const first = useRef<number | null>(null);
   if (value?.record != null) last.current = value.record;
   first.current ??= value?.record?.modRevision ?? null;
@@ -163,7 +163,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
 interface FactsProps {
   readonly record: KeyRecord;
   readonly hasJustChanged: boolean;
-  /** More facts. */
+  /** Additional name-value rows to display after the key's metadata. */
   readonly children: ComponentChildren;
 }
 

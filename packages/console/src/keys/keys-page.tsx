@@ -34,7 +34,7 @@ function Keys({ place, moment }: PageProps) {
   const areOld = member.areReadsStale.use();
   const text = textOfKey(keyOfText(place));
   const { value: found, error } = usePast(moment);
-  /** null: the present; undefined: there are no keys to show. */
+  /** The past point in time being viewed; null for the present; undefined if there are no keys to show. */
   const past = found === null || found?.kind === "found" ? found : undefined;
   const hasKeys = past !== undefined && (error === null || past?.moment === moment);
   const close = (): void => setAsked(null);

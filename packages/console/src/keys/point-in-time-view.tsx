@@ -105,7 +105,7 @@ function keptText({ oldest, firstTimed }: Kept): string {
 interface ChooseTimeProps {
   /** The initial value of the time field. */
   readonly timeMs: number;
-  /** Called with the moment, or with null if none was chosen. */
+  /** Called with the chosen point in time, or with null if the user chose none. */
   readonly onClose: (moment: string | null) => void;
 }
 

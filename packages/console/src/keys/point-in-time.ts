@@ -8,20 +8,20 @@
 /** The calls to the quorate.History service. */
 export interface HistoryCalls {
   /**
-   * Returns the revisions around a time; null if the cluster is unavailable, because one member alone cannot determine
-   * them.
+   * Returns the revisions just before and after a time. Returns null if the cluster is unavailable, because one member
+   * alone cannot determine those revisions.
    */
   readonly bounds: (timeMs: number) => Promise<Bounds | null>;
-  /** Unix times (ms) by revision. Those that are unknown are left out. */
+  /** Returns the Unix time in milliseconds of each revision. Revisions whose time is unknown are omitted. */
   readonly times: (revisions: readonly number[]) => Promise<ReadonlyMap<number, number>>;
 }
 
 export interface Bounds {
-  /** The last revision that is known to be older than the time; 0 if there is none. */
+  /** The last revision that is known to be older than the requested time; 0 if there is none. */
   readonly revisionBefore: number;
-  /** Every change since the time has this revision or a higher one. */
+  /** Every change made since the requested time has this revision or a higher one. */
   readonly firstRevisionSince: number;
-  /** The revisions that can be read. */
+  /** The oldest and the newest revision that can still be read. */
   readonly oldest: number;
   readonly newest: number;
 }
@@ -33,7 +33,8 @@ export interface Past {
   /** The requested time, or else the revision's time; null if unknown. */
   readonly timeMs: number | null;
   /**
-   * False if changes near the time may fall on the wrong side of it, because their times are unknown or out of order.
+   * False if the revision may not match the requested time exactly, because the timestamps of nearby changes are
+   * unknown or out of order.
    */
   readonly isExact: boolean;
   /** Whether the previous and the next revision can be read. */
@@ -42,7 +43,9 @@ export interface Past {
 }
 
 export interface NoPast {
-  /** "unknown": no change is known to be older than the time. */
+  /**
+   * Why the point in time cannot be shown. "unknown" means that no change is known to be older than the requested time.
+   */
   readonly kind: "malformed" | "future" | "compacted" | "unknown";
   readonly moment: string;
   readonly kept: Kept;
@@ -55,7 +58,7 @@ export interface Kept {
   readonly firstTimed: { readonly revision: number; readonly timeMs: number } | null;
 }
 
-/** An empty store is at revision 1. */
+/** The revision of a store's first change. An empty store is at revision 1. */
 export const FIRST_CHANGE = 2;
 /** The number of revisions sampled per request when searching for the first revision with a known time. */
 const PROBES = 32;
@@ -82,7 +85,8 @@ export async function findPast(calls: HistoryCalls, moment: string, nowMs: numbe
   if (askedMs > nowMs) return none("future");
   const { revisionBefore: revision, firstRevisionSince, oldest, newest } = bounds;
   if (revision < oldest) {
-    // The time is certain to be in the compacted range only if the oldest remaining revision has a known time.
+    // Report the requested time as compacted only if the oldest remaining revision has a timestamp. Without that
+    // timestamp, the reason is unknown.
     return none((await calls.times([oldest])).has(oldest) ? "compacted" : "unknown");
   }
   const hasLater = revision < newest;
@@ -125,12 +129,15 @@ export async function findKept(calls: HistoryCalls, bounds: Pick<Bounds, "oldest
   return { oldest: bounds.oldest, firstTimed };
 }
 
-/** Null if the moment is no revision. */
+/** Parses a point in time from the URL as a revision. Returns null if the text is not a revision number. */
 export function revisionOf(moment: string): number | null {
   return /^[1-9]\d*$/.test(moment) && Number.isSafeInteger(Number(moment)) ? Number(moment) : null;
 }
 
-/** Unix time in ms; null if the moment is no time. */
+/**
+ * Parses a point in time from the URL as a timestamp, in Unix milliseconds. Returns null if the text is not a
+ * timestamp.
+ */
 export function timeOf(moment: string): number | null {
   const timeMs = TIME.test(moment) ? Date.parse(moment) : Number.NaN;
   return Number.isNaN(timeMs) ? null : timeMs;

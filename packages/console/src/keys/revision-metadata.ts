@@ -1,8 +1,11 @@
 /** Formats revision metadata for display: time, user and request type. Times are shown in the browser's time zone. */
 
-/** A field is left out if it is unknown or withheld from this user, as in the lines of `/kv/KEY?history`. */
+/**
+ * When a revision was written, by whom and by which request. A field is omitted if it is unknown or hidden from this
+ * user, as in the output of `/kv/KEY?history`.
+ */
 export interface RevisionMetadata {
-  /** ISO 8601. */
+  /** The time of the change, in ISO 8601 format. */
   readonly time?: string;
   readonly user?: string;
   readonly address?: string;
@@ -13,7 +16,7 @@ interface Author {
   /** The user name; if null, `note` explains why. */
   readonly user: string | null;
   readonly note: string;
-  /** The address and the request. */
+  /** The request type and the client's address, as display text. */
   readonly details: string;
 }
 
@@ -24,18 +27,19 @@ export function authorOf({ time, user, address, request }: RevisionMetadata): Au
   const details = `${how} from ${address === "local" ? "a Unix socket" : (address ?? "unknown address")}`;
   if (user !== undefined) return { user, note: "", details };
   if (address !== undefined) return { user: null, note: "not logged in", details };
-  // A member that records the time also records the address, so the address must have been withheld.
+  // Members record the client's address together with the time. So a time without an address means that the address is
+  // hidden from this user.
   if (time !== undefined) return { user: null, note: "only root sees who", details: how };
   return { user: null, note: "unknown", details: how };
 }
 
-/** "2026-12-24 18:00:00" for a Unix time in ms. */
+/** Formats a Unix time in milliseconds, as in "2026-12-24 18:00:00". */
 export function timeText(timeMs: number): string {
   const localMs = timeMs - new Date(timeMs).getTimezoneOffset() * 60_000;
   return new Date(localMs).toISOString().replace("T", " ").slice(0, -".000Z".length);
 }
 
-/** "Europe/Berlin" */
+/** Returns the name of the browser's time zone, such as "Europe/Berlin". */
 export function timeZoneName(): string {
   return Intl.DateTimeFormat().resolvedOptions().timeZone;
 }

@@ -17,7 +17,7 @@ const BEYOND = 8;
 
 interface TreeViewProps extends Omit<RowProps, "row" | "change"> {
   readonly tree: KeyTree;
-  /** The text of the key that is open. */
+  /** The selected key, as display text. */
   readonly openKey: string;
   readonly onShown: (rows: readonly Row[]) => void;
 }
@@ -144,7 +144,7 @@ export function TreeView({ tree, openKey, search, moment, onShown, onNew, onDele
 
 interface RowProps {
   readonly row: Row;
-  /** What has just happened to the key. */
+  /** The key's recent change, which the row highlights; null if there is none. */
   readonly change: Change | null;
   /** The search text, which is a prefix of all listed keys. */
   readonly search: string;
@@ -232,7 +232,8 @@ function SearchNote({
   search,
   explain,
 }: { kind: string; level: Level; search: Search } & Pick<RowProps, "explain">) {
-  // Hide the 0xff padding that the cursor uses to skip prefix matches.
+  // Strip the 0xff bytes from the displayed search position. They were appended to the cursor to skip the keys that
+  // begin with the search text.
   const upTo = search.behind === null ? "" : ` up to ${textOfKey(search.behind).replace(/(\\xff){8}$/, "")}`;
   if (kind === "inside") return <span class="faint">Inside of names:</span>;
   if (kind === "loading") return <span class="faint">Searching all names{upTo && `, done${upTo}`}…</span>;
@@ -249,7 +250,7 @@ function SearchNote({
   return <Failed message={explain(level.error!).message} />;
 }
 
-/** Keeps a click from opening or closing the row as well. */
+/** Wraps a click handler so that the click does not also expand or collapse the tree row. */
 function only(action: () => void): (event: Event) => void {
   return (event) => {
     event.stopPropagation();

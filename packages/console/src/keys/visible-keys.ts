@@ -13,7 +13,7 @@ const RANGES_MAX = 100;
 
 interface Part {
   readonly level: Level;
-  /** The entry before the first one on the screen; null if that is the level's first one. */
+  /** The entry just before the first visible entry of this tree level; null if the level is visible from its start. */
   readonly before: ListEntry | null;
   count: number;
 }
@@ -83,7 +83,7 @@ export function rangesBetween(
   }
   const last = entries.at(-1);
   const end = hasMore && last !== undefined ? behind(last) : prefixEnd(prefix);
-  // The end of all keys is written as one zero byte.
+  // In etcd's API, a range end of one zero byte means that the range has no upper bound.
   const isToLastKey = end.length === 1 && end[0] === 0;
   if (isToLastKey || compareBytes(from, end) < 0) ranges.push({ key: from, end });
   return ranges;

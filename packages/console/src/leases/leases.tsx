@@ -240,7 +240,7 @@ interface KeyLinksProps {
   readonly limit: number;
 }
 
-/** Names keys, each with a link to the page that shows it. */
+/** Lists keys, each as a link to its detail view. */
 export function KeyLinks({ keys, limit }: KeyLinksProps) {
   return (
     <TruncatedList class="key-links" names={keys.slice(0, limit).map(textOfKey)} count={keys.length}>
@@ -249,7 +249,7 @@ export function KeyLinks({ keys, limit }: KeyLinksProps) {
   );
 }
 
-/** `text`: the key as `textOfKey` writes it. */
+/** Links to a key's detail view. `text` is the key as formatted by `textOfKey`. */
 export function KeyLink({ text }: { text: string }) {
   return <Link class="mono" to={hrefOf("keys", text)} text={text} />;
 }

@@ -7,7 +7,7 @@ import type { Contender, Lease } from "./lease-calls.ts";
 
 const NEW_LEASES_A_ROUND = 200;
 const KNOWN_LEASES_A_ROUND = 50;
-/** A round stops early after this many keys. */
+/** One round of scanning leases for lock keys stops early after this many keys. */
 const KEYS_A_ROUND = 5000;
 const AT_ONCE = 5;
 const NAMES_MAX = 1000;
@@ -15,7 +15,7 @@ const NAMES_MAX = 1000;
 type ReadLease = (id: string, signal: AbortSignal) => Promise<Lease | null>;
 
 export class LockFinder {
-  /** The names found, as text. */
+  /** The names of the locks and elections found so far, as display text. */
   readonly #names = new Set<string>();
   /** The leases already scanned, least recently scanned first. */
   #seen = new Set<string>();
@@ -61,7 +61,10 @@ export class LockFinder {
   }
 }
 
-/** The name, as text, of the lock or election that a key attached to this lease belongs to; null if it is another kind of key. */
+/**
+ * Returns the name of the lock or election that `key`, attached to `lease`, belongs to. Returns null if the key is not
+ * a lock or election key.
+ */
 export function lockNameOf(key: Uint8Array, lease: string): string | null {
   const slash = key.lastIndexOf(0x2f);
   // A lock's key contains the lease ID in signed hexadecimal, without leading zeros.

@@ -32,7 +32,7 @@ async function readLock(member: Member, name: Uint8Array, limit: number, signal:
 }
 
 interface LockListProps {
-  /** All leases; null if this user may not see them. */
+  /** The IDs of all leases; null if this user may not list them. */
   readonly ids: readonly string[] | null;
   /** Incremented after a revocation, to trigger a reload. */
   readonly round: number;
@@ -127,7 +127,7 @@ const SHOWN = 20;
 
 interface LockViewProps {
   readonly name: Uint8Array;
-  /** The name as `textOfKey` writes it. */
+  /** The lock's name as display text, formatted by `textOfKey`. */
   readonly text: string;
 }
 

@@ -31,7 +31,7 @@ export function Chart({ title, lines, textOf, steps, samples }: ChartProps) {
   const box = useRef<HTMLDivElement>(null);
   const legend = useRef<HTMLDListElement>(null);
   const plot = useRef<uPlot | null>(null);
-  /** The sample that the mouse points at. */
+  /** The chart sample under the mouse pointer; null if there is none. */
   const [pointed, setPointed] = useState<number | null>(null);
   useEffect(() => {
     const made = new uPlot(optionsOf(legend.current!, { lines, textOf, steps }, setPointed), [[]], box.current!);

@@ -92,7 +92,7 @@ function rateText(perSecond: number): string {
   return perSecond > 0 && perSecond < 10 ? perSecond.toFixed(1) : countText(perSecond);
 }
 
-/** 0.00123 is "1.2 ms". */
+/** Formats a latency given in seconds: 0.00123 becomes "1.2 ms". */
 function timeText(seconds: number): string {
   const ms = seconds * 1000;
   return ms >= 1000

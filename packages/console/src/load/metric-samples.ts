@@ -2,7 +2,7 @@
 
 /** A member's activity between two scrapes. Latencies are in seconds, and null if there were no observations. */
 export interface Sample {
-  /** In seconds since 1970. */
+  /** The time of the sample, in seconds since the Unix epoch. */
   readonly at: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
@@ -120,7 +120,7 @@ function parseMetrics(text: string, names: ReadonlySet<string>): Metrics {
   return found;
 }
 
-/** The sum of the series that `isWanted`. 0 if there are none. */
+/** Returns the sum of the metric's time series whose labels satisfy `isWanted`; 0 if there are none. */
 function sumOf(metrics: Metrics, name: string, isWanted: (labels: Series["labels"]) => boolean = () => true): number {
   return (metrics.get(name) ?? []).reduce((sum, { labels, value }) => sum + (isWanted(labels) ? value : 0), 0);
 }

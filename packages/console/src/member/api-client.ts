@@ -17,7 +17,7 @@ export interface Session {
 }
 
 export interface LoginState {
-  /** null: nobody is logged in. */
+  /** The current login session; null if nobody is logged in. */
   readonly session: Session | null;
   /** True while the login dialog is open. */
   readonly isAsked: boolean;
@@ -33,12 +33,13 @@ type Request = object;
 type Ask<Answer> = (isSerializable: boolean, signal: AbortSignal | undefined) => Promise<Answer>;
 
 /**
- * After this long the page shows a warning instead of just "Loading…". All requests are slow while there is no leader.
+ * After a request has been pending this long, the page shows a warning instead of just "Loading…". All requests are
+ * slow while there is no leader.
  */
 const LONG_WAIT_MS = 2500;
 /**
- * How long a read waits before probing the cluster's health, and the probe's timeout. If the probe fails, reads fall
- * back to this member.
+ * How long a read waits before it probes the cluster's health, and also the probe's timeout. If the probe fails, reads
+ * fall back to serializable reads from the member that serves this page.
  */
 const PROBE_TIMEOUT_MS = 2000;
 const POLL_EVERY_MS = 1000;
@@ -81,7 +82,9 @@ export class Member {
     this.logIns.set({ ...this.logIns.value, ...changes });
   }
 
-  /** `path`: as in "/v3/kv/range". Rejects with a {@link CallError}. */
+  /**
+   * Calls a method of the JSON API. `path` is its URL path, such as "/v3/kv/range". Rejects with a {@link CallError}.
+   */
   call<Answer>(path: string, request: Request = {}, signal?: AbortSignal): Promise<Answer> {
     return this.#answerOf(this.ask(path, request, signal));
   }
@@ -131,7 +134,7 @@ export class Member {
       headers: { accept: "application/json", ...(session === null ? {} : { authorization: session.token }) },
       body: request === null ? null : [request].flat().map(jsonOf).join("\n"),
       signal: signal ?? null,
-      // Needed for the browser's client certificate, and for any credentials that a proxy requires.
+      // This setting makes the browser send its client certificate, and any credentials that a proxy requires.
       credentials: "same-origin",
       cache: "no-store",
     }).catch(unreachable);

@@ -27,12 +27,17 @@ export function shownBytes(bytes: Uint8Array): string {
   return textOfKey(bytes).replaceAll("\\\\", "\\");
 }
 
-/** {@link shownBytes} of a text: without characters that would hide or reorder others. */
+/**
+ * Like {@link shownBytes}, for a string: escapes characters that are invisible or would reorder the surrounding text.
+ */
 export function shownText(text: string): string {
   return shownBytes(new TextEncoder().encode(text));
 }
 
-/** The end of the range of all keys that begin with `prefix`, as the API takes it: one zero byte for "to the last key". */
+/**
+ * Returns the exclusive end of the range of all keys that begin with `prefix`. As in etcd's API, one zero byte means no
+ * upper bound.
+ */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   const end = prefix.slice();
   for (let i = end.length - 1; i >= 0; i--) {
@@ -89,7 +94,7 @@ export function joined(pieces: readonly Uint8Array[]): Uint8Array {
   return whole;
 }
 
-/** Negative if `a` comes first: the order of keys. */
+/** Compares two keys in byte order. Returns a negative number if `a` sorts first. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const shared = Math.min(a.length, b.length);
   for (let i = 0; i < shared; i++) if (a[i] !== b[i]) return a[i]! - b[i]!;
@@ -134,7 +139,7 @@ function escaped(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
-/** "48 65 6c 6c 6f" */
+/** Formats bytes as hexadecimal, such as "48 65 6c 6c 6f". */
 export function digitsOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }

@@ -15,14 +15,17 @@ import { FuzzRandom } from "./fuzz-random.ts";
 const FIRST_SEED = Number(process.env.FUZZ_SEED ?? 1);
 const FILE_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);
 const REPORT = process.env.FUZZ_REPORT;
-/** No test input is anywhere near this size, so a parser that allocates more has trusted a length field. */
+/**
+ * The most buffer memory that a parser may allocate for one input. No test input is anywhere near this size, so a
+ * parser that allocates more has trusted a length field.
+ */
 const ALLOCATED_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A line of FUZZ_REPORT. */
 export interface RoundReport {
   readonly claim: string;
   readonly seed: number;
-  /** Null on the line that reports the start of a round. */
+  /** The counts of a round that has passed; null on the line that reports the start of a round. */
   readonly passed: { readonly caseCount: number; readonly refusalCount: number } | null;
 }
 
@@ -36,7 +39,8 @@ let propertyCount = 0;
  */
 export function property(claim: string, tryRound: (round: Round) => void | Promise<void>): void {
   propertyCount++;
-  // With `only: false`, Node would skip the test when its file is run without `--test`.
+  // Omit the `only` option instead of setting it to false: with `only: false`, Node would skip the test when its file
+  // is run without `--test`.
   test(claim, REPORT === undefined ? {} : { only: true }, async () => {
     const untilMs = performance.now() + FILE_MS / propertyCount;
     let seed = FIRST_SEED;

@@ -6,12 +6,12 @@ import { countText } from "../../components/number-format.ts";
 import { compareLines, differingBytes, foldSame, type Line, type LinePair, sharedEnds } from "./diff.ts";
 import { hexLines, layOutJson, readValue } from "./value.ts";
 
-/** Rows drawn at first, and with each "more". */
+/** The number of diff rows rendered initially, and added each time the user asks for more. */
 const ROWS = 300;
 /** Longer lines are truncated to the changed part and some context. */
 const LINE_CHARACTERS = 2000;
 const AROUND_CHARACTERS = 200;
-/** Bytes compared line by line, from the first difference on. */
+/** The number of bytes of two binary values that are compared as hex dumps, starting at the first difference. */
 const BYTES = 2048;
 /** JSON with longer lines is pretty-printed before it is compared. */
 const LONG_LINE = 80;

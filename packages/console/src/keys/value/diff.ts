@@ -58,7 +58,7 @@ export function compareLines(left: string, right: string): readonly LinePair[] {
   return pairs;
 }
 
-/** An empty text has no line. */
+/** Splits a text into lines. An empty text has no lines. */
 function linesOf(text: string): string[] {
   return text === "" ? [] : text.split("\n");
 }
@@ -88,7 +88,7 @@ function sharedLines(a: readonly string[], b: readonly string[]): [number, numbe
   return [];
 }
 
-/** Follows the steps from the end of both texts to their beginning. */
+/** Traces the recorded steps of Myers' algorithm backward, from the end of both texts, to find the unchanged lines. */
 function backtrack(steps: readonly Int32Array[], aLength: number, bLength: number): [number, number][] {
   const shared: [number, number][] = [];
   let x = aLength;
@@ -128,7 +128,7 @@ export function foldSame(pairs: readonly LinePair[]): readonly (LinePair | numbe
   return folded;
 }
 
-/** How many characters two lines share at their beginning and at their end. */
+/** Returns the lengths of the common prefix and the common suffix of two lines. */
 export function sharedEnds(a: string, b: string): { readonly start: number; readonly end: number } {
   const shorter = Math.min(a.length, b.length);
   let start = 0;
@@ -143,7 +143,7 @@ export function sharedEnds(a: string, b: string): { readonly start: number; read
 
 interface ByteDifference {
   readonly sentence: string;
-  /** Where the first difference is, rounded down to 16. */
+  /** The offset of the first differing byte, rounded down to a multiple of 16. */
   readonly first: number;
 }
 

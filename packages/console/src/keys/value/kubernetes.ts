@@ -18,12 +18,15 @@ interface KubernetesObject {
 
 interface Field {
   readonly number: number;
-  /** A number in decimal digits, text, bytes, or a message. */
+  /** The value of a protobuf field: an integer, text, bytes, or a nested message. */
   readonly value: bigint | string | Uint8Array | readonly Field[];
 }
 
 const MAGIC = [0x6b, 0x38, 0x73, 0x00] as const;
-/** Fields of the object itself, and of its metadata. */
+/**
+ * The names of a Kubernetes object's top-level fields, by protobuf field number. The next table names its metadata
+ * fields.
+ */
 const OBJECT_NAMES: Readonly<Record<number, string>> = { 1: "metadata", 2: "spec", 3: "status" };
 const METADATA_NAMES: Readonly<Record<number, string>> = {
   1: "name",

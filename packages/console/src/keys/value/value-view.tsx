@@ -7,7 +7,7 @@ import { sizeText } from "../../components/number-format.ts";
 import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 
-/** The amount rendered initially. Each "Show more" adds a multiple of it. */
+/** The number of characters of a value that are rendered initially. Each "Show more" adds a multiple of this number. */
 const DRAWN_CHARACTERS = 32 * 1024;
 const DRAWN_BYTES = 4 * 1024;
 const FIELDS_MAX = 5000;
@@ -118,7 +118,10 @@ export function download(value: Uint8Array, fileName: string): void {
 
 type Language = "json" | "yaml" | "plain";
 
-/** Each has groups for names, texts, other values and comments, in this order. */
+/**
+ * The syntax highlighting patterns, by language. Each pattern has four capture groups, in this order: names, strings,
+ * other values and comments.
+ */
 const PATTERNS: Readonly<Record<Exclude<Language, "plain">, RegExp>> = {
   json: /("[^"\\\n]*(?:\\.[^"\\\n]*)*"(?=\s*:))|("[^"\\\n]*(?:\\.[^"\\\n]*)*")|(\btrue\b|\bfalse\b|\bnull\b|-?\d[\d.eE+-]*)|($^)/g,
   yaml: /((?<=^[ \t]*(?:- +)*)[\w./"'-][^:#\n]*?(?=:(?:\s|$)))|($^)|($^)|((?:^|(?<=\s))#.*$)/gm,

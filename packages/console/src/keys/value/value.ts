@@ -15,13 +15,13 @@ export const KIND_NAMES: Readonly<Record<ValueKind, string>> = {
 
 export interface ReadValue {
   readonly kind: ValueKind;
-  /** null: the value is not text. */
+  /** The value decoded as text; null if the value is binary. */
   readonly text: string | null;
 }
 
 /** Longer values are not checked for being JSON or YAML. */
 const PARSED_BYTES_MAX = 8 * 1024 * 1024;
-/** YAML is recognised by its first lines. */
+/** The number of leading lines that are examined to detect YAML. */
 const YAML_LINES = 50;
 
 /** Detects a value's format from its bytes. */
@@ -59,7 +59,7 @@ function isYaml(text: string): boolean {
  */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
-/** `text` is valid JSON. */
+/** Pretty-prints `text`, which must be valid JSON. */
 export function layOutJson(text: string): string {
   const pieces: string[] = [];
   let depth = 0;
@@ -91,7 +91,7 @@ export function hexLines(bytes: Uint8Array, perLine: number, first: number = 0):
   return lines;
 }
 
-/** "48 65 6c 6c 6f", 16 bytes a line. */
+/** Formats bytes as hexadecimal, such as "48 65 6c 6c 6f", with 16 bytes per line. */
 export function hexText(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let at = 0; at < bytes.length; at += 16) lines.push(digitsOf(bytes.subarray(at, at + 16)));
