@@ -17,15 +17,16 @@ export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-concurrent-sparkplug");
   const major = Number.parseInt(process.versions.node, 10);
   if (major >= 24) stopBackgroundCodeBuilds();
-  // Node 20 has no Maglev compiler, and Node 22 disables it from 22.9 on. On these versions the flag above would make
-  // Node recompile its own modules, which takes as long as starting Node.
+  // Node 20 has no Maglev compiler, and Node 22 disables it from 22.9 on. On these versions, setting the flags of
+  // `stopBackgroundCodeBuilds` would make Node recompile its own modules, which takes as long as starting Node.
   else if (major > 20) setFlagsFromString("--no-maglev");
 }
 
 /**
- * Stops Maglev from building code on background threads. V8 reads the flag twice per function: on the background
- * thread, and when the main thread takes the result. If it has changed in between, V8 aborts ("Check failed:
- * !deopt_data.is_null()"). Pending compilations are therefore finished first, with a V8 intrinsic.
+ * Stops V8's Maglev compiler from building code on background threads. V8 reads --maglev-build-code-on-background twice
+ * per function: on the background thread, and when the main thread takes the result. If the flag has changed in
+ * between, V8 aborts ("Check failed: !deopt_data.is_null()"). Pending compilations are therefore finished first, with a
+ * V8 intrinsic.
  */
 function stopBackgroundCodeBuilds(): void {
   const { Script } = process.getBuiltinModule("node:vm");
