@@ -11,8 +11,8 @@ export type EtcdCompaction =
   | { readonly mode: "revision"; readonly retention: number };
 
 /**
- * "recent" compacts by revision timestamps, and sooner if space is short (leader/retention-compactor.ts). Null disables
- * automatic compaction.
+ * The automatic compaction mode; null disables it. The mode "recent" compacts by revision timestamps, and earlier if
+ * space is short (leader/retention-compactor.ts).
  */
 export type AutoCompaction = EtcdCompaction | { readonly mode: "recent"; readonly retentionMs: number } | null;
 
@@ -26,21 +26,29 @@ export interface MemberSettings {
   /** True to shorten the first election timeout when starting in a multi-member cluster. */
   readonly advanceFirstElection: boolean;
   readonly preVote: boolean;
-  /** True if the first start creates an observer, and a learner serves the whole API. */
+  /**
+   * True to run as an observer (a read replica): the first start creates an observer instead of a member, and an
+   * existing learner serves the whole API.
+   */
   readonly observes: boolean;
-  /** Must be the same on all members. */
+  /** The maximum number of learners in the cluster. Must be the same on all members. */
   readonly maxLearners: number;
   /** The interval between checkpoints of a lease's remaining TTL; null disables them. */
   readonly leaseCheckpointMs: number | null;
-  /** The limit on live data. Negative means unlimited. */
+  /** The storage quota for live data, which excludes old revisions. Negative means unlimited. */
   readonly quotaBytes: number;
-  /** The limit on the history. Negative means unlimited, and 0 means the same as the quota. */
+  /**
+   * The size limit for the history of old revisions. Negative means unlimited, and 0 means the same as `quotaBytes`.
+   */
   readonly historyLimitBytes: number;
   /** True to clear the NOSPACE alarm automatically when space is freed. */
   readonly autoDisarmNoSpace: boolean;
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
-  /** True to accept lease revocations up to twice the apply backlog at which other writes are rejected. */
+  /**
+   * True to prioritize lease revocations under load: they are accepted until the apply backlog is twice as long as the
+   * backlog at which other writes are rejected.
+   */
   readonly prioritisesRevocations: boolean;
   readonly flushIntervalMs: number;
   readonly flushOperations: number;
@@ -48,9 +56,9 @@ export interface MemberSettings {
   readonly snapshotCount: number;
   /** The number of flushed entries kept in memory for slow followers. */
   readonly snapshotCatchupEntries: number;
-  /** The number of records that a compaction visits per slice under light write load. */
+  /** The number of records that a compaction visits per time slice under light write load. */
   readonly compactionBatchLimit: number;
-  /** The pause between two such slices, if no other compaction is queued. */
+  /** The pause between two time slices of a compaction under light write load, if no other compaction is queued. */
   readonly compactionSleepMs: number;
   /** An entry that takes longer than this to apply is logged. */
   readonly slowApplyMs: number;
@@ -76,13 +84,16 @@ export interface RecordMemory {
   readonly cacheBytes: number;
 }
 
-/** Overrides for defaults that are sized for megabytes of events and thousands of watchers. */
+/** Overrides for the watch limits, whose defaults are sized for megabytes of events and thousands of watchers. */
 export interface WatchLimits {
   /** The most bytes of events queued for the clients of all streams together. */
   readonly backlogBytes?: number;
   /** Larger responses are split into fragments for watchers that request fragmentation. */
   readonly fragmentBytes?: number;
-  /** See the options of WatchHub. */
+  /**
+   * The number of events delivered to watchers per event-loop turn. For this field and the next, see the options of
+   * WatchHub.
+   */
   readonly turnWork?: number;
   readonly replayRevisionCount?: number;
 }
@@ -102,22 +113,31 @@ export interface ReplicationStreamLimits {
 export interface MemberOptions extends MemberSettings {
   /** The etcd version that this member is compatible with, as "major.minor.patch". */
   readonly serverVersion: string;
-  /** The number of entries and keys applied per event-loop turn. Default 4096, which takes 3 to 10 ms. */
+  /**
+   * The work budget of the applier: the number of entries and keys applied per event-loop turn. Default 4096, which
+   * takes 3 to 10 ms.
+   */
   readonly applyBudget?: number;
   /** How long after sending a snapshot the Raft log retains the entries that follow it. Default 30 s, as in etcd. */
   readonly snapshotHoldMs?: number | undefined;
-  /** The size of the memory for the newest records, and of its chunks. Default: the backend's. */
+  /**
+   * The size of the memory that holds the newest records, and the size of its chunks. Default: the storage backend's
+   * defaults.
+   */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
-  /** Default: STREAM_LIMITS in observer/replication-stream.ts, which are sized for megabytes. */
+  /**
+   * The flow-control limits of replication streams. Default: STREAM_LIMITS in observer/replication-stream.ts, which are
+   * sized for megabytes of entries.
+   */
   readonly streamLimits?: ReplicationStreamLimits | undefined;
   /**
    * Per-client traffic accounting. The server provides it, because it sees all calls. By default nothing is counted.
    */
   readonly traffic?: Traffic;
   /**
-   * The IDs with which observers and members identify themselves to each other (lifecycle/src/identity). 0 means
-   * unknown, the default for both.
+   * The IDs of the cluster's history and of this process, with which observers and members identify themselves to each
+   * other (lifecycle/src/identity). Both default to 0, which means unknown.
    */
   readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
   readonly tokens: Tokens;

@@ -124,6 +124,9 @@ export interface MemberView {
     "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "connections" | "sourceId"
   > | null;
 
-  /** Flushes responses that were written outside a Consensus turn, such as from a timer or after a peer's response. */
+  /**
+   * Flushes client responses that were written outside the processing loop of Consensus, such as from a timer or after
+   * a peer's response.
+   */
   flush(): void;
 }

@@ -94,7 +94,7 @@ export interface PeerDeps {
   /** Creates the network. `member` is still under construction during this call, so it may be stored but not used. */
   readonly network: (callbacks: PeerNetworkCallbacks, member: PeerRequestsMember) => PeerNetwork;
   readonly fetchVersions: FetchVersions;
-  /** An observer uses this instead of the network. */
+  /** The connections to the cluster's members, which an observer (a read replica) uses instead of `network`. */
   readonly upstream?: UpstreamLink | undefined;
 }
 
@@ -104,7 +104,7 @@ const REPLAY_MS = 100;
 /** The interval at which the leader checks whether the cluster version should change, as in etcd. */
 const VERSION_CHECK_MS = 4000;
 const TOKEN_EXPIRY_MS = 1000;
-/** The ticks that remain of the first election timeout when starting in a multi-member cluster. */
+/** A member that starts in a multi-member cluster shortens its first election timeout to this many ticks. */
 const FIRST_ELECTION_TICKS = 2;
 
 export class Member implements MemberView {
@@ -148,22 +148,25 @@ export class Member implements MemberView {
   readonly #intervals: Intervals;
   #lastLeader: NodeId = NO_NODE;
   /**
-   * True while a member that started with an empty WAL has no entries yet. It publishes itself only once it has some.
-   * So an empty WAL of a member that is known to have run must be an old copy, and can be rejected
-   * (lifecycle/src/bootstrap/discover-cluster.ts).
+   * True while a member that started with an empty WAL has no entries yet. The member publishes its name to the cluster
+   * only once it has entries. So if the cluster knows that a member has run, an empty WAL of that member must be an old
+   * copy, and can be rejected (lifecycle/src/bootstrap/discover-cluster.ts).
    */
   #isUnknown = false;
   #isPublished = false;
   #isReady = false;
   #isStopping = false;
-  /** True after corruption interrupted an entry. The in-memory state may be partially updated, and is never flushed. */
+  /**
+   * True after database corruption interrupted the applying of an entry. The in-memory state may be partially updated,
+   * and is never flushed.
+   */
   #isHalted = false;
-  /** True if a long-running entry was blocking the applier at the last sweep. */
+  /** True if a long-running entry was still being applied at the last periodic check for timeouts. */
   #wasApplyBlocked = false;
 
   /**
-   * Constructs the components of the write path in order, starting at the WAL, then those for reads, peers and
-   * leadership. A component reaches those constructed after it through its callbacks.
+   * Constructs the components of the write path in order, starting at the WAL, then the components for reads, peers and
+   * leadership. A component uses callbacks to reach components that are constructed later.
    */
   constructor(resources: MemberResources, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
     const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint } = resources;
@@ -218,7 +221,7 @@ export class Member implements MemberView {
     );
     this.consensus = consensus;
 
-    // Reads, watches and snapshot downloads, which share the event loop with everything else.
+    // The components for reads, watches and snapshot downloads, which share the event loop with all other work.
     this.appliedIndexWaiters = new AppliedIndexWaiters(consensus, clock);
     this.staleness = new StalenessTracker({ consensus, state, counters, flush }, options);
     this.leaderWaits = new LeaderWaits(consensus, options, flush);
@@ -309,8 +312,8 @@ export class Member implements MemberView {
       this.leadership.timeoutOf(startedMs, this.#peers.connectivity);
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
-    // An observer must not block the cluster's writes with an alarm. The member that relays its writes applies its own
-    // limits.
+    // An observer (a read replica) has no storage limits, because it must not block the cluster's writes with a NOSPACE
+    // alarm. The member that relays the observer's writes enforces that member's limits.
     const limits = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, limits);
     this.replicationSender = new ReplicationSender(
@@ -393,8 +396,8 @@ export class Member implements MemberView {
     if (this.#isHalted) return;
     const { voters } = this.state.confState;
     if (voters.length === 1 && voters[0] === this.id) this.consensus.campaign();
-    // An existing leader sends a heartbeat well within the remaining ticks, and its followers would reject the vote
-    // request anyway.
+    // Shortening the election timeout does not disrupt an existing leader: its heartbeat arrives well within the
+    // remaining ticks, and its followers would reject the vote request anyway.
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
     if (this.consensus.appliedIndex > 0) this.#announce();
     else this.#isUnknown = true;
@@ -417,7 +420,7 @@ export class Member implements MemberView {
   /** Fails pending requests, flushes the applied state, closes everything and calls back. */
   stop(done: (error: Error | null) => void): void {
     this.#stopWork();
-    // A snapshot installation in progress replaces the state first, and the new state is the one to close.
+    // Wait for a snapshot installation in progress: it replaces the state, and the new state is what must be closed.
     this.walWriter.whenIdle(() => (this.#isHalted ? this.state.drop(done) : this.state.close(done)));
   }
 
@@ -497,7 +500,8 @@ export class Member implements MemberView {
         this.staleness.release();
         this.leaderWaits.release();
         this.options.tokens.applied(this.consensus.appliedIndex);
-        // The turn may have had no time to deliver all watch events of the applied entries.
+        // If this event-loop turn had no time to deliver all watch events of the applied entries, deliver the rest in
+        // later turns.
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
         this.#retentionCompactor?.checkSpace();
@@ -593,14 +597,14 @@ export class Member implements MemberView {
       this.#callbacks.failed(new Error(tooOld));
       return;
     }
-    // Deferred, because an entry is being applied.
+    // Update the storage version in the next event-loop turn, because an entry is being applied right now.
     this.options.timers.nextTurn(() => this.state.followClusterVersion());
     this.#becomeReady();
   }
 
   /**
-   * Publishes this member to the cluster. An observer has nothing to publish, and uses a linearizable read to show that
-   * it has caught up.
+   * Publishes this member's name and client URLs to the cluster. An observer (a read replica) has nothing to publish,
+   * and instead uses a linearizable read to confirm that it has caught up.
    */
   #announce(): void {
     if (this.upstream === null) return this.#publisher.begin();
@@ -613,7 +617,10 @@ export class Member implements MemberView {
     this.#becomeReady();
   }
 
-  /** Tools request the cluster version first, so clients are admitted only once it is decided. */
+  /**
+   * Reports that the member is ready for clients. This waits until the cluster version is decided, because client tools
+   * request that version first.
+   */
   #becomeReady(): void {
     if (this.#isReady || !this.#isPublished || this.state.membership.clusterVersion === null) return;
     this.#isReady = true;
@@ -649,13 +656,14 @@ export class Member implements MemberView {
 
   #sweep(): void {
     const nowMs = this.options.clock.monotonicMs();
-    // Proposals blocked by a long-running entry do not time out. They get their response once it is applied, which may
-    // have just happened.
+    // Proposals that are blocked by a long-running entry do not time out; they get their response after that entry is
+    // applied. The same holds if the entry has finished only since the last check.
     const { isApplyBlocked } = this.consensus;
     if (!isApplyBlocked && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
     this.#wasApplyBlocked = isApplyBlocked;
     this.#leaderTasks.expireLeases();
-    // In this order, so that the leader already knows the new headroom when an alarm is cleared.
+    // Check the quota before measuring the volumes again, so that the leader has already been told the free disk space
+    // that justifies clearing a NOSPACE alarm.
     this.spaceQuota.check();
     this.volumes.measure();
     this.largestPrefixes.check();

@@ -94,7 +94,8 @@ export class PeerManager {
   }
 
   /**
-   * True once this member was removed from the cluster. It then participates only as far as its peers still need it.
+   * True once this member was removed from the cluster. The member then takes part in Raft only as long as its peers
+   * still need it.
    */
   get isRemoved(): boolean {
     return this.#isRemoved;
@@ -161,8 +162,8 @@ export class PeerManager {
         return;
       case "remove":
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
-        // A learner can exit right away, because its vote is never needed. Only the Raft log proves that it was one: a
-        // snapshot may hide a promotion.
+        // A removed learner can exit right away, because its vote is never needed. That shortcut is safe only for a
+        // removal read from the Raft log: a snapshot could hide that the learner was promoted first.
         if (change.id === memberId) return this.#wasLearner ? this.#removed() : this.#removalApplied();
         this.#disconnectRemoved(change.id);
         this.#callbacks.gone(change.id, "was removed");
@@ -233,13 +234,14 @@ export class PeerManager {
   }
 
   /**
-   * Disconnects a removed member: immediately if a quorum remains without it, otherwise once its removal is flushed.
+   * Disconnects a removed member: immediately if the remaining members form a quorum, otherwise once the removal is
+   * flushed to the database.
    */
   #disconnectRemoved(id: NodeId): void {
     const { state } = this.#deps;
     if (state.membership.voters().length > 1) return this.network.removePeer(id);
     this.#leaving.add(id);
-    // Deferred, because the entry is still being applied.
+    // Continue in the next event-loop turn, because the removal entry is still being applied.
     this.#options.timers.nextTurn(() => {
       if (this.#isStopped) return;
       state.whenFlushed(() => {
@@ -262,8 +264,8 @@ export class PeerManager {
   }
 
   /**
-   * Handles a peer's report that this member was removed. A peer started with --force-new-cluster reports the same to
-   * members that may have the newest data, so the report is trusted only when most other voters agree.
+   * Handles a peer's report that this member was removed. The report is trusted only when most other voters agree,
+   * because a peer started with --force-new-cluster sends the same report to members that may have the newest data.
    */
   #removalReported(by: NodeId): void {
     if (this.#isExiting) return;
@@ -272,8 +274,9 @@ export class PeerManager {
     const members = state.membership.members();
     const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
     const agreeing = voters.filter(({ id }) => this.#removers.has(id));
-    // Without members, the Raft log is still empty and there is nothing to lose. A sole voter is never outvoted: a
-    // learner that was forced into its own cluster may lack writes that were acknowledged here.
+    // If no members are known, the Raft log is still empty, so accepting the removal loses nothing. A sole voter never
+    // accepts a reported removal: the report may come from a learner started with --force-new-cluster, which may lack
+    // writes that this voter acknowledged.
     if (members.length === 0 || agreeing.length > voters.length / 2) return this.#removed();
     this.#options.log.warn(
       "a peer reports that this member was removed from the cluster; this member keeps running until most other voters agree. A peer that " +
@@ -287,7 +290,10 @@ export class PeerManager {
     );
   }
 
-  /** Exits after a second, so that peers get the last acknowledgements and waiting clients their responses. */
+  /**
+   * Makes the process exit after a second, so that peers get the last acknowledgements and waiting clients get their
+   * responses.
+   */
   #removed(): void {
     if (this.#isExiting || this.#isStopped) return;
     this.#isExiting = true;
@@ -340,8 +346,8 @@ export class Publisher {
   }
 
   /**
-   * Call when a snapshot was installed. It may cover the publish entry, which would then never be applied here. `own`
-   * is this member's record in the new membership.
+   * Call when a snapshot was installed. The snapshot may already include the entry that publishes this member, so that
+   * entry would never be applied here. `own` is this member's record in the new membership.
    */
   replaced(own: ClusterMember | undefined): void {
     const { name, advertiseClientUrls: clientUrls } = this.#options;

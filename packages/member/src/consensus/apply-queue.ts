@@ -12,9 +12,12 @@ export interface ApplyQueueDeps {
   readonly timers: Timers;
   readonly callbacks: Pick<ConsensusCallbacks, "apply">;
   readonly isStopped: () => boolean;
-  /** Called when the last applied entry has a different term than the one applied before. */
+  /** Called when an applied entry has a different term than the previously applied entry. */
   readonly termBegan: () => void;
-  /** Called in the next event-loop turn if entries remain. It must call {@link ApplyQueue.applySlice}. */
+  /**
+   * Called in the next event-loop turn if committed entries are still unapplied. The callback must call
+   * {@link ApplyQueue.applySlice}.
+   */
   readonly continueApplying: () => void;
 }
 
@@ -52,7 +55,10 @@ export class ApplyQueue {
     return this.#appliedTerm;
   }
 
-  /** True while a single entry has used up a whole turn's work budget and is not fully applied yet. */
+  /**
+   * True while one long-running entry has used up the work budget of a whole event-loop turn and is still not fully
+   * applied.
+   */
   get isApplyBlocked(): boolean {
     return this.#isApplyBlocked;
   }
@@ -63,9 +69,12 @@ export class ApplyQueue {
     if (this.#applying.length === 1) this.applySlice();
   }
 
-  /** Applies committed entries until this turn's work budget is spent, and continues in the next turn. */
+  /**
+   * Applies committed entries until the work budget of this event-loop turn is spent. The remaining entries are applied
+   * in later turns.
+   */
   applySlice(): void {
-    // Nothing is applied to a state that a snapshot is about to replace.
+    // Apply no entries while a snapshot is pending, because the snapshot is about to replace the state.
     while (this.#applying.length > 0 && !this.#isStopped() && this.#raft.pendingSnapshotIndex === 0) {
       const { entries, responses } = this.#applying[0]!;
       const before = this.#appliedCount;
@@ -85,7 +94,7 @@ export class ApplyQueue {
 
   /**
    * Advances the applied index to an installed snapshot, and discards the queued entries that the snapshot covers. Raft
-   * still expects their apply acknowledgements.
+   * still expects to be told that those entries were applied.
    */
   skipTo(snapshotIndex: number): void {
     const passed = this.#applying;

@@ -9,8 +9,8 @@ export interface Proposal {
   /** True if the proposal was abandoned before it reached Raft. It will not be proposed. */
   isAbandoned: boolean;
   /**
-   * False once the waiting client has disconnected. Such a proposal is not proposed after a delay, because the client
-   * may have written something else through another member in the meantime. Always true for proposals without a client.
+   * False once the waiting client has disconnected. A delayed proposal is then dropped, because the client may have
+   * sent a newer write through another member in the meantime. Always true for proposals without a client.
    */
   readonly isWanted: boolean;
   /**
@@ -28,8 +28,8 @@ export interface Proposal {
 export interface ConsensusCallbacks {
   /**
    * Applies committed entries in order, each once, starting at `entries[first]`, as many as fit into one event-loop
-   * turn. Returns how many of `entries` are applied so far. If some remain, it is called again with that count in the
-   * next turn.
+   * turn. Returns how many of `entries` are applied so far. If entries remain, the method is called again in the next
+   * turn, with that count as `first`.
    */
   apply(entries: readonly Entry[], first: number): number;
   leaderChanged(leader: NodeId, role: Role): void;
@@ -46,18 +46,25 @@ export interface ConsensusCallbacks {
    */
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
   /**
-   * True while storage lags too far behind the applied entries. Call `Consensus.resume` once it has caught up.
+   * True while flushes to the database lag too far behind the applied entries. Call `Consensus.resume` once the flushes
+   * have caught up.
    */
   readonly isStorageLagging: boolean;
-  /** Returns how many bytes of entries may be appended at a time; infinite unless a volume is low on space. */
+  /**
+   * Returns how many bytes of entries may be appended to the Raft log in one batch (the append window). Infinite unless
+   * a volume is low on disk space.
+   */
   windowBytes(): number;
   /** Returns how many more bytes fit on the WAL's volume. */
   walFreeBytes(): number;
-  /** Returns the guard that, while `isActive`, inspects each entry that this member appends as leader. */
+  /**
+   * Returns the hook that can insert an entry, such as a NOSPACE alarm, before each entry that this member appends as
+   * leader. The hook is used only while its `isActive` is true.
+   */
   guard(): EntryGuard;
   /** Called when a WAL write has failed. The process must exit. */
   walFailed(error: Error): void;
-  /** Called at the end of each turn, when its responses can be sent. */
+  /** Called at the end of each event-loop turn, when the client responses written in that turn can be sent. */
   turnEnded(): void;
   /** Called when a durable WAL write has completed. */
   saved(tookMs: number): void;

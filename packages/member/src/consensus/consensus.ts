@@ -154,7 +154,7 @@ export class Consensus {
       installed: ({ metadata }) => {
         this.#applyQueue.skipTo(metadata.index);
         this.#isSoleVoter = isSoleVoter(this.#raft.id, metadata.confState);
-        // Storage does not lag behind the installed state, so held proposals can proceed.
+        // The installed snapshot is already durable, so proposals that were waiting for a database flush can proceed.
         this.resume();
       },
       stored: (response) => {
@@ -176,7 +176,10 @@ export class Consensus {
     return this.#leader;
   }
 
-  /** The leader of {@link term}, according to Raft. Within a turn both can be newer than {@link leader}. */
+  /**
+   * Raft's own view of who leads {@link term}. {@link leader} is updated later in the event-loop turn, so it can be
+   * older than this value and the term.
+   */
   get leaderInRaft(): NodeId {
     return this.#raft.lead;
   }
@@ -196,7 +199,7 @@ export class Consensus {
 
   /**
    * The hard state to write with a snapshot marker. Term and vote are those of the newest WAL write. The commit index
-   * covers all applied entries, but none that is not in the WAL yet.
+   * covers all applied entries, and only entries that are already in the WAL.
    */
   get hardStateForMarker(): HardState {
     const { term, vote, commit } = this.#appends.hardState;
@@ -220,7 +223,10 @@ export class Consensus {
     return this.#role === Role.Leader;
   }
 
-  /** True if Raft's role is leader. Within a turn this can be newer than {@link isLeader}. */
+  /**
+   * True if Raft's own role is leader. {@link isLeader} is updated later in the event-loop turn, so it can be out of
+   * date.
+   */
   get leadsInRaft(): boolean {
     return this.#raft.role === Role.Leader;
   }
@@ -253,7 +259,10 @@ export class Consensus {
     return confState;
   }
 
-  /** Queues a proposal for this turn's batch. If no leader is known, it waits for one. */
+  /**
+   * Queues a proposal, to be passed to Raft with the other proposals of this event-loop turn. If no leader is known,
+   * the proposal waits for an election.
+   */
   propose(proposal: Proposal): void {
     this.#proposals.add(proposal);
     this.#schedule();
@@ -298,7 +307,10 @@ export class Consensus {
     this.#schedule();
   }
 
-  /** True while an entry takes many turns to apply. All entries committed or proposed after it wait. */
+  /**
+   * True while a long-running entry is being applied over many event-loop turns. All later entries and proposals wait
+   * until it is done.
+   */
   get isApplyBlocked(): boolean {
     return this.#applyQueue.isApplyBlocked;
   }
@@ -324,21 +336,25 @@ export class Consensus {
     this.#schedule();
   }
 
-  /** Call before {@link step}. See {@link DivergenceCheck.check}. */
+  /**
+   * Returns an error if the message proves that this member's Raft log has diverged from the cluster's. Call before
+   * {@link step}. See {@link DivergenceCheck.check}.
+   */
   divergenceIn(message: Message): HistoryDiverged | null {
     return this.#isStopped ? null : this.#divergence.check(message);
   }
 
   /**
-   * Proposes an observer's entries as this member's own. If `term` is not 0, they enter the Raft log in that term or
-   * never, as {@link Proposal.proposedTerm} guarantees. Dropped entries are not reported.
+   * Proposes entries that an observer (a read replica) has sent, as if they were this member's own. If `term` is not 0,
+   * the entries enter the Raft log in that term or never, as {@link Proposal.proposedTerm} guarantees. Dropped entries
+   * are not reported.
    */
   relay(entries: readonly Entry[], term: Term): void {
     const raft = this.#raft;
     if (this.#isStopped || (term !== 0 && term !== raft.term)) return;
     const message = new Message(MessageType.Prop, raft.id, raft.id);
     message.entries = entries;
-    // A follower sets the term itself when it forwards the entries.
+    // Only a leader needs the term set here: on a follower, Raft sets the term when it forwards the proposal.
     if (this.leadsInRaft) message.term = term;
     if (this.#throttle.exceedsWindow(message)) this.#holdSplit(message);
     else if (this.leadsInRaft && this.mustWait) this.#inbox.hold(message);
@@ -347,8 +363,8 @@ export class Consensus {
   }
 
   /**
-   * Call when a client waits for this follower to apply the newest entries. The leader then sends it new commit indexes
-   * without delay.
+   * Makes the leader send new commit indexes to this follower without delay. Call when a client is waiting for the
+   * follower to apply the newest entries.
    */
   expediteCommit(follower: NodeId): void {
     this.#outbox.commitNotifier.awaited(follower);
@@ -431,14 +447,15 @@ export class Consensus {
 
   /** Call once per heartbeat interval. */
   tick(): void {
-    // A leader with a stalled WAL sends no heartbeats, so that the followers elect a leader with a working disk. Raft
-    // is not ticked then and cannot notice a lost quorum, so `lastTickMs` stops advancing and LeaderLease stops
-    // trusting this leader.
+    // A leader with a stalled WAL must send no heartbeats, so that the followers elect a leader with a working disk.
+    // Raft is therefore not ticked, and cannot notice a lost quorum. As a safeguard `lastTickMs` stops advancing too,
+    // so LeaderLease no longer assumes that this member is the leader.
     if (!this.#appends.isStalled() && !this.#divergence.isPaused) {
       this.#lastTickMs = this.#clock.monotonicMs();
       this.#raft.tick();
     }
-    // Reads blocked by a long-running entry do not time out; they are served once it is applied.
+    // While a long-running entry is being applied, waiting reads do not time out. They are served once the entry is
+    // applied.
     if (!this.#applyQueue.isApplyBlocked) this.#reads.tick(this.#leader !== NO_NODE);
     this.#leadershipChecks.tick(this.#leader !== NO_NODE);
     this.#turn();
@@ -471,7 +488,10 @@ export class Consensus {
     this.#turn();
   }
 
-  /** Call when storage has made progress. Resumes buffered proposals, unless storage still lags too far. */
+  /**
+   * Call when a database flush has completed. Resumes the buffered proposals, unless the flushes still lag too far
+   * behind the applied entries.
+   */
   resume(): void {
     if (this.#isStopped || this.mustWait) return;
     this.#inbox.release();
@@ -492,7 +512,7 @@ export class Consensus {
     return this.#appends.isSaving;
   }
 
-  /** See {@link AppendBatcher.savingSinceMs}. */
+  /** The monotonic time at which the current WAL write began, or null. See {@link AppendBatcher.savingSinceMs}. */
   get savingSinceMs(): number | null {
     return this.#appends.savingSinceMs;
   }
@@ -525,13 +545,14 @@ export class Consensus {
     this.#callbacks.turnEnded();
   }
 
-  /** See {@link ProposalThrottle.mustWait}. */
+  /** True if backpressure makes new proposals wait. See {@link ProposalThrottle.mustWait}. */
   get mustWait(): boolean {
     return this.#throttle.mustWait;
   }
 
   /**
-   * True if the turn must loop again: a response sent while applying may have triggered a new request synchronously.
+   * True if the Raft processing loop must run again in this event-loop turn. A response sent while entries were applied
+   * may have triggered a new request synchronously.
    */
   #hasMoreWork(): boolean {
     if (this.#isStopped) return false;
@@ -565,8 +586,8 @@ export class Consensus {
         }
       }
       assert(voteRequests.length === 0, "a candidate's new term is written to the WAL");
-      // Send messages first, because peers take longest to respond, then start the WAL write. Both proceed while the
-      // already committed entries are applied.
+      // Send Raft's messages first, because peers take longest to respond, then start the WAL write. The network and
+      // the disk then work while the already committed entries are applied.
       this.#outbox.flush();
       this.#appends.pump();
       this.#outbox.flush();
@@ -579,7 +600,7 @@ export class Consensus {
     this.#leadershipChecks.release(Number.POSITIVE_INFINITY);
   }
 
-  /** Applies the next time slice of entries that did not fit into earlier turns. */
+  /** Applies the next batch of committed entries that did not fit into earlier event-loop turns. */
   #continueApplying(): void {
     const wasApplyBlocked = this.#applyQueue.isApplyBlocked;
     this.#isInTurn = true;
@@ -589,7 +610,10 @@ export class Consensus {
     this.#turn();
   }
 
-  /** Passes this member's own response to Raft, which rejects it once the member has applied its own removal. */
+  /**
+   * Passes Raft a response that this member has addressed to itself. Raft rejects such responses once the member has
+   * applied its own removal.
+   */
   #stepOwn(response: Message): void {
     try {
       this.#raft.step(response);
@@ -610,7 +634,10 @@ export class Consensus {
   }
 }
 
-/** True for messages that tell a follower its leader is alive. Dropping one is safe, because the next follows soon. */
+/**
+ * True for messages that tell a follower that its leader is alive. Such a message is safe to drop, because the leader
+ * soon sends another.
+ */
 function resetsElectionTimer({ type }: Message): boolean {
   return type === MessageType.App || type === MessageType.Heartbeat;
 }

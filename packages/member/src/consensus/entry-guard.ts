@@ -7,7 +7,8 @@ export interface EntryGuard {
   /** Returns the data of an entry to insert before the entry that would get this index, or null to insert none. */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null;
   /**
-   * Called with each incoming heartbeat response. The next method is called with each outgoing one, and may modify it.
+   * Called with each incoming heartbeat response. `annotateHeartbeatResponse` is called with each outgoing heartbeat
+   * response, and may modify that response.
    */
   onHeartbeatResponse(response: Message): void;
   annotateHeartbeatResponse(response: Message): void;

@@ -1,4 +1,7 @@
-/** Queues this member's own proposals and configuration changes, and passes them to Raft in one batch per turn. */
+/**
+ * Queues this member's own proposals and configuration changes, and passes them to Raft in one batch per event-loop
+ * turn.
+ */
 
 import type { Log } from "@quorate/platform";
 import { type ConfChange, NO_NODE, ProposalDropped, type RawNode, Role } from "@quorate/raft";
@@ -19,13 +22,16 @@ export class LocalProposals {
   readonly #callbacks: LocalProposalsDeps["callbacks"];
   readonly #throttle: ProposalThrottle;
   /**
-   * Proposals waiting for the next turn, for a leader or for storage. Callers limit their number
-   * (proposals/pending-proposals.ts).
+   * Proposals that wait for the next event-loop turn, for a leader or for a database flush. Callers limit the number of
+   * proposals (proposals/pending-proposals.ts).
    */
   #proposals: Proposal[] = [];
-  /** Configuration changes waiting for a leader, one for each open call of an operator. */
+  /** Configuration changes that wait for a leader to be elected. There is one per pending membership RPC. */
   #confChanges: { readonly change: ConfChange; readonly isWanted: () => boolean }[] = [];
-  /** True if proposals were still queued at the end of the last turn, for instance because there was no leader. */
+  /**
+   * True if proposals were still queued at the end of the last event-loop turn, for instance because there was no
+   * leader.
+   */
   #haveWaited = false;
 
   constructor({ raft, log, callbacks, throttle }: LocalProposalsDeps) {
@@ -49,7 +55,10 @@ export class LocalProposals {
     this.#confChanges.push({ change, isWanted });
   }
 
-  /** Call at the end of each turn. Proposals that are still queued are proposed later only if they are still wanted. */
+  /**
+   * Call at the end of each event-loop turn. A proposal that is still queued will be proposed later only if its client
+   * is still waiting.
+   */
   endTurn(): void {
     this.#haveWaited = this.#proposals.length > 0;
   }
@@ -77,7 +86,7 @@ export class LocalProposals {
     }
     if (datas.length === 0 || this.#proposeBatch(datas)) return;
     if (this.#raft.lead === NO_NODE) {
-      // The leader was lost during this turn. The proposals wait for the next leader.
+      // The leader was lost during this event-loop turn. The proposals wait for the next leader.
       for (const proposal of proposals) proposal.proposedTerm = 0;
       this.#proposals = proposals.concat(this.#proposals);
       return;
@@ -86,7 +95,10 @@ export class LocalProposals {
     this.#callbacks.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
   }
 
-  /** Dequeues all waiting proposals, or, on a leader that is low on disk space, as many as fill its window. */
+  /**
+   * Dequeues all waiting proposals. A leader that is low on disk space dequeues only as many bytes as it may append in
+   * one batch (its append window).
+   */
   #takeProposals(): Proposal[] {
     const proposals = this.#proposals;
     let leftBytes = this.#throttle.windowLeftBytes;
@@ -120,7 +132,10 @@ export class LocalProposals {
     return true;
   }
 
-  /** Checks Raft's own state, because Raft may have stepped down in this turn without having reported it yet. */
+  /**
+   * True if the proposal may be passed to Raft. Checks Raft's own role, because Raft may have stepped down in this
+   * event-loop turn without having reported that yet.
+   */
   #mayPropose({ leaderTerm }: Proposal): boolean {
     return leaderTerm === null || (this.#raft.role === Role.Leader && this.#raft.term === leaderTerm);
   }

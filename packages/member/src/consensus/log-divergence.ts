@@ -20,7 +20,10 @@ import {
   type RawNode,
 } from "@quorate/raft";
 
-/** Measured in election timeouts. A leader without a quorum steps down within two. */
+/**
+ * A leader that still leads after this many election timeouts must have a quorum, because a leader without a quorum
+ * steps down within two.
+ */
 const LEADER_PROVEN_AFTER = 3;
 const PAUSE_ENDS_AFTER = 5;
 /** The first byte of a request to etcd's v2 store. */
@@ -40,7 +43,10 @@ export class DivergenceCheck {
     this.#electionMs = electionMs;
   }
 
-  /** While true, Raft must not be ticked or given messages. */
+  /**
+   * True while this member waits to learn whether its own log or the leader's has diverged. Raft must not be ticked or
+   * given messages meanwhile.
+   */
   get isPaused(): boolean {
     if (this.#pause !== null && this.#hasLasted(PAUSE_ENDS_AFTER)) this.#pause = null;
     return this.#pause !== null;

@@ -3,14 +3,15 @@
 import { LogRollbackDetected, type MemoryLogStorage, type Message, type RawNode } from "@quorate/raft";
 
 /**
- * Detects a rolled-back log. A heartbeat's commit index never exceeds what this member has acknowledged to that
- * leader, so Raft accepts it unchecked. But a disk restored from an old copy may hold different entries up to that
- * index. Throws LogRollbackDetected if this member does not even know the leader's term.
+ * Detects that this member's Raft log was rolled back. Raft accepts a heartbeat's commit index unchecked, because the
+ * index never exceeds what this member has acknowledged to that leader. But a disk restored from an old copy may hold
+ * different entries up to that index. Throws LogRollbackDetected if this member does not even know the leader's term.
  */
 export function checkLogRollback(raft: RawNode, storage: MemoryLogStorage, heartbeat: Message): void {
   const { term, commit } = heartbeat;
   if (commit <= raft.committed || commit > raft.lastIndex) return;
   if (term > raft.term) throw new LogRollbackDetected();
-  // Leave entries of earlier terms to be committed by the next append, which Raft checks against the log.
+  // If the entry at the heartbeat's commit index is from an earlier term, ignore that commit index. The leader's next
+  // append commits the entry, after Raft has checked that the logs match.
   if (storage.term(commit) !== term) heartbeat.commit = raft.committed;
 }

@@ -1,6 +1,6 @@
 /**
- * Passes messages from peers to Raft. Proposals forwarded by followers or observers are buffered while the throttle
- * makes proposals wait.
+ * Passes messages from peers to Raft. Proposals forwarded by followers or observers are buffered while ProposalThrottle
+ * applies backpressure.
  */
 
 import type { Log } from "@quorate/platform";
@@ -24,8 +24,9 @@ import type { ProposalThrottle } from "./proposal-throttle.ts";
 import { entryBytesOf } from "./wal-writer.ts";
 
 /**
- * The most bytes of forwarded proposals that are buffered while storage lags or a long-running entry is applied. It is
- * well below Raft's limit for uncommitted entries, so that Raft accepts all of them afterwards.
+ * The most bytes of forwarded proposals that are buffered while database flushes lag or a long-running entry is
+ * applied. The limit is well below Raft's limit for uncommitted entries, so that Raft accepts all buffered proposals
+ * afterwards.
  */
 const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -41,7 +42,10 @@ export class PeerInbox {
   readonly #log: Log;
   readonly #callbacks: PeerInboxDeps["callbacks"];
   readonly #throttle: ProposalThrottle;
-  /** Proposals forwarded by peers that wait for storage to catch up, at most {@link FORWARDED_BYTES_MAX}. */
+  /**
+   * Proposals forwarded by peers, buffered until the backpressure ends. Their total size is at most
+   * {@link FORWARDED_BYTES_MAX}.
+   */
   #forwarded: Message[] = [];
   #forwardedBytes = 0;
 
@@ -52,7 +56,10 @@ export class PeerInbox {
     this.#throttle = throttle;
   }
 
-  /** Buffers each entry of a proposal as a message of its own, so that the entries can span several windows. */
+  /**
+   * Buffers each entry of a forwarded proposal as a separate message, so that a leader that is low on disk space can
+   * append the entries in several smaller batches.
+   */
   holdSplit({ to, from, term, entries }: Message): void {
     for (const entry of entries) {
       const part = new Message(MessageType.Prop, to, from);
@@ -74,7 +81,7 @@ export class PeerInbox {
     this.#forwardedBytes += sizeBytes;
   }
 
-  /** Passes buffered proposals to Raft until the throttle makes the rest wait. */
+  /** Passes buffered proposals to Raft, until none is left or ProposalThrottle applies backpressure again. */
   release(): void {
     let count = 0;
     for (; count < this.#forwarded.length && !this.#throttle.mustWait; count++) {
@@ -90,8 +97,8 @@ export class PeerInbox {
   }
 
   /**
-   * Passes a buffered proposal to Raft, which may drop it if the leader was lost meanwhile. The request then times out
-   * on the member that forwarded it.
+   * Passes a buffered proposal to Raft. Raft may drop the proposal if the leader was lost meanwhile; the client's
+   * request then times out on the member that forwarded it.
    */
   stepHeld(message: Message): void {
     try {

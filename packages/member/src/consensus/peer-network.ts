@@ -58,8 +58,8 @@ export interface PeerNetworkCallbacks {
   /**
    * Handles a fully received snapshot and takes ownership of its file at `path`. The file is not fsynced, so the
    * database built from it must be. Calls back with null once Raft has the message, or with an error if the snapshot is
-   * unusable. `checkpoint` is the sender's key index checkpoint: if it matches, it is loaded within one turn, instead
-   * of the records that it covers.
+   * unusable. `checkpoint` is the sender's saved key index. If the checkpoint matches the snapshot, it is loaded in one
+   * event-loop turn, and the records that it covers need not be read.
    */
   receiveSnapshot(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void;
   /**
@@ -98,17 +98,19 @@ export interface OutgoingSnapshot {
 }
 
 /**
- * How long a commit-only message is delayed: too short to notice, but longer than a busy client takes to send its next
- * write.
+ * How long the leader delays a message that carries only a new commit index. The delay is too short to notice, but
+ * longer than a busy client takes to send its next write.
  */
 const HOLD_MS = 2;
-/** For this long after forwarding a request, a follower is assumed to have a waiting client. */
+/**
+ * For this long after a follower has forwarded a request, the leader assumes that a client is waiting on that follower.
+ */
 const RECENT_REQUEST_MS = 100;
 
 interface CommitNotifierOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Sends a message whose delay has expired. Called by a timer, outside a Consensus turn. */
+  /** Sends a message whose delay has expired. Called by a timer, outside the processing loop of Consensus. */
   readonly send: (message: Message) => void;
 }
 

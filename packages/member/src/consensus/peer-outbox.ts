@@ -31,7 +31,10 @@ export class PeerOutbox {
     return this.#commitNotifier;
   }
 
-  /** Sends a message with the next flush, or later if it only carries the commit index (peer-network.ts). */
+  /**
+   * Sends a message with the next network flush. A message that carries only the commit index may be delayed further
+   * (CommitNotifier in peer-network.ts).
+   */
   send(message: Message): void {
     if (this.#commitNotifier.holds(message)) return;
     if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);

@@ -1,6 +1,7 @@
 /**
- * Decides when proposals must wait: while an entry takes many turns to apply, while storage lags, and while the window
- * is full. A leader that is low on disk space appends one window of entries, and the next once that one is applied.
+ * Decides when proposals must wait: while a long-running entry is being applied, while database flushes lag, and while
+ * the append window is full. The append window limits a leader that is low on disk space: it appends a bounded batch of
+ * entries, and appends the next batch only after that batch is applied.
  */
 
 import { type Message, type RawNode, Role } from "@quorate/raft";
@@ -19,8 +20,8 @@ export class ProposalThrottle {
   readonly #callbacks: ProposalThrottleDeps["callbacks"];
   readonly #applyQueue: ProposalThrottleDeps["applyQueue"];
   /**
-   * Bytes appended in the leader's current window. Once the window is full, proposals wait until the entry `#windowEnd`
-   * is applied.
+   * The bytes that a leader low on disk space has appended in its current batch (the append window). Once the window is
+   * full, proposals wait until the entry at index `#windowEnd` is applied.
    */
   #windowUsedBytes = 0;
   #windowEnd = 0;
@@ -33,35 +34,44 @@ export class ProposalThrottle {
   }
 
   /**
-   * True if new proposals must wait: earlier entries are being applied slowly, and a long apply backlog would get
-   * clients rejected.
+   * True if new proposals must wait because earlier entries are being applied slowly. Proposing more would build a long
+   * apply backlog, and client requests would then be rejected.
    */
   get mustWait(): boolean {
     return this.#applyQueue.isApplyBlocked || this.#windowEnd > 0 || this.#callbacks.isStorageLagging;
   }
 
-  /** True if the full window has been applied, or this member has stopped leading. */
+  /** True if all entries of the full append window have been applied, or this member is no longer the leader. */
   get isWindowOver(): boolean {
     return this.#windowEnd > 0 && (this.#applyQueue.appliedIndex >= this.#windowEnd || this.#raft.role !== Role.Leader);
   }
 
-  /** The number of bytes that still fit into the window; infinite unless a volume is low on space. */
+  /**
+   * The number of bytes that the leader may still append before it must wait for its entries to be applied. Infinite
+   * unless a volume is low on disk space.
+   */
   get windowLeftBytes(): number {
     return this.#callbacks.windowBytes() - this.#windowUsedBytes;
   }
 
-  /** Alternates, so that local and forwarded proposals take turns at being first in a window. */
+  /**
+   * True if this member's own proposals go before forwarded proposals in the append window. The value alternates, so
+   * that neither kind is always first.
+   */
   get areOwnFirst(): boolean {
     return this.#areOwnFirst;
   }
 
-  /** True if this member is the leader and the message's entries are larger than a whole window. */
+  /**
+   * True if this member is the leader and the message's entries exceed the append window, the most bytes that it may
+   * append in one batch.
+   */
   exceedsWindow(message: Message): boolean {
     const windowBytes = this.#callbacks.windowBytes();
     return Number.isFinite(windowBytes) && this.#raft.role === Role.Leader && entryBytesOf(message) > windowBytes;
   }
 
-  /** Counts entries that the leader has appended against the current window. */
+  /** Counts entries that the leader has appended against the size limit of the current batch (the append window). */
   fillWindow(sizeBytes: number): void {
     const windowBytes = this.#callbacks.windowBytes();
     if (windowBytes === Number.POSITIVE_INFINITY) return;

@@ -22,15 +22,18 @@ interface ReadIndexBatcherOptions {
   readonly ids: RequestIds;
   readonly requestTimeoutMs: number;
   readonly counters: Pick<MemberCounters, "readRoundsFailed" | "readRoundsSlow">;
-  /** Sends a ReadIndex request with this context to Raft. */
+  /** Passes Raft a ReadIndex request. `context` is the ID that identifies the request. */
   readonly requestReadIndex: (context: Uint8Array) => void;
-  /** Flushes responses that were written outside a Consensus turn. */
+  /** Flushes client responses that were written outside the processing loop of Consensus. */
   readonly flush: () => void;
 }
 
 const RETRY_MS = 500;
 
-/** A round's sequence number, starting at 1, and its start time by the monotonic clock and the wall clock. */
+/**
+ * The sequence number of a ReadIndex round, starting at 1, and the round's start time by the monotonic clock and the
+ * wall clock.
+ */
 export interface RoundStart {
   readonly number: number;
   readonly startedMs: number;
@@ -47,7 +50,7 @@ interface Round extends RoundStart {
 }
 
 export class ReadIndexBatcher {
-  /** The number of rounds started. */
+  /** The number of ReadIndex rounds started. */
   count = 0;
   /**
    * The last round whose read index was applied. The state includes every write that was acknowledged before that round
@@ -55,7 +58,10 @@ export class ReadIndexBatcher {
    */
   confirmed: RoundStart = { number: 0, startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
   readonly #options: ReadIndexBatcherOptions;
-  /** Reads waiting for the next round, one per call in progress. The connections' limits bound their number. */
+  /**
+   * Reads waiting for the next ReadIndex round, one per call in progress. The per-connection limits on concurrent calls
+   * bound the number of reads.
+   */
   #waiting: ReadWaiter[] = [];
   /** The monotonic arrival times of the reads in `#waiting`. */
   #waitingSinceMs: number[] = [];
@@ -117,8 +123,8 @@ export class ReadIndexBatcher {
   }
 
   /**
-   * Call when a leader's first entry is applied. A leader does not respond to ReadIndex before that, so the request is
-   * retried.
+   * Call when a new leader's first entry is applied. A leader does not respond to ReadIndex requests before then, so
+   * the pending request is retried.
    */
   termBegan(): void {
     if (this.#round !== null && this.#round.index === null) this.#sendRequest(this.#round);
@@ -169,7 +175,7 @@ export class ReadIndexBatcher {
     requestReadIndex(context);
   }
 
-  /** Fails the reads that have waited for a leader since `beforeMs` or longer, oldest first. */
+  /** Fails the reads that began to wait for a leader at or before the time `beforeMs`, oldest first. */
   #expireWaiting(beforeMs: number): void {
     let count = 0;
     while (count < this.#waiting.length && this.#waitingSinceMs[count]! <= beforeMs) count++;
@@ -188,8 +194,8 @@ export interface ReadWaiter {
 export type ReadFailure = "LeaderChanged" | "Timeout" | "Stopped";
 
 /**
- * This many responses take about 20 ms. A hundred clients with a hundred reads each are still notified in one turn,
- * which is cheapest.
+ * The most waiting reads that are notified per event-loop turn; serving this many takes about 20 ms. A hundred clients
+ * with a hundred reads each still fit into one turn, which is cheapest.
  */
 const NOTIFIED_PER_TURN = 10_000;
 
@@ -206,12 +212,12 @@ interface Batch {
  */
 export class ReadNotifier {
   readonly #timers: Timers;
-  /** Flushes responses that were written outside a Consensus turn. */
+  /** Flushes client responses that were written outside the processing loop of Consensus. */
   readonly #flush: () => void;
   #batches: Batch[] = [];
   /** The number of waiters in the first batch that have been notified. */
   #notifiedCount = 0;
-  /** True while waiters are being notified, or will be in the next turn. */
+  /** True while waiting reads are being notified, or a notification is scheduled for the next event-loop turn. */
   #isNotifying = false;
 
   constructor(timers: Timers, flush: () => void) {
@@ -240,7 +246,10 @@ export class ReadNotifier {
     }
   }
 
-  /** Notifies one turn's share of waiters. A waiter may enqueue more waiters, which go to the end of the queue. */
+  /**
+   * Notifies as many waiting reads as one event-loop turn allows. A callback may add more waiters, which go to the end
+   * of the queue.
+   */
   #notifySome(): void {
     this.#isNotifying = true;
     for (let left = NOTIFIED_PER_TURN; left > 0 && this.#batches.length > 0; left--) {

@@ -30,7 +30,7 @@ export interface DurableLog {
 export interface AppendBatcherCallbacks {
   isLeader(): boolean;
   appliedIndex(): number;
-  /** True if storage lags too far behind the applied entries for more entries to be appended. */
+  /** True if database flushes lag so far behind the applied entries that no more entries may be appended. */
   isStorageLagging(): boolean;
   /** Returns the most bytes of entries for one write; infinite unless a volume is low on space. */
   windowBytes(): number;
@@ -43,8 +43,8 @@ export interface AppendBatcherCallbacks {
   /** Called when the snapshot is installed and the in-memory Raft log also starts at its index. */
   installed(snapshot: Snapshot): void;
   /**
-   * Called once a write is durable, with each response that Raft attached to it. The response is for Raft itself or for
-   * a peer.
+   * Called once a WAL write is durable, with each response message that Raft attached to the write. The response is
+   * addressed to this member's own Raft instance or to a peer.
    */
   stored(response: Message): void;
   /** Called when a write has completed and its responses were delivered. */
@@ -52,7 +52,7 @@ export interface AppendBatcherCallbacks {
   failed(error: Error): void;
 }
 
-/** An entry needs more disk space than its data, because of headers, revision metadata and padding. */
+/** The estimated disk bytes per byte of entry data. The overhead comes from headers, revision metadata and padding. */
 const DISK_BYTES_PER_BYTE = 1.5;
 
 interface AppendBatcherOptions {
@@ -84,7 +84,8 @@ export class AppendBatcher {
   readonly #options: AppendBatcherOptions;
   readonly #callbacks: AppendBatcherCallbacks;
   /**
-   * Append requests queued during the current write. Raft bounds them by its limits on uncommitted and in-flight bytes.
+   * Append requests that Raft has queued during the current WAL write. Raft's limits on uncommitted and in-flight bytes
+   * bound the queue.
    */
   #waiting: Message[] = [];
   /** The messages of the write in progress; null if there is none. */
@@ -124,9 +125,9 @@ export class AppendBatcher {
   }
 
   /**
-   * True if this member is the leader and its WAL has made no progress for an election timeout. Its heartbeats and
-   * appends would keep the followers from electing a leader with a working disk, so Consensus drops them as if the
-   * network had lost them.
+   * True if this member is the leader and its WAL has made no progress for an election timeout. Such a leader's
+   * heartbeats and appends would keep the followers from electing a leader with a working disk, so Consensus drops
+   * those messages as if the network had lost them.
    */
   isStalled(): boolean {
     const { wal, clock, log, stallMs } = this.#options;
@@ -161,7 +162,8 @@ export class AppendBatcher {
       const snapshot = messages[0]!.snapshot;
       this.#hardState = hardState;
       if (snapshot === null && !changesVote && messages.every((each) => each.entries.length === 0)) {
-        // Only the commit index has changed, which need not be durable. The next write includes it.
+        // Skip the WAL write: only the commit index has changed, and it need not be durable. The next write includes
+        // the new commit index.
         this.#deliverResponses(messages);
         continue;
       }
@@ -173,8 +175,8 @@ export class AppendBatcher {
   }
 
   /**
-   * Raft puts all entries of a turn into one message. If the next message exceeds the window, this splits its first
-   * entries off into a message of their own.
+   * Splits the next append request if it exceeds the size limit of one WAL write: its first entries become a separate
+   * request. Raft puts all entries of an event-loop turn into one request, however many there are.
    */
   #splitNext(): void {
     let leftBytes = this.#batchBytes();
@@ -194,8 +196,8 @@ export class AppendBatcher {
     first.term = original.term;
     first.vote = original.vote;
     first.commit = index(Math.min(original.commit, last.index));
-    // The leader gets its acknowledgement when all entries are durable. Raft gets one for each part, or the entries
-    // would not be applied and released.
+    // The leader is acknowledged only when all parts of the split append are durable. The local Raft instance needs an
+    // acknowledgement for each part, or that part's entries would not be applied and released.
     const ofAll = original.responses.find(({ type }) => type === MessageType.StorageAppendResp);
     if (ofAll !== undefined) {
       const stable = new Message(ofAll.type, ofAll.to, ofAll.from);
@@ -214,9 +216,9 @@ export class AppendBatcher {
   }
 
   /**
-   * True if a follower must delay saving the leader's entries, because storage lags or its volume is full. Unsaved
-   * entries are not acknowledged, so the leader soon stops sending. A leader delays its own entries before it proposes
-   * them. A new term or vote is never delayed.
+   * True if a follower must delay writing the leader's entries to its WAL, because database flushes lag or its volume
+   * is full. Unwritten entries are not acknowledged, so the leader soon stops sending. A leader applies this
+   * backpressure earlier, before it proposes entries. A new term or vote is never delayed.
    */
   #mustHold(): boolean {
     if (this.#callbacks.isLeader() || !(this.#callbacks.isStorageLagging() || this.#lacksSpace())) return false;
@@ -226,9 +228,9 @@ export class AppendBatcher {
   }
 
   /**
-   * Returns the hard state to save with these messages. Messages still in the queue may have committed entries that are
-   * already applied, and a snapshot marker may record that. The WAL's commit index must never decrease, so it is at
-   * least the applied index.
+   * Returns the hard state to save with these messages. Its commit index is at least the applied index, because the
+   * commit index in the WAL must never decrease: later messages that are still queued may have committed entries that
+   * are already applied, and a snapshot marker may have recorded that higher index.
    */
   #hardStateOf(messages: readonly Message[]): HardState {
     const hardState = lastHardState(messages) ?? this.#hardState;
@@ -261,7 +263,10 @@ export class AppendBatcher {
     return term !== this.#hardState.term || vote !== this.#hardState.vote;
   }
 
-  /** Dequeues the messages up to the next snapshot, or that snapshot alone, but no more than fill one window. */
+  /**
+   * Dequeues the append requests for the next WAL write, within that write's size limit. A snapshot is always dequeued
+   * alone, so the batch stops before it.
+   */
   #take(): readonly Message[] {
     const waiting = this.#waiting;
     let leftBytes = this.#batchBytes();
@@ -310,9 +315,9 @@ export class AppendBatcher {
   }
 
   /**
-   * True for a response that repeats the previous one. While entries are being written, Raft attaches the same
-   * durability acknowledgement to every further append request. Raft would log each duplicate as unexpected, on every
-   * write in a cluster whose followers are faster than the leader's disk.
+   * True for a response that repeats the previous response. While entries are being written, Raft attaches the same
+   * durability acknowledgement to every further append request. Passed back, each duplicate would make Raft log an
+   * unexpected message. That would happen on every write if the followers are faster than the leader's disk.
    */
   #isDuplicate({ entries, snapshot }: Message, response: Message): boolean {
     const last = this.#lastStableResponse;
@@ -390,7 +395,10 @@ export class WalWriter implements DurableLog {
   #isBusy = false;
   #save: PendingSave | null = null;
   #marker: PendingMarker | null = null;
-  /** At most a few callbacks: for a marker, a snapshot installation and a shutdown. */
+  /**
+   * Callbacks that wait until the WAL has no write in progress. There are at most a few: for a snapshot marker, a
+   * snapshot installation and a shutdown.
+   */
   readonly #idleWaiters: (() => void)[] = [];
   #markerIndex: number;
   readonly #onSaved: Done = (error) => this.#saved(error);
@@ -423,7 +431,8 @@ export class WalWriter implements DurableLog {
     assert(this.#save === null && this.#saveDone === null, "one save at a time");
     const waiting = this.#marker;
     if (waiting !== null && hardState !== null) {
-      // The marker may be written after this save, and must not roll back the term, the vote or the commit index.
+      // The pending snapshot marker may be written after these entries, so update its hard state: the marker must not
+      // roll back the term, the vote or the commit index.
       const commit = index(Math.max(waiting.hardState.commit, hardState.commit));
       this.#marker = { ...waiting, hardState: { ...hardState, commit } };
     }
@@ -487,8 +496,8 @@ export class WalWriter implements DurableLog {
       done(error);
       return;
     }
-    // Start a pending marker before `done` starts the next save. Under load there is always a next save, so the marker
-    // would starve.
+    // Start writing a pending snapshot marker before `done` can start the next write of entries. Under load there are
+    // always more entries, so the marker would otherwise starve.
     this.#isBusy = false;
     if (this.#marker !== null) this.#next();
     done(null);
@@ -508,8 +517,8 @@ export class WalWriter implements DurableLog {
   }
 
   /**
-   * Starts the next write. A pending save precedes a pending marker, because the marker's hard state may already refer
-   * to the save's entries.
+   * Starts the next WAL write. Pending entries are written before a pending snapshot marker, because the marker's hard
+   * state may already refer to those entries.
    */
   #next(): void {
     if (this.#save !== null) {
@@ -524,7 +533,7 @@ export class WalWriter implements DurableLog {
         this.#wal.saveSnapshotMark(marker, hardState, (error) => this.#markerWritten(marker, done, error)),
       );
     } else {
-      // A waiter may start a write, and the remaining waiters then wait for that write too.
+      // A callback may start a WAL write, and the remaining callbacks then wait for that write too.
       while (!this.#isBusy && this.#idleWaiters.length > 0) this.#idleWaiters.shift()!();
     }
   }

@@ -202,7 +202,7 @@ export class CorruptionMonitor {
     for (const memberID of ids) {
       if (raised.some((each) => each.memberId === memberID)) continue;
       const bytes = AlarmRequest.encode({ action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.CORRUPT });
-      // If the proposal is lost, the next check finds the same mismatch and proposes it again.
+      // If the alarm proposal is lost, the next check finds the same hash mismatch and proposes the alarm again.
       const handler = { applied: () => {}, failed: () => {} };
       this.#member.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, handler, null, null);
     }
@@ -241,7 +241,8 @@ export function checkBeforeServing(
     0,
     () => true,
     (own) => {
-      // No snapshot can replace the keys before startup, so null means that the member is being stopped.
+      // A null hash means that the member is being stopped. The other cause, a snapshot that replaces the keys, cannot
+      // occur before startup.
       if (own === null) return done(null);
       fetchPeerHashes(member, fetchHash, own.hashRevision, (peers) => {
         for (const peer of peers) logPeer(own, peer, log);

@@ -36,10 +36,12 @@ export function hashKv(
 ): void {
   const { store } = member.state;
   const task = store.startHash(revision);
-  // A peer that compares hashes needs the revision at the start of hashing, however much is written meanwhile.
+  // Record the store's revision now: a peer that compares hashes needs the revision at which hashing started, even if
+  // writes continue meanwhile.
   const revisionAtStart = store.revision;
   hashInSlices(member, task, member.counters.hashKvSeconds, isWanted, caller, (isHashed) => {
-    // The database of a replaced store is closed, so its task must not be touched, not even to cancel it.
+    // If a snapshot has replaced the store, the old database is closed, so the hashing task must not be touched, not
+    // even to cancel it.
     if (member.state.store === store) {
       task.cancel();
       member.state.resumeCompaction();
@@ -172,11 +174,11 @@ export function periodicFindings(
 type CompactHashVerdict =
   /** All members have the same hash. */
   | { readonly kind: "same" }
-  /** The comparable hashes agree, but some members did not provide one. */
+  /** All comparable hashes agree, but some members did not provide a hash. */
   | { readonly kind: "unknown" }
   /**
-   * `corrupt` lists the members outside the majority. Without a majority they cannot be identified, and it holds the ID
-   * 0.
+   * The hashes differ. `corrupt` lists the members outside the majority. If no hash has a majority, the corrupt members
+   * cannot be identified, and the list holds only the ID 0.
    */
   | { readonly kind: "different"; readonly corrupt: readonly bigint[] };
 

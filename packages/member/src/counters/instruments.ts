@@ -120,7 +120,7 @@ export class SampledTimes {
     return seconds;
   }
 
-  /** Counts one operation with this duration, and uses the duration as the sample for the following operations. */
+  /** Counts one operation that took `seconds`, and assumes the same duration for the following untimed operations. */
   sample(seconds: number): void {
     this.#record();
     this.#sampledSeconds = seconds;
@@ -128,7 +128,7 @@ export class SampledTimes {
     this.#left = TIMED_ONE_IN - 1;
   }
 
-  /** Counts one operation with its own duration, without using it as a sample. */
+  /** Counts one operation that took `seconds`, without assuming that duration for the following untimed operations. */
   observe(seconds: number): void {
     this.#seconds.observe(seconds);
   }

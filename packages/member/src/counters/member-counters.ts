@@ -18,7 +18,10 @@ import { RecentWriteLatencies } from "./recent-write-latencies.ts";
 export class MemberCounters {
   leaderChanges = 0;
   proposalsFailed = 0;
-  /** Leader heartbeats sent more than two intervals after the previous ones, counted once per other member. */
+  /**
+   * The number of heartbeats that the leader sent late: more than two intervals after the previous heartbeat. Each
+   * recipient counts separately.
+   */
   heartbeatsLate = 0;
   /** ReadIndex rounds that failed because the leader changed. */
   readRoundsFailed = 0;
@@ -137,23 +140,23 @@ class AppliedTimes {
 type CompactedStore = Pick<Store, "compactionStep" | "counts" | "pendingCompactions">;
 
 /**
- * Measures how long compactions take, and how long each of their slices blocks the event
- * loop. In milliseconds, as in etcd.
+ * Measures how long compactions take, and how long each time slice of a compaction blocks the event loop. In
+ * milliseconds, as in etcd.
  */
 export class CompactionTimes {
   /** The durations of time slices that compacted records. */
   readonly recordPauseMs: Histogram = new Histogram(exponentialBounds(1, 2, 13));
   /**
-   * The durations of time slices that compacted the key index. The slice that finishes the records may count in both
-   * histograms.
+   * The durations of time slices that compacted the key index. The time slice that compacts the last records may be
+   * counted both here and in `recordPauseMs`.
    */
   readonly indexPauseMs: Histogram = new Histogram(exponentialBounds(0.5, 2, 14));
-  /** The total duration of each compaction, from its first slice to its last. */
+  /** The total duration of each compaction, from its first time slice to its last. */
   readonly totalMs: Histogram = new Histogram(exponentialBounds(100, 2, 14));
   /** The Unix time in seconds at which the last compaction finished; 0 if none has finished since startup. */
   lastSeconds = 0;
   readonly #clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  /** The monotonic time at which the current compaction started; null before its first slice. */
+  /** The monotonic time at which the current compaction started; null until a compaction starts. */
   #startedMs: number | null = null;
 
   constructor(clock: Pick<Clock, "monotonicMs" | "wallMs">) {
@@ -190,7 +193,9 @@ export class CompactionTimes {
  */
 class DeliveryTimes {
   readonly whole: SampledTimes;
-  /** Each sample of `whole`, divided by its number of events. */
+  /**
+   * The delivery time per event: each sampled duration in `whole`, divided by the number of events in that delivery.
+   */
   readonly perEvent: SampledTimes;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {

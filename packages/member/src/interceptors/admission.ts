@@ -49,8 +49,8 @@ export interface AdmissionOptions {
   /** If true, a learner serves these methods like a voter. Default false. */
   readonly isForLearners?: boolean;
   /**
-   * If true, staleness bounds in the metadata are ignored, because the methods run as inner steps of another call.
-   * Default false.
+   * If true, staleness bounds in the gRPC metadata are ignored, because the methods are called in-process on behalf of
+   * another call. Default false.
    */
   readonly ignoresBounds?: boolean;
 }
@@ -174,7 +174,10 @@ class Admission {
     this.#member.leaderWaits.hold(call, request, (copy) => method.handle(call, copy, 0, copy.length));
   }
 
-  /** Opens the stream once a leader is known. Its messages are paused until then, so they keep their order. */
+  /**
+   * Opens the stream once a leader is known. The client's messages are paused until then, so that they keep their
+   * order.
+   */
   #openLater(method: Extract<Method, { readonly kind: "stream" }>, call: ServerCall): StreamHandler {
     let handler = REJECTED_STREAM;
     call.pauseMessages();
@@ -265,7 +268,8 @@ export class ClientVersions {
       counters.set(version, counter);
       return counter;
     }
-    // The "other" counter may exceed the limit by one.
+    // The shared "other" counter is created even though the limit on time series is reached, so there may be one series
+    // more than the limit.
     const other = counters.get(OTHER) ?? this.#makeCounter(type, OTHER);
     counters.set(OTHER, other);
     return other;
@@ -321,7 +325,7 @@ class LeaderMonitor {
     if (this.#isChecking) this.#scheduleCheck();
   }
 
-  /** Fails all registered calls. Their services see a client cancellation. */
+  /** Fails all registered streams. The service that handles each stream is notified as if the client had cancelled. */
   #endAll(): void {
     const calls = [...this.#calls];
     this.#calls.clear();

@@ -110,7 +110,8 @@ export class AuthInterceptor {
       case "none":
       case "byParts":
       case "validIfAny":
-      // The applier decides, because the result depends on the user or role named in the request.
+      // Admit the call here. The permission is checked when the entry is applied, because it depends on the user or
+      // role named in the request.
       case "rootOrSelf":
         return null;
       case "keys":
@@ -148,13 +149,13 @@ class AuthenticatedStream implements StreamHandler {
   readonly #buffer: RequestBuffer;
   readonly #inner: StreamHandler;
   /**
-   * The message whose token is being resolved, plus any that an earlier interceptor had already received; null if none
-   * is buffered.
+   * The buffered message whose auth token is being resolved, plus any messages that an earlier interceptor had already
+   * received. Null if no message is buffered.
    */
   #waiting: BufferedCall | null = null;
   /**
-   * True while paused messages are delivered right after the token was resolved. They reuse that identity, because a
-   * stream has one token for all messages.
+   * True while the messages that were paused for token resolution are being delivered. Those messages reuse the
+   * resolved identity, because a stream has one token for all its messages.
    */
   #isResuming = false;
 
@@ -191,7 +192,10 @@ class AuthenticatedStream implements StreamHandler {
   }
 }
 
-/** Fails the stream with "too many requests". Its service sees a client cancellation. */
+/**
+ * Fails the stream with "too many requests". The service that handles the stream is notified as if the client had
+ * cancelled.
+ */
 export function rejectTooMany(call: ServerCall): void {
   if (!call.isOpen) return;
   failWith(call, "TooManyRequests");

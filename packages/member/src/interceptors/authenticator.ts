@@ -91,8 +91,8 @@ function withoutBearer(token: string): string {
 }
 
 /**
- * The metadata with which a client requests that its stream fail when the user loses permission to read the requested
- * keys.
+ * The gRPC metadata key with which a client asks the server to fail its stream when the user loses permission to read
+ * the requested keys.
  */
 export const REQUIRE_PERMISSIONS = "hasrights";
 
@@ -112,8 +112,8 @@ export class StreamCaller {
   readonly #member: Pick<MemberView, "flush" | "options" | "state">;
   readonly #call: ServerCall;
   /**
-   * The identity without the auth revision of a signed token, which would make every auth change fail the stream. Null
-   * until the caller is identified.
+   * The caller's identity; null until the caller is identified. The auth revision of a signed token is left out,
+   * because otherwise every auth change would fail the stream.
    */
   #identity: Identity | null = null;
   /** The user's password hash at the time of login; null if the caller did not authenticate with a password. */

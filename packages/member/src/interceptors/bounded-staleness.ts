@@ -205,7 +205,8 @@ class BoundedWatch implements StreamHandler {
     if (this.#waiting !== null) return this.#hold(this.#waiting, call, buffer, start, end);
     const { staleness } = this.#member;
     if (inspected(this.#inspect, call, buffer, start, end)?.refusal !== null) {
-      // This message creates no watcher. Send the age header anyway: no header can follow the stream's first response.
+      // This request creates no watcher, but send the header with the data's age anyway: gRPC allows no header after
+      // the stream's first response.
       call.sendHeader(AGE, ageText(staleness.ageMs));
       return this.#inner.message(call, buffer, start, end);
     }
@@ -233,8 +234,8 @@ class BoundedWatch implements StreamHandler {
   }
 
   /**
-   * Waits for fresh data for the messages buffered so far. Messages that arrive meanwhile need newer data, and get a
-   * separate wait.
+   * Waits until the member's data is fresh enough for the watch requests buffered so far. Requests that arrive
+   * meanwhile need newer data, and wait separately.
    */
   #wait(waiting: BufferedCall, call: ServerCall): void {
     const count = waiting.messageCount;

@@ -42,8 +42,8 @@ export interface ClientAddress {
 }
 
 /**
- * Caches each connection's address. Module-level state is safe here, because sockets belong to the process and the
- * cache only mirrors them.
+ * Caches each connection's address. Module-level state is safe here, because sockets belong to the process, and the
+ * cache holds only data derived from the sockets.
  */
 const ADDRESSES: WeakMap<ServerPeer, ClientAddress> = new WeakMap();
 

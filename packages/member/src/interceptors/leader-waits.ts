@@ -18,7 +18,10 @@ import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { RequestBuffer } from "./request-buffer.ts";
 
-/** If the first election fails, Raft starts another within this many election timeouts. */
+/**
+ * Calls wait for a new leader for this many election timeouts. If the first election fails, Raft starts another
+ * election within that time.
+ */
 const ELECTION_TIMEOUTS = 2;
 /**
  * The maximum number of waiting calls; further calls fail immediately. Resuming this many takes about 20 ms in one
@@ -43,12 +46,12 @@ export class LeaderWaits {
   readonly #buffer = new RequestBuffer("NoLeader");
   #waits: Wait[] = [];
   /**
-   * The monotonic time until which calls may wait. Infinity while there is a leader, and in the past before the first
-   * leader is known.
+   * The monotonic time until which calls may wait for an election. Infinity while there is a leader. Until the first
+   * leader is known, the time is in the past, so no call waits.
    */
   #untilMs = Number.NEGATIVE_INFINITY;
 
-  /** `flush` flushes responses that were written outside a consensus turn. */
+  /** `flush` flushes client responses that were written outside the processing loop of Consensus. */
   constructor(consensus: Pick<Consensus, "leader">, options: LeaderWaitsOptions, flush: () => void) {
     this.#consensus = consensus;
     this.#options = options;

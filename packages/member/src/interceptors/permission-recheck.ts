@@ -13,11 +13,13 @@ import { SlicedTask, type Timers, WorkBudget } from "@quorate/platform";
 
 /** An open stream that may send data only while its caller has permission to read that data. */
 export interface RecheckedStream {
-  /** Stops sending until the next recheck completes. If called during a recheck, the recheck restarts. */
+  /**
+   * Stops sending data until the next permission recheck completes. If called during a recheck, the recheck restarts.
+   */
   hold(): void;
   /**
-   * Resumes the stream if the caller may still read the requested keys, and otherwise cancels what the caller may not
-   * read. Returns false if the work budget ran out first; the method is then called again.
+   * Resumes the stream if the caller may still read the requested keys, and otherwise cancels the parts of the stream
+   * that the caller may not read. Returns false if the work budget ran out first; the method is then called again.
    */
   recheck(pace: WorkBudget): boolean;
 }
@@ -59,7 +61,10 @@ export class PermissionRecheck {
     if (this.#current === stream) this.#current = null;
   }
 
-  /** Holds all streams and schedules their recheck. Call synchronously when users, roles or the auth status change. */
+  /**
+   * Pauses all streams and schedules a recheck of their permissions. Call synchronously when users, roles or the auth
+   * status change.
+   */
   changed(): void {
     for (const each of this.#open) each.hold();
     this.#left = this.#open.size;

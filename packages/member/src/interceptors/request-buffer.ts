@@ -33,7 +33,10 @@ export class RequestBuffer {
     return this.#usedBytes;
   }
 
-  /** Starts buffering a call's messages. The result acts as the call's owner until its messages are taken. */
+  /**
+   * Starts buffering a call's messages. Until the messages are taken, the returned object is the call's owner, so it is
+   * notified if the call is cancelled.
+   */
   open(call: ServerCall): BufferedCall {
     return new BufferedCall(this, call);
   }
@@ -117,7 +120,10 @@ export class BufferedCall implements CallOwner {
     return messages;
   }
 
-  /** Fails the call with the buffer's error. Its service sees a client cancellation. */
+  /**
+   * Fails the call with the error for a full buffer. The service that handles the call is notified as if the client had
+   * cancelled.
+   */
   refuse(): void {
     this.take();
     failWith(this.#call, this.#buffer.refusal);

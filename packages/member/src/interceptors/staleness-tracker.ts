@@ -29,18 +29,21 @@ export interface StalenessTrackerDeps {
   readonly consensus: Pick<Consensus, "mayReadNow" | "read" | "readRounds">;
   readonly state: Pick<StateMachine, "store">;
   readonly counters: Pick<MemberCounters, "boundRefusals" | "boundWaits" | "boundWatchesEnded">;
-  /** Flushes responses that were written outside a consensus turn. */
+  /** Flushes client responses that were written outside the processing loop of Consensus. */
   readonly flush: () => void;
 }
 
 export type StalenessTrackerOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "timers">;
 
 /**
- * A read whose data has reached this fraction of its maximum age starts a background ReadIndex round, so that a steady
- * flow of reads never waits.
+ * A read starts a background ReadIndex round when the age of the member's data reaches this fraction of the read's
+ * staleness bound. So a steady flow of reads never waits.
  */
 const READ_RENEWAL = 0.75;
-/** Streams start a ReadIndex round at this fraction of their maximum age, which leaves the rest for an election. */
+/**
+ * A stream starts a ReadIndex round when the age of the member's data reaches this fraction of the stream's staleness
+ * bound. The remaining time allows for an election.
+ */
 const STREAM_RENEWAL = 0.25;
 /** A stream fails only after a ReadIndex request has gone unanswered for this many ticks. */
 const STREAM_GRACE_TICKS = 3;
@@ -50,7 +53,7 @@ interface Wait {
   readonly bound: Bound;
   readonly sinceMs: number;
   readonly sinceTick: number;
-  /** ReadIndex rounds with a higher number started after the call arrived. */
+  /** The number of the last ReadIndex round that started before the call arrived. */
   readonly lastRound: number;
   readonly resume: (ageMs: number) => void;
 }
@@ -58,11 +61,11 @@ interface Wait {
 export class StalenessTracker {
   readonly #deps: StalenessTrackerDeps;
   readonly #options: StalenessTrackerOptions;
-  /** Resumes a very large number of ready calls over several event-loop turns. */
+  /** Resumes the calls whose staleness bound is met, spread over several event-loop turns if there are very many. */
   readonly #readyWaiters: ReadNotifier;
   /**
-   * The waiting calls. The RequestBuffer in bounded-staleness.ts limits their number. Calls that have ended are dropped
-   * at the next tick.
+   * The calls that wait for fresher data. The RequestBuffer in bounded-staleness.ts limits their number. Calls that
+   * have ended are dropped at the next tick.
    */
   #waits: Wait[] = [];
   /** The lowest revision that a call waits for. */
@@ -73,8 +76,8 @@ export class StalenessTracker {
   readonly #streams = new Map<ServerCall, number>();
   #leastStreamAgeMs: number = Number.POSITIVE_INFINITY;
   /**
-   * When this member, as the sole voter, was last fully up to date. A sole voter needs no ReadIndex rounds, so this
-   * gives its age while it is busy applying entries.
+   * The last time at which this member, as the sole voter, had applied all committed entries. A sole voter needs no
+   * ReadIndex rounds, so while it is busy applying entries, the age of its data is measured from this time.
    */
   #lastCurrentAsSoleVoter: Omit<RoundStart, "number"> = {
     startedMs: Number.NEGATIVE_INFINITY,
@@ -118,9 +121,9 @@ export class StalenessTracker {
   }
 
   /**
-   * Calls `resume` once the data is within the bound, with its age relative to the time of this call. Otherwise fails
-   * the call and notifies its owner: after an election timeout, or immediately if ReadIndex requests have been failing
-   * for that long.
+   * Calls `resume` once the member's data is within the staleness bound, passing the data's age relative to the time of
+   * this call. If the data does not get fresh enough, fails the call and notifies the call's owner. That happens after
+   * an election timeout, or immediately if ReadIndex requests have already been failing for that long.
    */
   wait(call: ServerCall, bound: Bound, resume: (ageMs: number) => void): void {
     const { consensus, counters } = this.#deps;
@@ -181,7 +184,10 @@ export class StalenessTracker {
     this.#readyWaiters.stop();
   }
 
-  /** The comparison is strict: a round that started at this very instant may lack a write from the same instant. */
+  /**
+   * True if the data's age is within the bound. The comparison is strict, because a ReadIndex round that started at
+   * this very instant may miss a write from the same instant.
+   */
   #isWithin(ageMs: number, maxAgeMs: number): boolean {
     return ageMs < maxAgeMs || maxAgeMs === Number.POSITIVE_INFINITY || this.#deps.consensus.mayReadNow;
   }
@@ -193,7 +199,7 @@ export class StalenessTracker {
     this.#requestReadIndex();
   }
 
-  /** Resumes, fails or keeps each waiting call. */
+  /** Checks each waiting call against its staleness bound, and resumes the call, fails it or lets it keep waiting. */
   #evaluateWaits(): void {
     const { consensus, state } = this.#deps;
     const { ageMs } = this;
@@ -243,8 +249,8 @@ export class StalenessTracker {
   }
 
   /**
-   * Ignores the round's outcome: `release` evaluates the waiting calls at the end of the turn, and requests another
-   * round if any remain.
+   * A waiter that ignores the outcome of its ReadIndex round. `release` checks the waiting calls at the end of the
+   * event-loop turn, and requests another round if calls are still waiting.
    */
   readonly #readIndexWaiter: ReadWaiter = {
     readReady: () => {
@@ -268,7 +274,7 @@ function tooStaleText(ageMs: number, maxAgeMs: number): string {
   return `its data may be ${age}, and at most ${formatDuration(maxAgeMs)} is allowed`;
 }
 
-/** Fails a call. Its service sees a client cancellation. */
+/** Fails a call. The service that handles the call is notified as if the client had cancelled. */
 function end(call: ServerCall, error: "FutureRevision" | "Stopped"): void {
   if (!call.isOpen) return;
   failWith(call, error);

@@ -83,7 +83,10 @@ export function proposeFor<Request extends object>(
   );
 }
 
-/** Calls `ready` once the applied state can serve a linearizable read and the event-loop turn has time for it. */
+/**
+ * Calls `ready` once the applied state can serve a linearizable read and the request scheduler has time for the read in
+ * the current event-loop turn.
+ */
 export function afterRead(
   member: Pick<MemberView, "consensus" | "requestScheduler">,
   call: ServerCall,

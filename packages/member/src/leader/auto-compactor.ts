@@ -40,7 +40,10 @@ export class AutoCompactor {
   #timer: Timer | null = null;
   #lastRevision = 0;
   #lastSuccessMs = 0;
-  /** True once the first retention period has passed. Compactions are then due every min(d, 1h). */
+  /**
+   * True once the first retention period has passed. A compaction is then due once per retention period, or once per
+   * hour if that is shorter.
+   */
   #hasBegun = false;
   #isCompacting = false;
 

@@ -32,7 +32,7 @@ export interface DiskSpaceGuardDeps {
 export type DiskSpaceGuardOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
 
 interface Headroom {
-  /** The entries after `index` may total `bytes`. */
+  /** The member's disk has space for `bytes` bytes of entries after this Raft index. */
   readonly index: number;
   readonly bytes: number;
   /** The time at which the member last reported that it was up to date or had made progress. */
@@ -48,24 +48,27 @@ interface Sum {
 
 const KIB = 1024;
 /**
- * A follower that makes no progress for this long, or is silent for an election timeout, is ignored. It would never
- * clear its alarm, and must not block the cluster.
+ * The disk space of a follower is ignored if the follower makes no progress for this long, or is silent for an election
+ * timeout. Such a follower would never clear its NOSPACE alarm, and must not block the cluster.
  */
 const STUCK_MS = 5000;
-/** One prefix sum is kept per this many bytes, covering up to 1 GiB. */
+/**
+ * A running total of entry sizes is recorded each time this many more bytes are appended. The kept totals cover up to 1
+ * GiB of entries.
+ */
 const SUM_EVERY_BYTES = 16 * 1024;
 const SUMS_MAX = 65_536;
 
 export class DiskSpaceGuard {
-  /** True if some voter has little headroom, so that {@link entryBefore} must be called for each entry. */
+  /** True if some voter is low on disk space, so that {@link entryBefore} must be called for each appended entry. */
   isActive = false;
   readonly #deps: DiskSpaceGuardDeps;
   readonly #options: DiskSpaceGuardOptions;
   readonly #headrooms = new Map<bigint, Headroom>();
-  /** Prefix sums by ascending index. */
+  /** Running totals of the sizes of appended entries, by ascending Raft index. */
   #sums: Sum[] = [];
   #seenBytes = 0;
-  /** The value of `#seenBytes` at which the fullest voter runs out of headroom. */
+  /** The value of `#seenBytes` at which the voter with the least disk space runs out of space. */
   #limitBytes: number = Number.POSITIVE_INFINITY;
   #fullestId = 0n;
   /** The index of the last alarm that this guard inserted. */
@@ -76,12 +79,18 @@ export class DiskSpaceGuard {
     this.#options = options;
   }
 
-  /** The smallest headroom of any voter after all entries in the Raft log; infinite while all have plenty. */
+  /**
+   * The bytes that the voter with the least disk space can still accept once it has stored all entries now in the Raft
+   * log. Infinite while all voters have plenty of space.
+   */
   get leastHeadroomBytes(): number {
     return this.#limitBytes - this.#seenBytes;
   }
 
-  /** On a follower: adds its headroom to an outgoing heartbeat response, if it is low. */
+  /**
+   * On a follower that is low on disk space: adds the number of bytes that it can still accept to an outgoing heartbeat
+   * response.
+   */
   annotateHeartbeatResponse(response: Message): void {
     const { headroomBytes, measuredIndex } = this.#deps.volumes;
     if (headroomBytes >= LOW_HEADROOM_BYTES) return;
@@ -95,7 +104,7 @@ export class DiskSpaceGuard {
     else if (this.#headrooms.delete(from)) this.#update();
   }
 
-  /** Call when this member has measured its own volumes. */
+  /** Call when this member has measured the free space of its own volumes. */
   measured(): void {
     const { memberId, volumes } = this.#deps;
     if (volumes.headroomBytes < LOW_HEADROOM_BYTES)
@@ -104,7 +113,10 @@ export class DiskSpaceGuard {
     if (this.isActive) this.#update();
   }
 
-  /** Call on every leader change. The recorded indexes may then refer to different entries. */
+  /**
+   * Call on every leader change, because the Raft indexes that this guard has recorded may then refer to different
+   * entries.
+   */
   leaderChanged(): void {
     this.#headrooms.clear();
     this.#sums = [];
@@ -112,10 +124,13 @@ export class DiskSpaceGuard {
     this.measured();
   }
 
-  /** Call for each entry that the leader is about to append at `index`. Returns the data of an entry to append before it, or null. */
+  /**
+   * Call for each entry that the leader is about to append at `index`. Returns the data of a NOSPACE alarm entry to
+   * append first, or null if no alarm is due.
+   */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null {
     const sums = this.#sums;
-    // Raft dropped the entries that were to get these indexes.
+    // Forget the sizes recorded for this index and later indexes: Raft dropped the entries that they were recorded for.
     while (sums.length > 0 && sums[sums.length - 1]!.index >= index) this.#seenBytes = sums.pop()!.bytes;
     const last = sums[sums.length - 1];
     if (last === undefined || this.#seenBytes - last.bytes >= SUM_EVERY_BYTES)

@@ -27,7 +27,10 @@ import type { MemberOptions } from "../member-options.ts";
 
 export type LeaderLeaseOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
 
-/** A leader is trusted if its last tick is at most this many ticks ago, as in etcd. */
+/**
+ * A leader assumes that it still leads, without asking a quorum, only if Raft's last tick was at most this many
+ * heartbeat intervals ago, as in etcd. A longer gap means that the process may have been paused.
+ */
 const TRUSTED_TICKS = 3;
 
 export class LeaderLease {
@@ -35,7 +38,10 @@ export class LeaderLease {
   readonly #options: LeaderLeaseOptions;
   #isUnconfirmed = false;
   #isRequestPending = false;
-  /** The start of the latest round that confirmed this leader, by the monotonic clock and the wall clock. */
+  /**
+   * The start time of the latest ReadIndex round that confirmed this member as leader, by the monotonic clock and the
+   * wall clock.
+   */
   #confirmedMs: number = Number.NEGATIVE_INFINITY;
   #confirmedWallMs: number = Number.NEGATIVE_INFINITY;
   #confirmingCount = 0;
@@ -45,7 +51,10 @@ export class LeaderLease {
     this.#options = options;
   }
 
-  /** True if this member is the leader and its ticks have been on time. */
+  /**
+   * True if this member is the leader and Raft's ticks have been on time, which shows that the process was not paused
+   * while peers elected another leader.
+   */
   get isTrustedLeader(): boolean {
     if (!this.#isLeader || this.#isUnconfirmed) return false;
     const { clock, heartbeatMs } = this.#options;
@@ -53,8 +62,8 @@ export class LeaderLease {
   }
 
   /**
-   * Calls back with whether this member is the leader: immediately if it is trusted, otherwise after confirming with a
-   * quorum.
+   * Calls back with whether this member is the leader: immediately if {@link isTrustedLeader} is true, otherwise after
+   * confirming with a quorum.
    */
   confirm(done: (isLeader: boolean) => void): void {
     if (!this.#isLeader || this.isTrustedLeader) done(this.#isLeader);
@@ -62,8 +71,9 @@ export class LeaderLease {
   }
 
   /**
-   * True if this member may renew a lease without first confirming its leadership. Starts a new round well before the
-   * last one expires, so that a steady flow of renewals never waits. Hot path: called for every keep-alive.
+   * True if this member may renew a client's lease without first confirming its leadership with a quorum. Starts a new
+   * ReadIndex round well before the last confirmation expires, so that a steady flow of renewals never waits. Hot path:
+   * called for every keep-alive.
    */
   mayRenew(): boolean {
     if (!this.#isLeader || this.#isUnconfirmed) return false;
@@ -96,9 +106,9 @@ export class LeaderLease {
   }
 
   /**
-   * Call once per heartbeat interval, before Raft is ticked. After a pause, a new tick proves nothing, because Raft
-   * treats responses from before the pause as recent for up to an election timeout. So the leader stays unconfirmed
-   * until a round succeeds.
+   * Call once per heartbeat interval, before Raft is ticked. After the process was paused, a new tick does not prove
+   * that this member still leads, because Raft treats responses from before the pause as recent for up to an election
+   * timeout. So leadership stays unconfirmed until a ReadIndex round succeeds.
    */
   tick(): void {
     if (!this.#isLeader || this.isTrustedLeader) return;

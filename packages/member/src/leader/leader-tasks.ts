@@ -72,7 +72,8 @@ export class LeaderTasks {
    */
   termBegan(term: number): void {
     const { consensus, state } = this.#deps;
-    // A new leader may still be applying the first entries of earlier terms.
+    // Start the lease clocks only for this leader's own term: a new leader may still be applying the first entries of
+    // earlier terms.
     if (!consensus.leadsInRaft || term !== consensus.term || state.lessor.isPrimary) return;
     const { lessor } = state;
     lessor.promote(this.#electionMs);
@@ -94,7 +95,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Clears the alarms of removed members. No operator could disarm them any more, and they would block writes forever.
+   * Clears the alarms of removed members. An operator can no longer disarm those alarms, so they would block writes
+   * forever.
    */
   disarmRemoved(): void {
     const { consensus, state } = this.#deps;
@@ -129,13 +131,14 @@ export class LeaderTasks {
   }
 
   /**
-   * Proposes the due lease checkpoints. It does not confirm leadership first, so that the entry with which a later
-   * renewal clears a checkpoint follows it in the Raft log.
+   * Proposes the lease checkpoints that are due. Leadership is not confirmed first, because waiting could reorder
+   * entries: a later renewal proposes an entry that clears the checkpoint, and that entry must follow the checkpoint in
+   * the Raft log.
    */
   #checkpointLeases(): void {
     const { lessor, membership } = this.#deps.state;
-    // A leader that lost a checkpoint in a restart would renew the lease without clearing it, and the other members
-    // would keep using it.
+    // Propose no lease checkpoints unless they survive a restart. A leader that had lost a checkpoint would renew the
+    // lease without clearing the checkpoint, and the other members would keep using the outdated TTL.
     if (!persistsCheckpoints(membership.clusterVersion)) return;
     const checkpoints = lessor.dueCheckpoints();
     if (checkpoints.length === 0) return;
@@ -149,7 +152,7 @@ export class LeaderTasks {
   }
 }
 
-/** The handler for proposals that the next periodic run repeats if they are lost. */
+/** A handler that ignores the result. It is for proposals that a periodic task repeats if they are lost. */
 const IGNORED: ProposalHandler = { applied: () => {}, failed: () => {} };
 
 /**
@@ -215,7 +218,7 @@ export class VersionMonitor {
     this.#isRequestPending = true;
     fetchVersions(others, (versions) => {
       this.#isRequestPending = false;
-      // A member that joined during the fetch was not queried. The next check includes it.
+      // A member that joined during the fetch was not asked for its version. The next check includes that member.
       const isComplete = this.#callbacks
         .membership()
         .members()
@@ -234,7 +237,7 @@ export class VersionMonitor {
         if (from === null) log.info("set initial cluster version", { "cluster-version": to });
         else log.info("updated cluster version", { from, to });
       },
-      // The next check proposes it again.
+      // If the proposal fails, the next check proposes the cluster version again.
       failed: () => {},
     });
   }

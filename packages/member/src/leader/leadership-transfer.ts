@@ -74,7 +74,7 @@ export class Leadership {
   timeoutOf(startedMs: number, connectivity: Connectivity): TimeoutReason {
     const { electionTicks, heartbeatMs } = this.#options;
     const electedMs = this.#lastElectedMs;
-    // Only the winner of an election knows its time, so followers never return this error.
+    // Only the winner of an election records when it was elected, so followers never return "TimeoutLeaderFailure".
     if (electedMs !== null && startedMs > electedMs - 2 * electionTicks * heartbeatMs && startedMs < electedMs) {
       return "TimeoutLeaderFailure";
     }
@@ -141,11 +141,14 @@ interface FastFailoverDeps {
 
 type FastFailoverOptions = Pick<MemberOptions, "log" | "preVote" | "random" | "timers">;
 
-/** The period that is divided into one campaign slot per follower. */
+/**
+ * After the leader's process has exited, the followers campaign one after another within this period. Each follower has
+ * its own time slot.
+ */
 const CAMPAIGN_WINDOW_MS = 200;
 /**
- * How long a former leader stays up as a follower after a transfer. It helps to commit the writes that waited for the
- * new leader, before its peers have to deal with broken connections.
+ * How long a leader that is shutting down keeps running as a follower after it has transferred leadership. In that time
+ * it helps to commit the writes that waited for the new leader, before its peers have to deal with broken connections.
  */
 const LINGER_MS = 100;
 
@@ -163,7 +166,8 @@ export class FastFailover {
   #isStopped = false;
   #isTransferring = false;
   /**
-   * The value of `electionsSeen` when this member began to wait for its campaign slot; null while it is not waiting.
+   * The value of `electionsSeen` when this member began to wait for its time slot to campaign; null while it is not
+   * waiting.
    */
   #seen: number | null = null;
 
@@ -224,9 +228,9 @@ export class FastFailover {
   }
 
   /**
-   * Call when a peer has exited or was removed. If it was the leader, this member forgets it, waits for its slot and
-   * campaigns. It does not campaign if it has voted or seen a new term by then, because it would depose a new leader
-   * that has not sent a heartbeat yet.
+   * Call when a peer has exited or was removed. If that peer was the leader, this member forgets the leader, waits for
+   * its own time slot and campaigns. The campaign is skipped if this member has voted or seen a new term by then,
+   * because it would depose a new leader that has not sent a heartbeat yet.
    *
    * If only this member has lost contact with the leader, the peers reject the pre-vote, and the leader's next
    * heartbeat makes this member follow again. Without pre-vote the campaign would depose a healthy leader, so nothing
@@ -238,7 +242,7 @@ export class FastFailover {
     if (id !== consensus.leader || consensus.role === Role.Leader || !preVote || this.#isStopped) return;
     // Learners and removed members do not campaign.
     if (state.membership.member(memberId)?.isLearner !== false) return;
-    // Ignore duplicates: the exit is reported once for each stream to the leader.
+    // Ignore duplicate reports: the leader's exit is reported once for each stream to the leader.
     if (this.#seen === consensus.electionsSeen) return;
     log.info(`the leader ${why}; standing for election soon`, { "leader-member-id": idText(id) });
     consensus.forgetLeader();
@@ -252,9 +256,9 @@ export class FastFailover {
   }
 
   /**
-   * Returns the delay before campaigning. Two simultaneous candidates may split the vote, which costs an election
-   * timeout, so each voter has its own slot. It uses only the slot's first half, because voters notice the exit at
-   * different moments.
+   * Returns the delay before this member campaigns. Two simultaneous candidates may split the vote, which costs an
+   * election timeout, so each voter has its own time slot. The delay falls in the first half of the slot, because
+   * voters notice the leader's exit at different moments.
    */
   #campaignDelayMs(gone: NodeId, random: Random): number {
     const { memberId, state } = this.#deps;

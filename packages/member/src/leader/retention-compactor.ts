@@ -29,13 +29,19 @@ export interface RetentionCompactorOptions extends Pick<MemberOptions, "clock" |
   readonly retentionMs: number;
 }
 
-/** One check every six minutes, for a retention of a day. */
+/**
+ * How often per retention period the leader checks whether to compact. For a retention of one day, that is every six
+ * minutes.
+ */
 const CHECKS_PER_RETENTION = 240;
-/** A compaction reads all live records, so compactions by age run at most at every tenth check. */
+/**
+ * Revisions older than the retention period are compacted at most once per this many checks, because a compaction reads
+ * all live records.
+ */
 const CHECKS_PER_COMPACTION = 10;
 const SHORT_SHARE = 0.8;
 const LEFT_SHARE = 0.5;
-/** The delay before a compaction for space is retried. */
+/** The delay before retrying a compaction that is needed to free space. */
 const RETRY_MS = 1000;
 
 export class RetentionCompactor {
@@ -70,7 +76,8 @@ export class RetentionCompactor {
   }
 
   /**
-   * Starts a compaction if the history is near its limit. Hot path: call after each turn, and periodically when idle.
+   * Starts a compaction if the size of the revision history is near its limit. Hot path: call after each event-loop
+   * turn, and periodically when idle.
    */
   checkSpace(): void {
     const { state, space, consensus } = this.#deps;
@@ -81,7 +88,7 @@ export class RetentionCompactor {
     const walk = new CompactionEstimator(store);
     runSpaceScan(this.#deps, walk, null, (error) => {
       const { historyBytes } = store.index;
-      // The measurements are stale if another compaction ran meanwhile.
+      // Discard the measured history sizes if another compaction ran meanwhile, because they are stale.
       if (error !== null || store.compactRevision !== walk.compactRevision) return this.#pause();
       const revision = walk.revisionThatFrees(historyBytes - LEFT_SHARE * space.historyLimitBytes);
       const fields = { "history-bytes": historyBytes, "history-limit-bytes": space.historyLimitBytes };

@@ -20,8 +20,8 @@ interface Sample {
 }
 
 /**
- * If at startup the clock is more than this many retention periods past the last write, it may have jumped while the
- * member was down.
+ * If at startup the wall clock is more than this many retention periods past the last write, the clock is not trusted:
+ * it may have jumped while the member was down.
  */
 const CREDIBLE_PAUSE_RETENTIONS = 7;
 
@@ -30,9 +30,9 @@ type KnownStamps = Pick<RevisionMetadataTable, "revisionsAtTime" | "of">;
 export class RevisionAges {
   readonly #clock: Clock;
   readonly #retentionMs: number;
-  /** Samples in ascending order. Only the first may be older than the retention. */
+  /** Samples of the store's revision, oldest first. Only the first sample may be older than the retention period. */
   readonly #samples: Sample[] = [];
-  /** Adding this to a monotonic time gives the time on the slowest clock. */
+  /** The offset that converts a monotonic time to wall-clock time, by the slowest wall clock seen on any member. */
   #offsetMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: Clock, retentionMs: number) {
@@ -49,7 +49,8 @@ export class RevisionAges {
     const writtenMs = revision === before?.revision ? 0 : (stamps.of([revision])[0]?.timeMs ?? 0);
     const isCredible = wallMs - writtenMs <= CREDIBLE_PAUSE_RETENTIONS * this.#retentionMs;
     this.#offsetMs = Math.min(this.#offsetMs, wallMs - atMs);
-    // The write happened after the previous sample, so at that sample the writer's clock showed at most this time.
+    // The newest write happened after the previous sample. So at the time of that sample, the wall clock of the member
+    // that accepted the write showed at most `writtenMs`.
     if (writtenMs > 0 && (before !== undefined || !isCredible)) {
       this.#offsetMs = Math.min(this.#offsetMs, writtenMs - (before?.atMs ?? atMs));
     }
@@ -66,7 +67,8 @@ export class RevisionAges {
     const { atMs } = this.#samples.at(-1)!;
     if (atMs - oldest.atMs >= this.#retentionMs) return oldest.revision;
     const nowMs = atMs + this.#offsetMs;
-    // One timestamp in the far future must not protect all later revisions forever.
+    // A single revision with a timestamp in the far future must not keep all later revisions from being compacted
+    // forever.
     const { firstRevisionSince } = stamps.revisionsAtTime(
       Math.max(1, nowMs - this.#retentionMs),
       nowMs + this.#retentionMs,

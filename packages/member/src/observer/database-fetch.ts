@@ -27,7 +27,7 @@ export interface DatabaseFetchDeps {
 }
 
 export interface DatabaseFetchListener {
-  /** Called when the database file has arrived from this donor and is being loaded. */
+  /** Called when the database file has arrived from `donor`, the member that provides it, and is being loaded. */
   arrived(donor: MemberConnection): void;
   /**
    * Called when the fetch has succeeded or failed. Raft may have forgotten its leader during the snapshot, so the
@@ -50,7 +50,7 @@ export class DatabaseFetch {
    * index once the file has arrived, and 0 before.
    */
   #underWay: { readonly donor: MemberConnection; readonly cancel: () => void; index: number } | null = null;
-  /** The number of failed fetches per donor since the last success. */
+  /** The number of failed database downloads from each member since the last successful download. */
   #failures = new WeakMap<MemberConnection, number>();
   /** Computes the retry delay, in ticks. */
   readonly #backoff: Backoff;
@@ -105,8 +105,8 @@ export class DatabaseFetch {
   }
 
   /**
-   * Cancels the transfer if the donor's replication stream has closed. A donor that is merely silent may be busy
-   * writing the file.
+   * Cancels the download if the replication stream to the member that provides the database has closed. Silence alone
+   * does not cancel it, because that member may be busy writing the file.
    */
   checkDonor(): void {
     if (this.#underWay?.donor.status === null) this.#underWay.cancel();
@@ -132,8 +132,8 @@ export class DatabaseFetch {
     const underWay = this.#underWay!;
     underWay.index = metadata.index;
     this.#listener.arrived(underWay.donor);
-    // The message has no sender: Raft would take the sender for its leader, and the leader may change while the file is
-    // loaded.
+    // The snapshot message has no sender, because Raft would treat the sender as its leader, and the leader may change
+    // while the file is loaded.
     const message = new Message(MessageType.Snap, observerId, NO_NODE);
     message.term = term(Math.max(consensus.term, metadata.term));
     message.snapshot = { data: NO_BYTES, metadata };

@@ -1,7 +1,7 @@
 /**
- * Remembers observers whose replication streams have closed. Observers are in no member list, so this is the only way
- * to detect that one is missing. Clean shutdowns are remembered too, to override other members that missed the shutdown
- * notice and report the observer as lost.
+ * Remembers observers (read replicas) whose replication streams have closed. Observers are in no member list, so this
+ * is the only way to detect that an observer is missing. Clean shutdowns are remembered too, so that this member can
+ * correct other members that missed the shutdown notice and report the observer as lost.
  */
 import type { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 
@@ -44,8 +44,8 @@ export class DisconnectedObservers {
   }
 
   /**
-   * Forgets an observer that has reconnected. If it lost its data it has a new ID, so it is also matched by name and
-   * client URLs.
+   * Forgets the disconnection of an observer that has reconnected. An observer that lost its data returns with a new
+   * ID, so records are also matched by name and client URLs.
    */
   reconnected({ id, name, clientUrls }: ObserverHello): void {
     for (const { hello } of this.#disconnected.values()) {

@@ -16,8 +16,8 @@ export interface History {
 }
 
 /**
- * The number of bytes of the last entry to compare: enough to distinguish the configuration changes of
- * --force-new-cluster from any other entry.
+ * How many bytes of the observer's last entry are compared with the member's entry. That is enough to distinguish the
+ * configuration changes of --force-new-cluster from any other entry.
  */
 const HEAD_BYTES = 32;
 
@@ -48,8 +48,8 @@ export function containsPosition(history: History, position: LogPosition): boole
   if (head.length > 0 && position.head.length > 0 && Buffer.compare(head, position.head) !== 0) return false;
   const { store, backend } = history.state;
   if (position.revision > store.revision) return false;
-  // Each entry creates at most one revision, and one entry may be partly applied. A larger gap is the only trace of a
-  // restore that bumped the revision.
+  // Compare the revision difference with the number of entries in between. Each entry creates at most one revision, and
+  // one entry may be partly applied. A larger difference is the only sign of a restore that bumped the revision.
   const entryCount = backend.appliedIndex + 1 - position.appliedIndex;
   if (position.appliedIndex > 0 && store.revision - position.revision > entryCount) return false;
   const timeMs = timeOf(history, position.revision);

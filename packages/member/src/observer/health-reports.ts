@@ -8,7 +8,10 @@ import { NO_NODE } from "@quorate/raft";
 import type { MemberView } from "../member-view.ts";
 import type { ConnectedObserver } from "./replication-sender.ts";
 
-/** Limits the list of unreachable members, which the observer sends unchecked. A real cluster has fewer members. */
+/**
+ * The most unreachable members listed per observer. The observer supplies the list, and it is not validated. A real
+ * cluster has fewer members.
+ */
 const UNREACHED_MAX = 16;
 
 export function observerReportOf(

@@ -35,8 +35,8 @@ export class MemberConnection {
   /** The last status that the member sent on the open stream; null if there is none. */
   status: MemberStanding | null = null;
   /**
-   * True if other frames have arrived or are arriving since the last status. They delay the next status, which takes
-   * long on a slow link.
+   * True if other frames have arrived, or are arriving, since the member's last status frame. The next status frame is
+   * queued behind those frames, so on a slow link it can be very late.
    */
   isBusy = false;
   /** The last term in which the member answered a ReadIndex request. */
@@ -49,7 +49,10 @@ export class MemberConnection {
   readonly #options: MemberConnectionOptions;
   readonly #listener: MemberConnectionListener;
   #stream: ReplicationStream | null = null;
-  /** Idle time is counted in ticks, so that an observer whose process was paused does not consider all members dead. */
+  /**
+   * The number of ticks since the member last sent data. Ticks are used instead of clock time, so that an observer
+   * whose process was paused does not consider all members dead.
+   */
   #silentTicks = 0;
   #ticksSinceStatus = 0;
   #backoffTicks = 1;
@@ -72,7 +75,7 @@ export class MemberConnection {
     return this.status !== null && this.#silentTicks < this.#electionTicks;
   }
 
-  /** True if queued entries have delayed the member's status for so long that the entries themselves must be late. */
+  /** True if the member's status frame has been queued behind entries for so long that replication must be lagging. */
   get isBackedUp(): boolean {
     return this.isBusy && this.#ticksSinceStatus > 2 * this.#electionTicks;
   }
@@ -127,7 +130,8 @@ export class MemberConnection {
   }
 
   /**
-   * The longer of the observer's election timeout and the member's, which determines the member's keepalive interval.
+   * The election timeout in ticks: the observer's or the member's, whichever is longer. The member's timeout matters
+   * because it determines how often the member sends keepalives.
    */
   get #electionTicks(): number {
     const { electionTicks, heartbeatMs } = this.#options;

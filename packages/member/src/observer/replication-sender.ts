@@ -254,7 +254,8 @@ export class ReplicationSender {
     while (session.sentIndex !== null && session.sentIndex < consensus.appliedIndex && !session.window.isFull()) {
       const from = nextIndex(session.sentIndex);
       if (from < logStorage.firstIndex()) {
-        // The entries are compacted. The status shows the observer that it needs another source or a database transfer.
+        // The entries that the observer needs are no longer in the Raft log. The next status frame tells the observer
+        // that it must replicate from another member or download a database.
         session.sentIndex = null;
         this.#sendStatus(session);
         break;
@@ -287,8 +288,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Detects a foreign history ID and cloned observers. A stream stays open after a power loss, so an observer counts as
-   * a clone only if the earlier stream with its ID is still active.
+   * Detects an observer from a different cluster history, and a clone of another observer. After a power loss the
+   * observer's old stream stays open, so a second stream with the same ID counts as a clone only if the earlier stream
+   * is still active.
    */
   #checkIdentity(session: ObserverSession, { id, historyId, process }: ObserverHello): void {
     const { electionTicks, identity, log } = this.#options;
@@ -329,7 +331,8 @@ export class ReplicationSender {
         else this.#sendStatus(session);
         session.stream.flush();
       },
-      // No response is needed: the observer retries, or learns from a status that the leader has changed.
+      // Send no response for a failed read: the observer retries, or learns from a status frame that the leader has
+      // changed.
       readFailed: () => {
         session.readCount--;
       },
@@ -344,8 +347,8 @@ export class ReplicationSender {
     this.#hurry(message.from);
     const relay = (): void => consensus.relay(message.entries, message.term);
     if (space.admitsRelayed(message.entries)) relay();
-    // Relay in the next turn: the NOSPACE alarm must enter the Raft log first, so that the writes are rejected when
-    // applied.
+    // Relay the writes in the next event-loop turn. The NOSPACE alarm must enter the Raft log first, so that the writes
+    // are rejected when applied.
     else this.#options.timers.nextTurn(relay);
   }
 
@@ -362,7 +365,8 @@ export class ReplicationSender {
     const { memberId, consensus, logStorage, state, network } = this.#deps;
     const { electionTicks, heartbeatMs, maxLearners } = this.#options;
     const { leaderInRaft: leader, term, appliedIndex } = consensus;
-    // A learner never times out its leader, so report no leader if the connection to it is down.
+    // A learner has no election timeout that would make it forget its leader. So a learner reports no leader if its
+    // connection to the leader is down.
     const isLost = state.membership.member(memberId)?.isLearner !== false && network.activeSinceMs(leader) === null;
     const status: MemberStanding = {
       id: memberId,
@@ -400,7 +404,10 @@ class ObserverSession {
   progress: ObserverProgress = ObserverProgress.zero();
   /** The index of the last entry sent to the observer; null while it does not replicate from this member. */
   sentIndex: Index | null = null;
-  /** A log position of the observer that cannot be checked yet, because this member has not applied that index. */
+  /**
+   * The observer's log position, while it waits to be checked for divergence. The check has to wait until this member
+   * has applied that index.
+   */
   unchecked: LogPosition | null = null;
   hasDiverged = false;
   isDuplicate = false;

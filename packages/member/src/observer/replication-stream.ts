@@ -62,7 +62,10 @@ export interface UpstreamLink {
 export interface FetchedDatabase {
   readonly path: string;
   readonly metadata: SnapshotMetadata;
-  /** The donor's checkpoint of the key index, if any. It may not match the database. */
+  /**
+   * The saved key index of the member that provided the database, if it sent one. The saved index may not match the
+   * database.
+   */
   readonly checkpoint?: Uint8Array | undefined;
 }
 
@@ -94,8 +97,8 @@ export function keepaliveTicksOf(electionTicks: number): number {
 }
 
 /**
- * Returns how many bytes of the flow-control window a frame of entries uses. Both ends count the same way; the minimum
- * limits the number of frames.
+ * Returns how many bytes of the flow-control window a frame of entries uses. Both ends count the same way. A small
+ * frame is charged a minimum size, which limits the number of frames in flight.
  */
 export function windowBytesOf(frame: Uint8Array): number {
   return Math.max(FRAME_BYTES_LEAST, frame.length);

@@ -27,12 +27,16 @@ export interface SourceCriteria {
   readonly leader: Leader;
   /** The last index of the observer's Raft log. */
   readonly lastIndex: number;
-  /** An index that some member had applied one to two election timeouts ago. Members below it are lagging. */
+  /**
+   * A Raft index that some member had already applied one to two election timeouts ago. A member that has not yet
+   * applied this index counts as lagging.
+   */
   readonly dueIndex: number;
   /** The member that the observer currently replicates from; null if there is none. */
   readonly source: MemberStanding | null;
   /**
-   * True if the source's next status is queued after entries, so that its last status is stale and no evidence of lag.
+   * True if the member that the observer replicates from is busy sending entries, which delay its status frames. Its
+   * last status is then stale, and is no evidence that the member lags.
    */
   readonly isSourceBusy: boolean;
 }

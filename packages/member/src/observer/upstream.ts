@@ -95,7 +95,10 @@ export interface UpstreamConnection {
   readonly problem: string;
 }
 
-/** Proposals are dropped, and their callers time out, while more bytes than this are queued on the stream. */
+/**
+ * While more bytes than this are queued on the replication stream, new proposals are dropped, and their callers time
+ * out.
+ */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Upstream implements PeerNetwork {
@@ -107,8 +110,8 @@ export class Upstream implements PeerNetwork {
   readonly #keepaliveTicks: number;
   readonly #confirmedBytes: number;
   /**
-   * The connections by member ID in the observer's member list. Another member may have taken over the address; its
-   * status then shows its real ID.
+   * The connections, keyed by member ID in the observer's member list. If another member has taken over a member's
+   * address, the connection's status shows the ID of the member that actually responds.
    */
   readonly #members = new Map<NodeId, MemberConnection>();
   /** Connections to the seed URLs. They exist only while no known member responds. */
@@ -119,13 +122,19 @@ export class Upstream implements PeerNetwork {
   /** The connection on which proposals and ReadIndex requests are sent. */
   #route: MemberConnection | null = null;
   #storedIndex: number;
-  /** The bytes of the source's flow-control window taken by entries that have not been acknowledged as stored. */
+  /**
+   * The bytes of received entries that the observer has not yet acknowledged as stored. They count against the sending
+   * member's flow-control window.
+   */
   #unconfirmedBytes = 0;
-  /** The highest applied index among the members, sampled at the last election timeout and at the one before. */
+  /**
+   * The highest applied index among the members, sampled once per election timeout. `#dueIndex` holds the previous
+   * sample.
+   */
   #highestIndex = 0;
   #dueIndex = 0;
   #ticks = 0;
-  /** The last tick at which the observer had a source and no replication lag. */
+  /** The last tick at which the observer was replicating from a member and had no replication lag. */
   #keptUpTick = 0;
   #isLeaving = false;
   #isRejected = false;
@@ -159,8 +168,8 @@ export class Upstream implements PeerNetwork {
       ended: () => this.#reevaluate(),
     };
     this.#fetch = new DatabaseFetch(deps, options, {
-      // Make the donor retain its Raft log: it does so only briefly after a transfer, and loading the database can take
-      // longer.
+      // Make the member that sent the database retain its Raft log. By default it retains the log only briefly after a
+      // transfer, and loading the database can take longer.
       arrived: (donor) => {
         this.#sendProgress(donor);
         donor.flush();
@@ -188,16 +197,17 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * The replication lag in entries: those not applied here although a member had applied them an election timeout ago.
-   * Newer entries count as in flight.
+   * The replication lag in entries: the number of entries that some member had applied an election timeout ago and that
+   * the observer has not applied yet. Newer entries count as in flight.
    */
   get entriesBehind(): number {
-    // On a slow link the source's status is queued after the entries, so the lag is unknown but at least 1.
+    // On a slow link, the sending member's status frame is queued behind its entries. The exact lag is then unknown,
+    // but it is at least one entry.
     const leastCount = this.#source?.isBackedUp === true ? 1 : 0;
     return Math.max(leastCount, this.#dueIndex - this.#deps.consensus.appliedIndex);
   }
 
-  /** How long the observer has been lagging or without a source; 0 while it is caught up. */
+  /** How long the observer has been lagging or has had no member to replicate from; 0 while it is caught up. */
   get behindMs(): number {
     return (this.#ticks - this.#keptUpTick) * this.#options.heartbeatMs;
   }
@@ -303,8 +313,8 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Returns the responsive members that the observer may use. If a leader reports divergence, its followers are
-   * excluded too, even those that lag too much to detect it.
+   * Returns the responsive members that the observer may use. If a leader reports that the observer's log has diverged,
+   * that leader's followers are excluded too, even followers that lag too much to detect the divergence.
    */
   #usable(): MemberConnection[] {
     const responsive = this.#responsive();
@@ -324,7 +334,8 @@ export class Upstream implements PeerNetwork {
     const { link } = this.#deps;
     const known = [...this.#members.values()].flatMap(({ urls }) => urls);
     const wanted = isLost ? link.seeds.filter((url) => !known.includes(url)) : [];
-    // The seeds can change, for example with DNS. A responsive seed is kept anyway until a known member responds.
+    // The list of seed URLs can change, for example through DNS. A seed that responds is kept even if it has left the
+    // list, until a known member responds.
     const kept = this.#seeds.filter(({ urls, isResponsive }) => wanted.includes(urls[0]!) || (isLost && isResponsive));
     for (const seed of this.#seeds) if (!kept.includes(seed)) seed.close();
     const added = wanted.filter((url) => !kept.some(({ urls }) => urls[0] === url));
@@ -336,9 +347,9 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Sends each leader one ReadIndex request purely as a divergence check. It is the only way to detect that the
-   * observer is ahead of the cluster: a lagging member looks the same, but a quorum does not confirm its index. A
-   * leader that is not connected is reached through its followers.
+   * Sends each leader one ReadIndex request, only to check whether the observer's log has diverged. An observer that is
+   * ahead of a member may have diverged, or the member may just be lagging. Only a commit index confirmed by a quorum
+   * tells the two cases apart. A leader that is not connected is reached through its followers.
    */
   #verifyLeader(connection: MemberConnection): void {
     const { status } = connection;
@@ -357,8 +368,8 @@ export class Upstream implements PeerNetwork {
   #received(connection: MemberConnection, frame: Uint8Array): void {
     if (frame[0] === FrameKind.Standing) {
       const status = MemberStanding.decode(frame, 1);
-      // The source has stopped sending, or has not received Follow yet. Choose a source again; duplicate entries are
-      // harmless.
+      // The member that the observer replicates from has stopped sending entries, or has not received the Follow
+      // request yet. Choose a member again; duplicate entries are harmless.
       if (connection === this.#source && !status.isFeeding) this.#source = null;
       connection.status = status;
       return this.#reevaluate();
@@ -375,13 +386,15 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Passes Raft those of these committed entries that it lacks. With no entries, the message only announces the leader.
+   * Passes Raft the committed entries in `entries` that are not in its log yet. With no entries, the message only tells
+   * Raft who the leader is.
    */
   #append(entries: readonly Entry[]): void {
     const { consensus, observerId } = this.#deps;
     const last = consensus.lastEntry;
     const knownCount = entries.length === 0 ? 0 : last.index + 1 - entries[0]!.index;
-    // There is a gap: these entries belong to an earlier Follow request, and those for the current request come later.
+    // These entries would leave a gap in the log, so drop them. They answer an earlier Follow request, and the entries
+    // for the current request come later.
     if (knownCount < 0) return;
     const message = new Message(MessageType.App, observerId, this.#leader.id);
     message.index = index(last.index);
@@ -428,7 +441,10 @@ export class Upstream implements PeerNetwork {
     connection.send(frameOf(FrameKind.Progress, ObserverProgress, progress));
   }
 
-  /** Re-evaluates who the leader is, where requests are sent, and which member is the source. */
+  /**
+   * Re-evaluates who the leader is, which member receives the observer's requests, and which member the observer
+   * replicates from.
+   */
   #reevaluate(): void {
     if (this.#isStopped) return;
     const usable = this.#usable();
@@ -442,8 +458,8 @@ export class Upstream implements PeerNetwork {
     if (leader.id !== before.id || leader.term !== before.term) this.#reportLeaderToRaft();
     if (this.#fetch.isUnderWay) this.#fetch.checkDonor();
     else this.#chooseSource(usable);
-    // Without a direct connection to the leader, prefer the source: a follower that forwards a request learns of its
-    // commit immediately.
+    // Without a direct connection to the leader, send requests to the member that the observer replicates from: the
+    // leader immediately sends the new commit index to a follower that has forwarded a request.
     const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
     this.flush();
@@ -455,8 +471,8 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Shuts the observer down if it is a clone, or if in two consecutive checks all members that have a leader are
-   * incompatible with it.
+   * Shuts the observer down if another process runs with its ID, or if two consecutive checks find the observer
+   * incompatible with every member that has a leader.
    */
   #checkRejection(): void {
     const { maxLearners } = this.#options;
@@ -485,8 +501,8 @@ export class Upstream implements PeerNetwork {
 
   #chooseSource(usable: readonly MemberConnection[]): void {
     const { consensus } = this.#deps;
-    // At startup, give all members a moment to respond; otherwise the fastest member would become every observer's
-    // source.
+    // At startup, give all members a moment to respond. Otherwise every observer would replicate from the member that
+    // responds fastest.
     const isEarly = this.#ticks < this.#keepaliveTicks;
     if (isEarly && this.#connections.some(({ status, problem }) => status === null && problem === "")) return;
     const lastIndex = consensus.lastEntry.index;

@@ -10,9 +10,9 @@ export interface FanOutResult<Asked, Answer> {
 }
 
 /**
- * Resolves when each of `members`, which may also be URLs, has responded or failed. `ask` must apply its own timeout,
- * and resolves with null for a member with neither a response nor a failure to report. If `ask` rejects, so does this
- * function.
+ * Calls `ask` for each of `members`, which may also be URLs, and resolves when every call has settled. `ask` must apply
+ * its own timeout. It resolves with null to leave a member out of both the responses and the failures. If `ask`
+ * rejects, so does this function.
  */
 export async function fanOut<Asked, Outcome>(
   members: Iterable<Asked>,

@@ -50,7 +50,10 @@ export interface PeerRequests {
 export interface DatabaseRequest {
   /** The ID of the requesting member; 0n for an observer. */
   readonly memberId: bigint;
-  /** The database must have applied this index, because the requester's WAL has no earlier entries. */
+  /**
+   * The provided database must have applied at least this Raft index, because the requester's WAL has no earlier
+   * entries.
+   */
   readonly leastIndex: number;
   /** The snapshot format. Null only checks whether a database is available. */
   readonly form: SnapshotForm | null;
@@ -94,7 +97,8 @@ export type HashKvOutcome =
 
 export type KeepAliveOutcome =
   /**
-   * `furtherTtlsSeconds` has the TTLs of the leases after the first, in order, as far as the leader got. Default: none.
+   * The lease was renewed. For a batch of leases, `furtherTtlsSeconds` has the TTLs of the following leases that the
+   * leader also renewed, in order. Default: none.
    */
   | { readonly kind: "renewed"; readonly ttlSeconds: number; readonly furtherTtlsSeconds?: readonly number[] }
   | { readonly kind: "not found" }
@@ -106,8 +110,9 @@ export type KeepAliveOutcome =
 export const RENEWALS_PER_REQUEST_MAX = 512;
 
 /**
- * Renews the first lease, and then the following ones until one would have to wait. The response never waits for a
- * later lease, because it would then overstate the remaining TTL of the earlier ones.
+ * Renews a batch of leases in order, and stops at the first lease after the first whose renewal would have to wait.
+ * Waiting for that lease would delay the response, which would then overstate the remaining TTL of the leases already
+ * renewed.
  */
 export function renewInOrder(
   leader: Pick<PeerRequests, "leaseKeepAlive">,
@@ -148,7 +153,7 @@ export interface Unreachable {
   readonly kind: "unreachable";
   /** What went wrong with the last URL tried. */
   readonly message: string;
-  /** True if an HTTP server responded at that URL, but not with a response to this request. */
+  /** True if an HTTP server responded at that URL, but its response was not of the kind that this request expects. */
   readonly isOtherService?: boolean;
 }
 
@@ -173,7 +178,8 @@ export const PEER_TEXTS = {
  */
 export interface LeaderLink {
   /**
-   * Renews leases. `ids` must not be empty. The outcome is for the first ID, and may include the TTLs of further ones.
+   * Renews a batch of leases. `ids` must not be empty. The outcome is for the first lease, and may include the TTLs of
+   * the following leases.
    */
   leaseKeepAlive(peerUrls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void;
   leaseTimeToLive(
@@ -212,8 +218,8 @@ interface LeaderRequestHandler<Outcome> {
 }
 
 /**
- * The delay between attempts, as in etcd. etcd checks for a new leader only once per election timeout; here every
- * attempt does.
+ * The delay between attempts to reach the leader, as in etcd. Every attempt checks for a new leader, whereas etcd
+ * checks only once per election timeout.
  */
 const RETRY_MS = 50;
 
@@ -263,8 +269,8 @@ export class LeaderRequest<Outcome> {
     if (!handler.isWaiting) return this.abandon();
     if (this.#member.consensus.isLeader && this.#member.state.lessor.isPrimary) return this.#end(() => handler.leads());
     const urls = this.#leaderUrls();
-    // Wait if no leader is known, or if this member was just elected: it can serve the request once it has applied its
-    // term's first entry.
+    // Retry later if no leader is known, or if this member was just elected. A new leader can serve the request once it
+    // has applied the first entry of its term.
     if (urls === null || this.#member.consensus.isLeader) return this.#tryLater();
     if (urls.length === 0) return this.#end(() => handler.gaveUp("NoLeader"));
     const asked = ++this.#attemptCount;
@@ -282,8 +288,8 @@ export class LeaderRequest<Outcome> {
   }
 
   /**
-   * Retries as soon as there is a new leader, without waiting for `asked`, because a dead host does not even refuse
-   * connections.
+   * Retries as soon as there is a new leader, without waiting for a response from `asked`, the previous leader. A dead
+   * host does not even refuse connections, so that request would hang.
    */
   #watchForNewLeader(asked: NodeId): void {
     this.#retry = this.#member.options.timers.after(RETRY_MS, () => {
@@ -295,7 +301,8 @@ export class LeaderRequest<Outcome> {
   }
 
   /**
-   * Returns the leader's peer URLs, or null if no leader is known or the entry that adds it is not applied here yet.
+   * Returns the leader's peer URLs. Returns null if no leader is known, or if this member has not yet applied the entry
+   * that adds the leader to the cluster.
    */
   #leaderUrls(): readonly string[] | null {
     return this.#member.state.membership.member(this.#member.consensus.leader)?.peerUrls ?? null;

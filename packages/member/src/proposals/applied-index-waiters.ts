@@ -25,7 +25,10 @@ export class AppliedIndexWaiters {
   readonly #clock: Clock;
   /** One wait per request, in arrival order, which is also the order of their indexes and deadlines. */
   readonly #waits: Wait[] = [];
-  /** Like {@link #waits}, but these also complete when a long-running entry blocks applying. */
+  /**
+   * Like {@link #waits}, but these waits also complete early when a long-running entry blocks the applying of later
+   * entries.
+   */
   readonly #briefWaits: Wait[] = [];
   #isStopped = false;
 
@@ -48,7 +51,7 @@ export class AppliedIndexWaiters {
     else this.#wait(this.#briefWaits, done);
   }
 
-  /** Call once per turn. Completes the waits whose entries are applied. */
+  /** Call once per event-loop turn. Completes the waits whose entries are applied. */
   release(): void {
     const { appliedIndex, isApplyBlocked } = this.#consensus;
     release(this.#waits, appliedIndex);

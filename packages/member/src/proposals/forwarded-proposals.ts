@@ -33,8 +33,8 @@ const NO_KEY = "a put without a key";
 export function checkForwarded(message: Message): void {
   if (message.type !== MessageType.Prop) return;
   for (const { type, data } of message.entries) {
-    // The member that received the request has checked its own configured size limit, which may differ between members.
-    // This limit is the same on all.
+    // Check only the hard size limit, which is the same on all members. The configured request limit may differ between
+    // members, and the member that received the request has already checked its own.
     if (data.length > ENTRY_BYTES) throw new MalformedMessage("an entry that is too large to be sent to other members");
     if (type === EntryType.ConfChange) checkChange(data);
     else if (type === EntryType.Normal) checkOperation(data);
@@ -64,7 +64,7 @@ function checkOperation(data: Uint8Array): void {
   }
 }
 
-/** The operations that only need to decode successfully. */
+/** The request types of operations whose only validation is that they decode successfully. */
 const REQUEST_TYPES = new Map<RaftOp, { decode(buffer: Uint8Array, start: number, end: number): object }>([
   [RaftOp.Compaction, CompactionRequest],
   [RaftOp.LeaseGrant, LeaseGrantRequest],
