@@ -110,9 +110,8 @@ export type KeepAliveOutcome =
 export const RENEWALS_PER_REQUEST_MAX = 512;
 
 /**
- * Renews a batch of leases in order, and stops at the first lease after the first whose renewal would have to wait.
- * Waiting for that lease would delay the response, which would then overstate the remaining TTL of the leases already
- * renewed.
+ * Renews a batch of leases in order. After the first lease, it stops as soon as a renewal would have to wait. Waiting
+ * would delay the response, which would then overstate the remaining TTL of the leases already renewed.
  */
 export function renewInOrder(
   leader: Pick<PeerRequests, "leaseKeepAlive">,

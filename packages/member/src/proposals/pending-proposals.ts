@@ -8,7 +8,7 @@ import type { ApplyResult } from "../state-machine/apply-result.ts";
 
 /** Responds to the caller of a proposal. One handler per RPC method serves all its proposals. */
 export interface ProposalHandler {
-  /** Called when the entry is applied. `outcome` is reused, and borrowed until return. */
+  /** Called when the entry is applied. The `outcome` object is reused, so it is valid only during this call. */
   applied(pending: PendingProposal, outcome: ApplyResult): void;
   /** Called when the proposal was rejected, or timed out or was canceled before its entry was applied. */
   failed(pending: PendingProposal, error: ErrorKind): void;
@@ -53,7 +53,7 @@ export class PendingProposal implements Proposal {
 export class PendingProposals {
   #slots: (PendingProposal | null)[] = new Array<PendingProposal | null>(FIRST_SLOTS).fill(null);
   #count = 0;
-  /** A lower bound on the IDs in the ring, where the timeout sweep starts. */
+  /** A lower bound on the request IDs in the ring buffer. The search for timed-out proposals starts at this ID. */
   #oldest = 0;
   #newest = 0;
   #sizeBytes = 0;
@@ -141,27 +141,38 @@ export class PendingProposals {
   }
 }
 
-/** The ring's length is a power of two. */
+/** The initial length of the ring buffer, which must be a power of two. */
 const FIRST_SLOTS = 1024;
 
-/** Hot path. An ID has 48 bits, so `%` would be a slow floating-point remainder. */
+/**
+ * Returns the ring buffer slot of a request ID. Hot path: an ID has 48 bits, so `%` would be a slow floating-point
+ * remainder.
+ */
 function slotOf(idLow: number, slots: readonly unknown[]): number {
   return idLow & (slots.length - 1);
 }
 
 const WRITES_MAX = 200_000;
 /**
- * The most bytes of all pending entries. It is below Raft's limit for uncommitted entries (startup/open-member.ts), so
- * that a client gets an error instead of waiting. It also bounds what a follower buffers for its connection to the
- * leader.
+ * The limit on the total size of all pending proposals. It is below Raft's limit for uncommitted entries
+ * (startup/open-member.ts), so that a client gets an error instead of waiting. The limit also bounds what a follower
+ * buffers for its connection to the leader.
  */
 const BYTES_MAX = 192 * 1024 * 1024;
-/** The minimum size charged for a write, so that one measure covers both the count limit and the size limit. */
+/**
+ * Every pending write counts as at least this many bytes, so that a limit in bytes also enforces the limit on the
+ * number of writes.
+ */
 const SLOT_BYTES = BYTES_MAX / WRITES_MAX;
-/** Below this count and this size, writes are admitted without per-client accounting. */
+/**
+ * While the pending writes stay below this count and the size below, new writes are admitted without per-client
+ * accounting.
+ */
 const UNRESERVED_WRITES = (WRITES_MAX / 8) * 7;
 const UNRESERVED_BYTES = (BYTES_MAX / 8) * 7;
-/** A client may hold at most the free capacity divided by this. */
+/**
+ * When the queue is nearly full, one client's pending writes may use at most the free capacity divided by this number.
+ */
 const SHARE = 8;
 
 /**
@@ -178,7 +189,7 @@ const SHARE = 8;
  */
 export class ProposalLimiter {
   readonly #pending: PendingProposals;
-  /** The bytes held by each client; null until it is needed. */
+  /** The bytes of pending writes per client. Null until the queue is nearly full and the totals are needed. */
   #held: UsageTally | null = null;
 
   constructor(pending: PendingProposals) {

@@ -79,7 +79,7 @@ export class Proposals {
     return this.#pending.count;
   }
 
-  /** The total size of those entries, in bytes. */
+  /** The total size of the proposed entries that are not yet applied, in bytes. */
   get pendingBytes(): number {
     return this.#pending.sizeBytes;
   }
@@ -120,8 +120,8 @@ export class Proposals {
       handler.failed(pending, rejection);
       return;
     }
-    // The request size limit is etcd's, which does not allow for revision metadata, so the very largest entries go
-    // without it.
+    // Leave out the revision metadata if the entry would then exceed the maximum entry size. That can happen for the
+    // very largest requests, because the request size limit is etcd's and leaves no space for the metadata.
     const isStamped = mayMakeRevision(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
     const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
     const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
@@ -136,8 +136,8 @@ export class Proposals {
   }
 
   /**
-   * Encodes an internal operation for a leader to insert at a specific position in the Raft log. No caller waits for
-   * it.
+   * Encodes an internal operation as entry data, which a leader inserts at a specific position in the Raft log. No
+   * caller waits for the entry's result.
    */
   ownEntry(op: RaftOp, bytes: Uint8Array): Uint8Array {
     const { ids, state } = this.#deps;
@@ -162,7 +162,10 @@ export class Proposals {
     consensus.proposeConfChange({ id, ...encodeChange(change) }, isWanted);
   }
 
-  /** Call for every applied entry, those of other members included. `outcome` is borrowed until return. */
+  /**
+   * Call for every applied entry, including entries that other members proposed. `outcome` is valid only during this
+   * call.
+   */
   entryApplied(idHigh: number, idLow: number, outcome: ApplyResult): void {
     if (idHigh !== this.#deps.ids.high) return;
     const pending = this.#pending.take(idLow) ?? this.#takeChange(idLow);
@@ -193,8 +196,8 @@ export class Proposals {
    */
   termBegan(term: number): void {
     for (const pending of this.#pending.proposedBefore(term)) {
-      // The next leader makes its own decisions about leases, and a disconnected client may have retried on another
-      // member.
+      // Do not propose these again: the next leader makes its own decisions about lease expiry, and a disconnected
+      // client may have retried on another member.
       if (pending.leaderTerm !== null || !pending.isWanted) continue;
       pending.proposedTerm = 0;
       this.#deps.consensus.propose(pending);
@@ -202,10 +205,11 @@ export class Proposals {
   }
 
   /**
-   * Call when a message to the leader was lost, possibly with a proposal. This happens to a member's first proposals,
-   * because its peers reconnect while it starts. The next {@link expire} fails the internal proposals so that their
-   * callers retry. Those publish the member's name and URLs or clear its NOSPACE alarm, and are idempotent. Client
-   * proposals keep waiting, because they may have arrived after all.
+   * Call when a message to the leader was lost, possibly with a proposal in it. This happens to a member's first
+   * proposals, because its peers reconnect while it starts. The next {@link expire} fails the internal proposals, so
+   * that their callers retry. Retrying is safe, because internal proposals only publish the member's name and URLs or
+   * clear its NOSPACE alarm, which is idempotent. Client proposals keep waiting, because they may have reached the
+   * leader after all.
    */
   leaderUnreachable(): void {
     this.#mayHaveLost = true;
@@ -287,7 +291,7 @@ export class Proposals {
   }
 
   readonly #timeoutOf = (pending: PendingProposal): ErrorKind => {
-    // Without a leader the proposal never reached Raft. etcd reports that as the caller's own deadline.
+    // A proposal that found no leader never reached Raft. etcd reports that case as "context deadline exceeded".
     return pending.proposedTerm > 0 ? this.#deps.timeoutOf(pending.startedMs) : "ContextDeadlineExceeded";
   };
 }

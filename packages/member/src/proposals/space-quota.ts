@@ -54,9 +54,9 @@ export type SpaceQuotaOptions = Pick<
 /** The alarm may be cleared when at most this share of each limit is in use. */
 const DISARM_SHARE = 0.9;
 /**
- * During an alarm, writes still enter the Raft log and are rejected when applied, because only the log shows whether
- * the alarm was just cleared. But retrying clients must not fill the WAL of a full member, so beyond this budget writes
- * are rejected immediately.
+ * The most bytes of writes that may enter the Raft log during a NOSPACE alarm. Such writes are normally rejected only
+ * when applied, because only the log order shows whether the alarm was just cleared. Beyond this limit they are
+ * rejected immediately, so that retrying clients do not fill the WAL of a full member.
  */
 const REJECTED_BYTES_MAX = 256 * 1024;
 const REJECTED_BYTES_PER_CHECK = 8 * 1024;
@@ -66,25 +66,25 @@ const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 export class SpaceQuota {
   readonly #deps: SpaceQuotaDeps;
   readonly #options: SpaceQuotaOptions;
-  /** This limit and the next are Infinity if disabled. */
+  /** The quota for live data. This field and `#historyLimitBytes` are Infinity if the limit is disabled. */
   readonly #quotaBytes: number;
   readonly #historyLimitBytes: number;
-  /** The bytes of history that fit on the fullest voter's volume. */
+  /** The size of revision history that fits on the disk of the voter with the least free space, in bytes. */
   #historyOnVolumesBytes: number = Number.POSITIVE_INFINITY;
   readonly #compactsForSpace: boolean;
   /**
-   * The size of the largest write that did not fit; 0 if the database was full regardless of a write; null while there
-   * appears to be space.
+   * The size of the largest write that exceeded the storage limits. 0 if the database was found full without a write;
+   * null while there appears to be space.
    */
   #missingBytes: number | null = null;
   #isDisarming = false;
-  /** The origin of this member's alarm at the last check; null if it had none. */
+  /** Who had raised this member's NOSPACE alarm at the last check; null if there was no alarm. */
   #origin: AlarmOrigin | null = null;
   #isStarted = false;
   #rejectBudgetBytes: number = REJECTED_BYTES_MAX;
   /** The number of alarms that this member has proposed and that are not applied yet. */
   #raising = 0;
-  /** Rejects the write that did not fit, once the alarm is raised. */
+  /** Once the NOSPACE alarm is raised, rejects the write that exceeded the quota. */
   readonly #raised: ProposalHandler = {
     applied: (pending) => this.#reject(pending),
     failed: (pending) => this.#reject(pending),
@@ -100,8 +100,8 @@ export class SpaceQuota {
   }
 
   /**
-   * The size below which automatic compaction should keep the history: its limit, or less if a volume cannot hold that
-   * much.
+   * The size below which automatic compaction should keep the revision history: the configured history limit, or less
+   * if a voter's disk cannot hold that much.
    */
   get historyLimitBytes(): number {
     return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes);
@@ -146,21 +146,25 @@ export class SpaceQuota {
   }
 
   /**
-   * True only on voters. A full learner or observer must not block the cluster, and stops appending entries instead
-   * (consensus/wal-writer.ts).
+   * True if this member is a voter and its disk is full. A full learner or observer must not block the cluster with an
+   * alarm, and stops appending entries instead (consensus/wal-writer.ts).
    */
   #isVolumeFull(): boolean {
     const { volumes, state, memberId } = this.#deps;
     return volumes.headroomBytes < 0 && state.membership.member(memberId)?.isLearner === false;
   }
 
-  /** Call after each measurement of the volumes. Raises the alarm if they are full, even without writes. */
+  /**
+   * Call after each measurement of free disk space. Raises the NOSPACE alarm if a volume is full, even if no write is
+   * arriving.
+   */
   measured(): void {
     if (this.#isVolumeFull() && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
     const { storage } = backend;
-    // The history is counted before compression, and the space of compacted records is about to be reclaimed.
+    // Work out how much history fits on disk. History is measured before compression, so scale the free disk space by
+    // the compression ratio. Also count the space of compacted records, which is about to be reclaimed.
     const roomBytes =
       this.#deps.guard.leastHeadroomBytes * Math.max(1, storage.sizeBytes() / Math.max(1, storage.diskBytes()));
     const droppedBytes = Math.max(0, backend.sizeBytes() - this.#liveBytes() - store.index.historyBytes);
@@ -168,9 +172,9 @@ export class SpaceQuota {
   }
 
   /**
-   * Checks the quota for entries relayed from an observer, which has no limits of its own. They enter the Raft log
-   * either way, and the alarm rejects them when they are applied. Returns false if the alarm has only just been
-   * proposed.
+   * Checks the quota for entries relayed from an observer (a read replica), which has no storage limits of its own. The
+   * entries enter the Raft log even if they exceed the quota, and the NOSPACE alarm then rejects them when they are
+   * applied. Returns false if the alarm has only just been proposed.
    */
   admitsRelayed(entries: readonly Entry[]): boolean {
     const costBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
@@ -194,8 +198,8 @@ export class SpaceQuota {
   }
 
   /**
-   * Call once all entries from before the start are applied. Until then, an active alarm may be one that a later entry
-   * clears.
+   * Call once all entries written before this member started are applied. Until then, an active alarm may be out of
+   * date, because a later entry may clear it.
    */
   started(): void {
     this.#noteOrigin();
@@ -213,7 +217,8 @@ export class SpaceQuota {
     this.#storeOrigin();
     if (!autoDisarmNoSpace || !this.#isStarted || this.#isDisarming) return;
     if (!this.#isRaised()) {
-      // While an alarm proposal is pending, remember its cause even if space has been freed meanwhile.
+      // While a proposal to raise the alarm is pending, keep the size of the write that caused it, even if space has
+      // been freed meanwhile.
       if (this.#raising === 0 && this.#fits(this.#missingBytes ?? 0)) this.#missingBytes = null;
       return;
     }
@@ -223,16 +228,17 @@ export class SpaceQuota {
     const ended = (): void => {
       this.#isDisarming = false;
     };
-    // If the proposal is lost, the next check repeats it.
+    // If the proposal to clear the alarm is lost, the next check repeats it.
     const { memberId: memberID, proposals } = this.#deps;
     const bytes = AlarmRequest.encode({ action: AlarmAction.DEACTIVATE, memberID, alarm: AlarmType.NOSPACE });
     proposals.proposeOwn(RaftOp.Alarm, bytes, { applied: ended, failed: ended });
   }
 
   /**
-   * Infers the origin of an alarm from etcd or an earlier release, whose entries and snapshots do not state one. Those
-   * releases clear any alarm that is active at startup, so an alarm from before the start counts as this member's,
-   * whether it is in the database or the WAL. A later alarm counts as an operator's, unless this member has been full.
+   * Infers whether this member or an operator raised a NOSPACE alarm that was written by etcd or an earlier release,
+   * which do not record that. Those releases clear any alarm that is active at startup, so an alarm from before startup
+   * counts as raised by this member, whether it is in the database or the WAL. A later alarm counts as raised by an
+   * operator, unless this member has run out of space.
    */
   #noteOrigin(): void {
     const { memberId, state } = this.#deps;
@@ -242,7 +248,7 @@ export class SpaceQuota {
       this.#origin ??= !this.#isStarted || this.#missingBytes !== null || !this.hasEnoughSpace ? "member" : "operator";
   }
 
-  /** Persists an inferred origin for the next start. */
+  /** Persists who is inferred to have raised the NOSPACE alarm, so that the next start knows it. */
   #storeOrigin(): void {
     const { memberId, state } = this.#deps;
     if (this.#origin !== null && state.alarms.originOf(memberId) === "unknown")
@@ -254,12 +260,12 @@ export class SpaceQuota {
     if (pending.call !== null) failWith(pending.call, "NoSpace");
   }
 
-  /** True if a write of this size stays within `share` of the limits. */
+  /** True if usage stays within the fraction `share` of the storage limits after a write of this size. */
   #fits(costBytes: number, share = 1): boolean {
     const { state, proposals } = this.#deps;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
-    // With automatic compaction, the history may borrow the unused quota, because the compaction needs time after a
-    // large delete.
+    // With automatic compaction, the revision history may also use the unused part of the live-data quota. A large
+    // delete turns live data into history at once, and compacting that history takes time.
     const borrowedBytes = this.#compactsForSpace ? leftBytes : 0;
     return leftBytes > 0 && state.store.index.historyBytes < share * this.#historyLimitBytes + borrowedBytes;
   }

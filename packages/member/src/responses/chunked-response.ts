@@ -83,7 +83,7 @@ export class ChunkedWriter extends Writer {
   }
 }
 
-/** The parts of a member that this file uses. */
+/** The parts of a member that sending a chunked response needs. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
 /** Responses larger than this are sent in chunks. */
@@ -97,12 +97,15 @@ export const TURN_RECORDS = 1000;
 const BYTES_PER_RECORD = 4096;
 const CHUNK_BYTES = 64 * 1024;
 
-/** Returns how much of the {@link TURN_RECORDS} budget it takes to copy `count` records with a total of `sizeBytes`. */
+/**
+ * Returns the cost of copying `count` records with a total size of `sizeBytes`, in units of the work budget
+ * {@link TURN_RECORDS}.
+ */
 export function copyingCost(count: number, sizeBytes: number): number {
   return count + Math.floor(sizeBytes / BYTES_PER_RECORD);
 }
 
-/** Sends the response in `writer` in chunks. All its records must currently be readable at `revision`. */
+/** Sends the response in `writer` in chunks. All records of the response must currently be readable at `revision`. */
 export function respondChunked(member: ServedMember, call: ServerCall, writer: ChunkedWriter, revision: number): void {
   const { totalBytes } = writer;
   if (totalBytes > MESSAGE_SIZE_MAX) failTooLarge(call, totalBytes);
@@ -140,7 +143,8 @@ class ChunkedBody implements BodySource {
     this.#written = written;
     this.#beganMs = member.options.clock.monotonicMs();
     this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, 0);
-    // The response's length was already sent, so the stream must be reset: an error status cannot replace the rest.
+    // If the client stalls, reset the stream. The response's length was already sent, so an error status cannot replace
+    // the rest of the message.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
   }
 
@@ -169,7 +173,8 @@ class ChunkedBody implements BodySource {
         this.#fill(Math.min(maxBytes, CHUNK_BYTES));
       } catch (error) {
         if (!(error instanceof StorageCorruptError)) throw error;
-        // Reset the stream. The client retries, and then gets the corruption error (large-response.ts).
+        // A record is corrupt, so reset the stream. The client retries, and then gets the corruption error
+        // (large-response.ts).
         this.#call.cutOff();
         return null;
       }
@@ -182,8 +187,8 @@ class ChunkedBody implements BodySource {
   /** Called when the whole response was read, the client disconnected, or the response was aborted. */
   released(): void {
     this.isReleased = true;
-    // Charge the copying time separately: the call counts as ended when its response starts, but copying is most of the
-    // work.
+    // Add the copying time to the client's traffic accounting separately. The call is accounted as ended when its
+    // response starts, but copying the records is most of the work.
     const { clock, traffic } = this.#member.options;
     traffic?.charge(this.#call, "timeMicros", (clock.monotonicMs() - this.#beganMs) * 1000);
     this.#pin.release();
@@ -199,7 +204,10 @@ class ChunkedBody implements BodySource {
     this.#call.cutOff();
   }
 
-  /** Copies encoded bytes and records into the chunk, until it has `goalBytes` or this turn's budget is used up. */
+  /**
+   * Copies encoded bytes and records into the chunk, until the chunk has `goalBytes` or the work budget of this
+   * event-loop turn is used up.
+   */
   #fill(goalBytes: number): void {
     const chunk = this.#chunk;
     const { buffer, lists, position: end } = this.#written;
@@ -226,7 +234,7 @@ class ChunkedBody implements BodySource {
   }
 }
 
-/** The entry in LongReads with which a chunked response waits for its next time slice. */
+/** A placeholder in the LongReads scheduler, with which a chunked response waits for its next time slice. */
 class NextRecords implements LongRead {
   /** Zero, because the connection already accounts for the response's memory. */
   readonly heldBytes = 0;
@@ -255,19 +263,19 @@ class NextRecords implements LongRead {
 }
 
 /**
- * The interval between stall checks. A response is aborted if it blocked a compaction at the last check and its client
- * has read nothing since.
+ * The interval between checks for a stalled client. A response is aborted if it was blocking a compaction at the last
+ * check and its client has read nothing since.
  */
 const CHECK_INTERVAL_MS = 30_000;
 
 /**
- * Pins a revision against compaction while a response that reads it is being sent. A client may read as slowly as it
- * likes until a compaction is waiting for it. If it then reads nothing for a while, the response is aborted with a
- * retryable error. Otherwise the database would grow for as long as a client stalls.
+ * Keeps compaction from removing a revision while a response that reads the revision is being sent. A client may read
+ * as slowly as it likes until a compaction is waiting for the response. If the client then reads nothing for a while,
+ * the response is aborted with a retryable error. Otherwise the database would grow for as long as a client stalls.
  */
 export class ReadPin {
   readonly #member: Pick<MemberView, "options" | "state">;
-  /** The store that was pinned. A snapshot from the leader may replace it. */
+  /** The store whose revision is protected from compaction. A snapshot from the leader may replace that store. */
   readonly #store: Store;
   readonly #revision: number;
   readonly #giveUp: () => void;
@@ -275,7 +283,10 @@ export class ReadPin {
   #hasRead = false;
   #wasBlockingCompaction = false;
 
-  /** `giveUp` must abort the call and release the pin. */
+  /**
+   * `giveUp` is called if the client stalls while a compaction is waiting. It must abort the call, and call
+   * {@link release}.
+   */
   constructor(member: Pick<MemberView, "options" | "state">, revision: number, giveUp: () => void) {
     this.#member = member;
     this.#store = member.state.store;
@@ -285,7 +296,10 @@ export class ReadPin {
     this.#timer = member.options.timers.after(CHECK_INTERVAL_MS, this.#check);
   }
 
-  /** True if a snapshot has replaced the pinned store, which can then no longer be read. */
+  /**
+   * True if a snapshot from the leader has replaced the store that the response reads. The old store can no longer be
+   * read.
+   */
   get isReplaced(): boolean {
     return this.#member.state.store !== this.#store;
   }
@@ -295,7 +309,7 @@ export class ReadPin {
     this.#hasRead = true;
   }
 
-  /** Unpins the revision. Safe to call more than once. */
+  /** Lets compaction remove the revision again. Safe to call more than once. */
   release(): void {
     if (this.#timer === null) return;
     this.#timer.cancel();

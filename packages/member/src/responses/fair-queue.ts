@@ -17,10 +17,13 @@ import { itemsOfHeaviestHolder, type Random } from "@quorate/platform";
 export interface FairQueueOptions<Item> {
   /** The maximum total number of items. Default: no limit. */
   readonly max?: number;
-  /** The maximum number of items per owner. It does not apply to items without an owner (null). Default: no limit. */
+  /** The maximum number of items per owner, such as a user. Items whose owner is null are exempt. Default: no limit. */
   readonly maxPerOwner?: number;
   readonly random?: Random;
-  /** Returns the source of an item. Items with the same source are treated as one client's. */
+  /**
+   * Returns the source of an item, such as the connection on which it arrived. Items with the same source count as one
+   * client's.
+   */
   readonly sourceOf: (item: Item) => unknown;
 }
 
@@ -72,7 +75,7 @@ export class FairQueue<Item> {
     if (this.#isOwnFull(owner)) {
       displaced = this.#pickVictim(itemsOfHeaviestHolder(this.#owners.of(owner), [({ source }) => source]));
     } else if (this.#entries.length >= this.#max) {
-      // Evict by source first: a client can make up owner names, but not connections.
+      // When evicting, look first at the source (the connection): a client can invent owner names, but not connections.
       const added = { item, owner, source: this.#sourceOf(item) };
       const ofSource = this.#sources.longestWith(added.source, added);
       const ofBoth = this.#owners.longestWith(owner, added).filter(({ source }) => source === ofSource[0]!.source);
@@ -95,7 +98,8 @@ export class FairQueue<Item> {
 
   /** Removes and returns the next item; undefined if the queue is empty. */
   next(): Item | undefined {
-    // With a single owner only the sources can rotate, and with a single source only the owners.
+    // Alternate between a round-robin over owners (users) and a round-robin over sources (connections). If all items
+    // share one owner, rotate only the sources, and vice versa.
     const isOwnersTurn = this.#sources.count === 1 || (this.#isOwnersTurn && this.#owners.count > 1);
     const queue = (isOwnersTurn ? this.#owners : this.#sources).first();
     if (queue === undefined) return undefined;
@@ -157,7 +161,10 @@ class RoundRobinQueues<Each> {
     return this.#queues.values().next().value?.items;
   }
 
-  /** Returns the item whose queue has waited longest to be served; the first such item if several share that queue. */
+  /**
+   * Returns the one of `items` whose queue has waited longest to be served. If several of the items are in that queue,
+   * returns the first.
+   */
   longestWaiting(items: readonly Each[], keyOf: (item: Each) => unknown): Each {
     let longest = items[0] as Each;
     if (this.#queues.size === 1) return longest;

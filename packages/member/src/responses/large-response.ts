@@ -21,7 +21,7 @@ import { failThrown, failTooLarge, failWith, respondWith, responseWriter } from 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
-/** A time-sliced read (a RangeScan or a ReadTxn) that did not complete in its first slice. */
+/** A time-sliced read (a RangeScan or a ReadTxn) that did not complete in its first time slice. */
 interface Scan {
   readonly readRevision: number;
   readonly heldBytes: number;
@@ -93,8 +93,8 @@ function respondInChunks(member: ServedMember, call: ServerCall, { revision, wri
 }
 
 /**
- * One time-sliced phase of building a response. It pins the revision, if any, and aborts if the call ends or a snapshot
- * replaces the store.
+ * One phase of building a large response, run in time slices. If the phase reads at a revision, it keeps that revision
+ * from being compacted. The phase aborts if the call ends or a snapshot replaces the store.
  */
 abstract class ResponseStep implements LongRead {
   abstract readonly heldBytes: number;
@@ -119,10 +119,13 @@ abstract class ResponseStep implements LongRead {
     return this.call.isOpen;
   }
 
-  /** Runs one time slice. Returns false when the step is complete: it has responded, or started the next step. */
+  /**
+   * Runs one time slice. Returns false when this phase is complete, and has either sent the response or started the
+   * next phase.
+   */
   protected abstract work(): boolean;
 
-  /** Called when the step completes or is abandoned. */
+  /** Called when this phase of the response completes or is abandoned. */
   protected ended(): void {}
 
   step(): boolean {
@@ -150,7 +153,7 @@ abstract class ResponseStep implements LongRead {
   }
 }
 
-/** The step that continues a range scan. */
+/** The phase of a large response that continues the range scan. */
 class ScanStep extends ResponseStep {
   readonly #scan: Scan;
   readonly #found: () => void;
@@ -180,7 +183,7 @@ class ScanStep extends ResponseStep {
   }
 }
 
-/** The step that adds up the record sizes, because a gRPC message starts with its length. */
+/** The phase of a large response that adds up the record sizes, because a gRPC message starts with its length. */
 class MeasureStep extends ResponseStep {
   readonly heldBytes: number;
   readonly #response: PendingResponse;
@@ -216,8 +219,9 @@ class MeasureStep extends ResponseStep {
 }
 
 /**
- * The step that test-reads all records of a response if the database is known to be corrupt. Once the first chunk is
- * sent, a response can only be aborted, and the client would keep retrying without learning the cause.
+ * The phase of a large response that test-reads all its records, if the database is known to be corrupt. Corruption
+ * must be found before the first chunk is sent: afterwards the response can only be aborted, and the client would keep
+ * retrying without learning the cause.
  */
 class VerifyStep extends ResponseStep {
   readonly heldBytes: number;

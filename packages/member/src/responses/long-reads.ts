@@ -35,14 +35,14 @@ export interface LongRead {
 export const SLICE_KEYS = 20_000;
 
 /**
- * The maximum number of concurrent long reads. With more, each would be so slow that the client is better off retrying
- * later.
+ * The maximum number of concurrent long reads. With more reads, each would be so slow that the client is better off
+ * retrying later.
  */
 const READS_MAX = 1000;
 
 /**
- * The memory limit for all responses in progress. A record takes a few bytes, so this fits twenty responses of ten
- * million records.
+ * The memory limit for all responses in progress. A response needs only a few bytes per record until it is sent, so the
+ * limit fits twenty responses of ten million records.
  */
 const HELD_BYTES_MAX = 1024 * 1024 * 1024;
 
@@ -106,7 +106,7 @@ export class LongReads {
     const hasMore = read.step();
     this.#heldBytes += read.heldBytes - heldBefore;
     if (!hasMore) this.#heldBytes -= read.heldBytes;
-    // The slice that just ran may have stopped the member.
+    // The time slice of the read that just ran may have stopped the member.
     else if (this.#isStopped) read.abandon("stopped");
     else {
       this.#reads.put(ownerOf(read), read);
@@ -122,7 +122,10 @@ export class LongReads {
     this.#slices.begin();
   }
 
-  /** Rejects a read of the client that uses the most memory, preferring `latest`, whose growth exceeded the limit. */
+  /**
+   * Rejects a read of the client that uses the most memory. If possible it rejects `latest`, the read whose growth
+   * exceeded the memory limit.
+   */
   #shedLoad(latest: LongRead): void {
     const heldBytesOf = ({ heldBytes }: LongRead): number => heldBytes;
     const heaviest = itemsOfHeaviestHolder(this.#reads.items(), [holderOf, connectionOf], heldBytesOf);

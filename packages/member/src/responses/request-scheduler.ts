@@ -19,8 +19,8 @@ import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
 import { failWith } from "./respond.ts";
 
 /**
- * A queued request, with a copy of its bytes. While it is queued, the {@link RequestScheduler} is the owner of its
- * call.
+ * A queued request, with a copy of its bytes. While the request is queued, the {@link RequestScheduler} owns the call,
+ * and so is notified if the client cancels.
  */
 export interface WaitingRequest {
   readonly call: ServerCall;
@@ -29,13 +29,19 @@ export interface WaitingRequest {
   run(): void;
 }
 
-/** The time per event-loop turn for requests that are served on arrival, and the minimum for queued requests. */
+/**
+ * The time per event-loop turn for serving requests as they arrive. Queued requests also get at least this much time
+ * per turn.
+ */
 const MS_PER_TURN = 1;
-/** The maximum time per turn for queued requests. Longer turns would delay heartbeats and other clients. */
+/**
+ * The maximum time per event-loop turn for serving queued requests. Longer turns would delay heartbeats and other
+ * clients.
+ */
 const MS_PER_TURN_MAX = 15;
 /**
- * The time for queued requests per millisecond of all other work, which includes reading them and sending their
- * responses.
+ * Queued requests get this many milliseconds for each millisecond that the thread spends on other work. Reading those
+ * requests from sockets and sending their responses counts as other work.
  */
 const MS_PER_OTHER_MS = 1.5;
 /** The memory limit for all queued requests. One client may use at most as much as remains free for the others. */
@@ -65,7 +71,7 @@ export class RequestScheduler implements CallOwner {
   #sizeBytes = 0;
   /** The monotonic time at which the current one-millisecond budget began. */
   #sinceMs = Number.NEGATIVE_INFINITY;
-  /** The thread's CPU time when queued requests were last served, or when the first of them arrived. */
+  /** The thread's CPU time when queued requests were last served, or when the first request was queued. */
   #otherSinceMs = 0;
   #isServing = false;
   #isStopped = false;
@@ -87,8 +93,8 @@ export class RequestScheduler implements CallOwner {
     if (this.#queues.size > 0) return false;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs < MS_PER_TURN) return true;
-    // The budget has expired. If `#turn` is still scheduled, the budget belonged to this turn; otherwise it is an old
-    // one, and a new budget starts.
+    // The one-millisecond time budget has expired. If `#turn` is still scheduled, the budget was spent in the current
+    // event-loop turn, so the request must wait. Otherwise the budget is from an earlier turn, and a new budget starts.
     if (this.#slices.isDue) return false;
     this.#sinceMs = nowMs;
     this.#slices.begin();
@@ -105,7 +111,7 @@ export class RequestScheduler implements CallOwner {
     if (this.#isStopped) return failWith(call, "Stopped");
     const client = call.connection;
     let queue = this.#queues.get(client);
-    // The limit does not apply to a request that is the only one queued.
+    // The memory limit does not apply if the queue is empty, so a single request of any size is accepted.
     if (this.#sizeBytes > 0 && (queue?.sizeBytes ?? 0) + sizeBytes > WAITING_BYTES_MAX - this.#sizeBytes) {
       return failWith(call, "TooManyRequests");
     }
@@ -158,8 +164,8 @@ export class RequestScheduler implements CallOwner {
   /** Serves queued requests until the thread's CPU time reaches `untilMs`. */
   #serve(untilMs: number): void {
     for (let leftMs = untilMs - this.#workedMs(); leftMs > 0; leftMs = untilMs - this.#workedMs()) {
-      // CPU time never advances faster than real time, so the cheaper monotonic clock decides when to read the CPU time
-      // again.
+      // Reading the thread's CPU time is expensive, so read it again only when the monotonic clock shows that the time
+      // may be up. CPU time never advances faster than real time.
       const askAgainMs = this.#clock.monotonicMs() + leftMs;
       do {
         this.#next()?.run();
@@ -198,7 +204,7 @@ export class RequestScheduler implements CallOwner {
     return request;
   }
 
-  /** Removes served and cancelled requests from a queue's array, once there are many of them. */
+  /** Removes served and cancelled requests from a queue's array, once many have accumulated. */
   #compact(queue: ClientQueue): void {
     const finished = queue.next + queue.ended;
     if (finished < FINISHED_MIN || finished * 2 < queue.requests.length) return;

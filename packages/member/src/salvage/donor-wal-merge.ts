@@ -1,7 +1,7 @@
 /**
- * Fills the gaps of a WAL with entries from another member's WAL, the donor. Both may have gaps, and either may end
- * with entries that a later leader has overwritten. An entry is used only if Raft guarantees that it belongs to the
- * same log.
+ * Fills the gaps of a WAL with entries from another member's WAL, called the donor. Both WALs may have gaps, and either
+ * may end with entries that a later leader has overwritten. A donor entry is used only if Raft guarantees that it
+ * belongs to the same Raft log.
  */
 import { type Entry, EntryType } from "@quorate/raft";
 import type { LogReading } from "@quorate/wal/log-reading";
@@ -20,8 +20,8 @@ export function areOfDifferentClusters(log: LogReading, donor: LogReading): bool
 }
 
 /**
- * True if the two WALs share a client request. Request IDs are unique, whereas other entries can be equal in clusters
- * started with the same flags.
+ * True if both WALs contain the same client request, which proves a common history because request IDs are unique.
+ * Other entries prove nothing, because they can be equal in separate clusters started with the same flags.
  */
 export function shareRequest(log: LogReading, donor: LogReading): boolean {
   const own = byIndex(log);
@@ -31,8 +31,8 @@ export function shareRequest(log: LogReading, donor: LogReading): boolean {
 }
 
 /**
- * Returns `log` with the donor's entries added in its gaps, before its start and after its end. Its `gaps` are not
- * updated, and may cover entries that were added.
+ * Returns `log` extended with entries from `donor`, another member's WAL: in the gaps, before the start and after the
+ * end. The result's `gaps` field is not updated, so it may list entries that were added.
  */
 export function withDonatedEntries(log: LogReading, donor: LogReading): LogReading {
   const own = byIndex(log);
@@ -44,13 +44,14 @@ export function withDonatedEntries(log: LogReading, donor: LogReading): LogReadi
 
 function lastSharedIndex(log: LogReading, donor: LogReading): number {
   const [ownEnds, donorEnds] = [endsOfTerms(log), endsOfTerms(donor)];
-  // All entries of a term come from one leader, so two logs with entries of that term agree up to the lower of their
-  // indexes.
+  // All entries of a term come from one leader. So if both logs have entries of a term, the logs are identical up to
+  // the lower of their last indexes in that term.
   const ofSameTerm = [...ownEnds].map(([term, index]) => Math.min(index, donorEnds.get(term) ?? 0));
   const shared = Math.max(committedInBoth(log, donor), ...ofSameTerm);
   const isPrefix = shared >= (log.entries.at(-1)?.index ?? 0);
   if (!isPrefix) return shared;
-  // The lost part may have had entries of a later term than the donor's last entry.
+  // The lost end of this member's WAL may have had entries of a later term than the other WAL's last entry. If so, the
+  // other WAL's uncommitted entries may have been overwritten.
   const isDonorCurrent = (donor.entries.at(-1)?.term ?? 0) >= (log.hardState?.term ?? Infinity);
   return isDonorCurrent ? Infinity : Math.max(shared, donor.hardState?.commit ?? 0);
 }

@@ -8,7 +8,10 @@ import { assert, NO_BYTES } from "@quorate/platform";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 import { keyText } from "./entry-effects.ts";
 
-/** The TTL of a recreated lease: long enough for its holder to reconnect, and for the operator to save its keys. */
+/**
+ * The TTL given to a lease that was lost to corruption and is recreated. It is long enough for the lease holder to
+ * reconnect, and for the operator to save the attached keys.
+ */
 export const RECREATED_TTL_SECONDS = 3600;
 
 /** The roles that each user had before {@link lockDown}. */

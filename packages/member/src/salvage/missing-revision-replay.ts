@@ -18,20 +18,23 @@ import type { ScratchState } from "./scratch-state.ts";
 import { TaintTrackingReplay } from "./taint-tracking-replay.ts";
 import { candidateEntries, contiguousEntriesAfter } from "./wal-alignment.ts";
 
-/** The most candidate entries to try for the revision before the holes. Each costs a copy of the database. */
+/**
+ * The most WAL entries to try as the entry that created the last revision before the missing revisions. Each attempt
+ * costs a copy of the database.
+ */
 const CANDIDATES_MAX = 4;
 const WRITING_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.LeaseRevoke];
 const NOTHING_LOST = { losses: new Map(), unnamed: [], isDoubtful: () => false } as const;
 
 export interface FilledHoles {
-  /** All keys as of a revision at or after the last hole. The state has no tables and no applied index. */
+  /** All keys, as of the last missing revision or a later revision. The state has no tables and no applied index. */
   readonly state: DatabaseState;
   readonly replayedCount: number;
 }
 
 /**
- * Returns null if the WAL does not reach back before the first hole, or if it is ambiguous which entries created the
- * missing records.
+ * Rebuilds the database's missing revisions from the WAL. Returns null if the WAL does not reach back before the first
+ * missing revision, or if it is ambiguous which entries created the missing records.
  */
 export function fillHoles(
   { database, log }: MemberFiles,
@@ -64,8 +67,8 @@ export function fillHoles(
       lastIndex = entry.index;
     }
     const state = scratch.close();
-    // If the holes extend to the end of the database, verify against its applied index and revision, since there are no
-    // later records.
+    // If the missing revisions extend to the end of the database, there are no later records to verify the replay
+    // against. Verify it against the database's applied index and revision instead.
     const isComplete =
       state.revision === Math.min(after, own.revision) && (after <= own.revision || lastIndex === own.appliedIndex);
     if (!isComplete || differ(state.records(), own.records()) !== null) return [];

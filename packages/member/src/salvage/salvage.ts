@@ -51,7 +51,10 @@ export interface SalvageOptions extends ScratchPlatform {
   readonly backupPaths: readonly string[];
   /** The corrupt files of members that may belong to the same cluster, keyed by data directory. Default: none. */
   readonly donors?: ReadonlyMap<string, MemberFiles>;
-  /** The hexadecimal IDs of the members that are known without the database. A backup must contain one of them. */
+  /**
+   * The hexadecimal IDs of the members that are known without reading the database. A backup is used only if it
+   * contains one of these members.
+   */
   readonly memberIds: readonly string[];
   /** An empty directory, which the caller removes afterwards. */
   readonly scratchDirectory: string;
@@ -69,7 +72,7 @@ export interface Salvage {
   readonly replayedCount: number;
   /** The `backupPaths` that were used for the result. */
   readonly usedBackups: readonly string[];
-  /** The paths of the `donors` that share the member's history. */
+  /** The data directories of those other members (`donors`) whose files share this member's history. */
   readonly usedDonors: readonly string[];
   /** The `backupPaths` that belong to a different history. */
   readonly rejectedBackups: readonly string[];
@@ -78,7 +81,10 @@ export interface Salvage {
 /** Describes what a salvage could not recover. Keys are latin1 strings, one character per byte. */
 export interface Loss {
   readonly keys: ReadonlyMap<string, KeyLoss>;
-  /** Keys that a write in the WAL may have changed differently than the snapshot shows. */
+  /**
+   * Keys whose value in the salvaged snapshot may be wrong, because a write in the WAL may have had a different effect
+   * on the original member.
+   */
   readonly uncertainKeys: readonly string[];
   /** Keys that are omitted, because their last known value is attached to a lease that no longer exists. */
   readonly expiredKeys: readonly string[];
@@ -86,28 +92,37 @@ export interface Loss {
   /** Entries missing from both the WAL and the database. They may have changed any key. */
   readonly entries: readonly LogGap[];
   /**
-   * True if the manifest has lost commits. A compression dictionary may then lack its checksum, and the newest file may
-   * be missing undetected.
+   * True if the database's manifest file has lost commits. A compression dictionary may then lack its checksum, and the
+   * loss of the newest database file may go undetected.
    */
   readonly isManifestIncomplete: boolean;
   /** True if changes to leases, users, roles or members may be lost. */
   readonly areRowsLost: boolean;
   /** Leases that have attached keys but whose rows are lost. They were granted again (lost-auth-and-leases.ts). */
   readonly recreatedLeases: readonly bigint[];
-  /** Null unless access was locked down (lost-auth-and-leases.ts). */
+  /**
+   * The roles that were revoked from users because auth changes may be lost; null if that was not necessary
+   * (lost-auth-and-leases.ts).
+   */
   readonly revokedRoles: RevokedRoles | null;
 }
 
-/** A complete state, and the backup that it came from, if any. */
+/** A database state with no missing data, and the backup that the state came from, if any. */
 interface Source extends DatabaseState {
   readonly backupPath?: string | undefined;
 }
 
 const KEY_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.Compaction];
-/** Enabling authentication takes three sequential calls: add root, grant its role, and enable. */
+/**
+ * The minimum number of WAL write batches in which auth can be enabled. Enabling takes three sequential calls: add
+ * root, grant its role, and enable.
+ */
 const BATCHES_TO_ENABLE_AUTH = 3;
 
-/** Throws SnapshotCorruptError for a backup that is corrupt, and the disk's error. */
+/**
+ * Builds a snapshot from a member's corrupt files. Throws SnapshotCorruptError if a backup is corrupt, and rethrows
+ * disk errors.
+ */
 export function salvage(options: SalvageOptions): Salvage {
   return new Salvager(options).run();
 }
@@ -188,7 +203,10 @@ class Salvager {
     );
   }
 
-  /** Replays the WAL onto the complete state from which it gets farthest. Returns null if there is no such state. */
+  /**
+   * Among the states with no missing data, picks the state from which the WAL can be replayed farthest, and replays the
+   * WAL onto it. Returns null if there is no such state.
+   */
   #replayCompleteState(backups: readonly Source[]): Source | null {
     const { database, log } = this.#files;
     const firstHole = database.holes[0]?.from.main ?? Infinity;
@@ -224,7 +242,8 @@ class Salvager {
       database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
     const candidates = isAligned ? [] : candidateEntries(log, this.#lastRecords(keys));
     const flushedIndex = Math.max(base.appliedIndex, database.appliedIndex, isAligned ? 0 : (log.mark?.index ?? 0));
-    // If several entries could have created the last revision, reapplying some is better than skipping some.
+    // If several WAL entries could have created the database's last revision, assume the earliest: reapplying entries
+    // is better than skipping entries.
     const appliedIndex = Math.max(flushedIndex, candidates[0]?.index ?? 0);
     const rowGaps = gapsAfter(log, base.appliedIndex);
     const lacksRows = rowGaps.some(({ firstIndex }) => firstIndex <= appliedIndex);
@@ -234,7 +253,7 @@ class Salvager {
     const scratch = this.#scratch({ records: keys.records, tables });
     const replay = new TaintTrackingReplay(scratch, keys);
     if (lacksRows || (!isAligned && candidates.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
-    // A crash in the middle of a commit may have left only part of the last transaction.
+    // A crash in the middle of a database commit may have stored only part of the last transaction's changes.
     for (const candidate of candidates)
       if (candidate.index > flushedIndex && effectsOf(candidate).op !== RaftOp.Put) replay.taint(candidate);
     let next = appliedIndex + 1;
@@ -281,8 +300,8 @@ class Salvager {
   }
 
   /**
-   * Applies the table changes of the entries after `fromIndex`, up to `untilIndex`. Their key changes are already in
-   * the records.
+   * Applies to the tables, such as leases and users, the changes of the entries after `fromIndex`, up to `untilIndex`.
+   * The entries' changes to keys are already in the salvaged records.
    */
   #tablesAt(tables: Tables, fromIndex: number, untilIndex: number): Tables {
     const entries = this.#files.log.entries.filter(({ index }) => index > fromIndex && index <= untilIndex);
@@ -292,7 +311,7 @@ class Salvager {
     return scratch.close().tables;
   }
 
-  /** True if the entries in the gaps cannot have revoked anyone's access. */
+  /** True if the entries that are missing from the WAL cannot have revoked any user's access. */
   #isAuthKnown(
     { state: { auth } }: ScratchState,
     gaps: readonly LogGap[],
@@ -309,8 +328,9 @@ class Salvager {
         later.reduce((most, entry) => Math.max(most, effectsOf(entry).authRevision), 0) === auth.revision
       );
     }
-    // With auth enabled, an unauthenticated write creates no revision, so such a revision proves that auth was off. But
-    // lost users could have enabled it afterwards.
+    // With auth enabled, an unauthenticated write is rejected and creates no revision. So a revision created by such a
+    // write proves that auth was off at the time. But if user records are lost, auth could have been enabled
+    // afterwards.
     const isAnonymous = (entry: Entry): boolean =>
       isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
     const enablesAt =
@@ -336,8 +356,9 @@ function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
 }
 
 /**
- * True if the donor shares the history of `own`. If a WAL has lost its IDs, the two must have a member in common.
- * Clusters started with the same flags have the same IDs, so the two must also have a request or a record in common.
+ * True if `donor`, another member's files, comes from the same cluster history as `own`. If a WAL has lost its IDs,
+ * both sets of files must list a common member. Separate clusters started with the same flags have the same IDs, so
+ * both must also contain a common request or record.
  */
 function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
   const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);
@@ -362,8 +383,8 @@ function flushedOf(base: DatabaseState, database: DatabaseFiles): number {
 }
 
 /**
- * If a commit after a lost one has changed the auth revision, that number no longer reveals whether other auth rows are
- * missing.
+ * True if both sets of tables store the same auth revision. This matters after a database commit was lost: if a later
+ * commit changed the auth revision, the revision no longer reveals whether other auth rows are missing.
  */
 function hasSameAuthRevision(one: Tables, other: Tables): boolean {
   const revisionIn = (tables: Tables): string =>

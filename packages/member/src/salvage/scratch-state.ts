@@ -16,9 +16,11 @@ export interface ScratchPlatform {
   readonly clock: Clock;
 }
 
-/** The new cluster gets different members, so there is no need to limit learners. */
+/** Salvage does not limit the number of learners, because the rescued cluster gets different members anyway. */
 const LEARNERS_MAX = Number.MAX_SAFE_INTEGER;
-/** No lease expires here. These values only determine the minimum lease TTL, and match a member's defaults. */
+/**
+ * No lease expires during a salvage. These values only determine the minimum lease TTL, and match a member's defaults.
+ */
 const TIMES = { electionTicks: 10, heartbeatMs: 100, leaseCheckpointMs: null } as const;
 
 export class ScratchState {

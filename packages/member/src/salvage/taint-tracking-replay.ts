@@ -17,15 +17,24 @@ import type { ScratchState } from "./scratch-state.ts";
 type TaintedKeys = Pick<MergedKeys, "losses" | "unnamed" | "isDoubtful">;
 
 export class TaintTrackingReplay {
-  /** The lost keys of the merge that no later entry has overwritten or deleted. */
+  /**
+   * The keys whose newest value could not be recovered from the database, and that no later WAL entry has overwritten
+   * or deleted.
+   */
   readonly losses: Map<string, KeyLoss>;
-  /** Keys that a conditional write may have changed differently on the member. */
+  /** Keys that a conditional write may have changed differently in this replay than on the original member. */
   readonly uncertainKeys: Set<string> = new Set();
-  /** Keys whose writes were allowed or denied here by permissions that may differ from the member's. */
+  /**
+   * Keys whose writes this replay allowed or denied using permissions that may differ from those on the original
+   * member.
+   */
   readonly unauthorizedKeys: Set<string> = new Set();
   /** Keys whose value is certain because of a later plain put or delete. */
   readonly settledKeys: Set<string> = new Set();
-  /** Leases that were granted again here, because a key or a put refers to them and their grant may be lost. */
+  /**
+   * Leases that this replay granted again, because a key or a put refers to the lease and its original grant may be
+   * lost.
+   */
   readonly recreatedLeases: Set<bigint> = new Set();
   readonly #scratch: ScratchState;
   readonly #keys: TaintedKeys;
@@ -39,14 +48,14 @@ export class TaintTrackingReplay {
   }
 
   /**
-   * Records that any key may differ from the member's from this point on. With `areRowsLost`, leases and permissions
-   * may differ too.
+   * Records that, from this point of the replay on, any key may differ from its value on the original member. With
+   * `areRowsLost`, leases and permissions may differ too.
    */
   diverge({ areRowsLost }: { readonly areRowsLost: boolean }): void {
     this.#hasDiverged = true;
     if (!areRowsLost || this.#areRowsLost) return;
     this.#areRowsLost = true;
-    // Recreate the missing leases now, so that a later entry that revokes one deletes its keys.
+    // Recreate the missing leases now, so that a later entry that revokes such a lease also deletes the attached keys.
     const { state } = this.#scratch;
     for (const [lease, keys] of keysWithoutLease(state)) {
       this.#recreate(lease);
@@ -55,8 +64,8 @@ export class TaintTrackingReplay {
   }
 
   /**
-   * Taints the keys that this entry writes, without applying it. Used when the state may contain only part of its
-   * effects.
+   * Marks the keys that this entry writes as possibly wrong, without applying the entry. Used when the state may
+   * contain only part of the entry's effects.
    */
   taint(entry: Entry): void {
     for (const key of this.#writtenKeys(effectsOf(entry))) this.uncertainKeys.add(key);
@@ -69,7 +78,8 @@ export class TaintTrackingReplay {
     const isDoubtful = (range: KeyRange): boolean => this.#isTainted(range);
     const lacksLease = this.#areRowsLost && this.#provideLeases(effects);
     const isConditionTainted = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
-    // With auth enabled, a put with a lease needs permission for the lease's other keys.
+    // If lease or auth rows are lost, the outcome of a put with a lease is uncertain: with auth enabled, such a put
+    // needs permission for the lease's other keys.
     const isUncertain =
       isConditionTainted || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
     const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasTaintedKeys);
@@ -90,7 +100,10 @@ export class TaintTrackingReplay {
     return this.#keys.losses.size + this.#keys.unnamed.length > 0;
   }
 
-  /** A key that has been overwritten since stays tainted here, because its version and create revision may be wrong. */
+  /**
+   * True if a key in the range may be wrong. A key stays tainted even after it is overwritten, because its version and
+   * create revision may still be wrong.
+   */
   #isTainted({ key, rangeEnd }: KeyRange): boolean {
     return isSingleKey(rangeEnd) ? this.#keys.isDoubtful(keyText(key)) : this.#hasTaintedKeys;
   }

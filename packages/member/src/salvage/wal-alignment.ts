@@ -15,7 +15,8 @@ export function gapsAfter(log: LogReading, index: number): LogGap[] {
       firstIndex,
       lastIndex,
       batchCountMax:
-        // The first entry of a restored cluster represents the entire contents of the backup.
+        // A gap that starts at index 1 may hide any number of writes, because the first entry of a restored cluster
+        // represents the entire contents of the backup.
         known === undefined || firstIndex === 1 ? Infinity : Math.min(lastIndex - firstIndex + 1, known.batchCountMax),
     });
   };
@@ -43,8 +44,8 @@ export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: Data
 }
 
 /**
- * Returns the entries that could have created these records, which share one revision. Only the manifest can identify
- * the entry for certain.
+ * Returns the WAL entries that could have created these records, which share one revision. Only the database's manifest
+ * file can identify the entry for certain.
  */
 export function candidateEntries(log: LogReading, records: readonly StoredRecord[]): Entry[] {
   const changes = records.map(({ main, sub, isTombstone, bytes }) => {

@@ -30,7 +30,10 @@ import { watchMethods } from "./watch/watch.ts";
 export interface ServiceOptions extends AdmissionOptions {
   /** Lists the backups at the backup destination. Absent if the member makes no backups. */
   readonly listBackups?: ListBackups | undefined;
-  /** Dismisses records of unmerged writes. Absent if the member keeps no such records. */
+  /**
+   * Dismisses the records of an earlier cluster's writes that were never merged into this cluster. Absent if the member
+   * keeps no such records.
+   */
   readonly dismissUnmerged?: DismissUnmerged;
   readonly leaderLink: LeaderLink;
   /** Supplies the process-level fields of the member's health report. By default there are none. */
@@ -72,11 +75,14 @@ const PUT = "/etcdserverpb.KV/Put";
 const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 
 /**
- * Returns the methods that only the HTTP gateway may call. One, the list of a key's versions, is not part of etcd's
- * API. The others replace the public methods with the same path, and are counted and traced as those: a Put that
- * reports whether it created the key, and two methods that learners also serve. Authenticate is needed for the console
- * and for serializable reads by URL. RangeStream is needed for lists by URL; the gateway opens it only after the
- * learner has admitted a Range.
+ * Returns the methods that only the HTTP gateway may call:
+ * - the list of a key's versions, which is not part of etcd's API;
+ * - a Put that reports whether it created the key;
+ * - an Authenticate that learners also serve, for the console and for serializable reads by URL;
+ * - a RangeStream that learners also serve, for lists by URL. The gateway opens it only after the learner has admitted
+ *   a Range.
+ *
+ * The last three replace the public methods with the same path, and are counted and traced as those methods.
  */
 export function gatewayMethods(member: MemberView, options: AdmissionOptions = UNCOUNTED): [string, Method][] {
   const writes = new KvWrites(member, new KvReads(member));

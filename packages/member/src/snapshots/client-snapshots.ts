@@ -25,13 +25,13 @@ import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
  */
 export const CLIENT_SNAPSHOT_FILES_MAX = 16;
 /**
- * Up to this many files are created whenever they fit. For more, the free disk space must be twice the size of all
- * files.
+ * Up to this many snapshot files are created whenever they fit on the disk. Further files are created only if the free
+ * disk space is twice the size of all snapshot files.
  */
 export const CLIENT_SNAPSHOT_FILES_USUAL = 4;
 /**
- * A client that has read nothing for this long may have its file evicted. The client's own storage may well stall for
- * half of this time.
+ * If a client has read nothing for this long, its snapshot file may be deleted to make space for another client's. The
+ * storage to which a healthy client writes the snapshot may well stall for half this time.
  */
 export const CLIENT_SNAPSHOT_IDLE_MS = 60_000;
 
@@ -63,8 +63,9 @@ export interface SnapshotReader {
   /** Called when the file is ready to be read. */
   made(cut: SnapshotInfo): void;
   /**
-   * Called if the file cannot be created or read any further; the client must release it. `error` is a storage error,
-   * an error with the code "ECANCELED" if the member stops or its database is replaced, or {@link SnapshotGivenUp}.
+   * Called if the snapshot file cannot be created or read any further; the client must then release its handle. `error`
+   * is a storage error, an error with the code "ECANCELED" if the member stops or its database is replaced, or
+   * {@link SnapshotGivenUp}.
    */
   failed(error: Error): void;
 }
@@ -74,8 +75,8 @@ export interface ClientSnapshot {
   /** Reads like {@link OutgoingFile.read}. Call only after {@link SnapshotReader.made}. */
   read(into: Uint8Array, position: number, done: (error: Error | null, readBytes: number) => void): void;
   /**
-   * Releases the handle. The file is deleted with its last handle, even while it is being written. May be called more
-   * than once.
+   * Releases the handle. The snapshot file is deleted when its last handle is released, even if it is still being
+   * written. May be called more than once.
    */
   release(): void;
 }
@@ -210,8 +211,8 @@ export class ClientSnapshots {
   }
 
   /**
-   * Called when a client has released the file. A file that is being written still counts against the limit until its
-   * write has stopped.
+   * Called when a client has released the snapshot file. A file that is being written counts against the limit on
+   * snapshot files until the write has stopped.
    */
   #left(snapshot: SnapshotFile): void {
     if (snapshot.downloads.size > 0) return;

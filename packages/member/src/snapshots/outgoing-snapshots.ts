@@ -77,7 +77,10 @@ export class OutgoingSnapshots {
    * The files being written or sent. There is only one, unless a follower needs a newer state or a different format.
    */
   readonly #files = new Set<OutgoingFile>();
-  /** The most recently removed file. Until `untilMs`, the Raft log still retains the entries after its `index`. */
+  /**
+   * The most recently removed snapshot file. Until `untilMs`, the Raft log still retains the entries after the file's
+   * `index`.
+   */
   #lastRemoved = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
   /** The number of consecutive failures. The backoff applies to all followers, because their files share one disk. */
   #failureCount = 0;
@@ -121,7 +124,8 @@ export class OutgoingSnapshots {
   }
 
   /**
-   * Writes a new file with everything applied, which includes the entry that added the follower, however recent it is.
+   * Writes a new snapshot file with all applied entries. The file therefore includes the entry that added the follower
+   * to the cluster, however recent that entry is.
    */
   #write(waiter: Waiter): void {
     const { flushedIndex } = this.#state.backend;
@@ -222,8 +226,9 @@ function memberStops(): Error {
 }
 
 /**
- * True if the file is recent enough and its configuration includes the receiver. Raft ignores other snapshots, but only
- * after the receiver has done all the work. An observer is addressed as NO_NODE, and need not be included.
+ * True if the snapshot file is recent enough and its Raft configuration includes the receiver. The receiver's Raft
+ * would ignore any other snapshot, but only after the whole file was transferred and loaded. An observer is addressed
+ * as NO_NODE, and need not be in the configuration.
  */
 function fits(cut: SnapshotInfo, { snapshot, to }: Message): boolean {
   const { voters, learners } = confStateOf(cut);

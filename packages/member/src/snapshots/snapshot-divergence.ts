@@ -5,19 +5,23 @@ import type { AppliedState } from "../state-machine/applied-state.ts";
 
 type History = Pick<AppliedState, "backend" | "store">;
 
-/** The comparison runs in one turn, so it covers only the newest revisions. Histories that have diverged differ in those. */
+/**
+ * Only this many of the newest revisions are compared, because the comparison runs in one event-loop turn. Histories
+ * that have diverged differ in their newest revisions.
+ */
 const REVISIONS_MAX = 1000;
 const RECORDS_MAX = 64;
 
 /**
- * True if `received`, which has applied more entries, provably lacks writes that `own` has applied. False if the
- * records that would prove it are compacted or corrupt.
+ * True if `received`, the snapshot's history, provably lacks writes that `own` has applied, although the snapshot has
+ * applied more entries. False if the records that would prove the loss are compacted or corrupt.
  */
 export function lacksWritesOf(own: History, received: History): boolean {
   const { revision, compactRevision } = own.store;
   if (received.store.revision < revision) return true;
   try {
-    // Check the last revision first: in a full history, only that one is certain to be after the point of divergence.
+    // Compare the last revision first, then reach further back. In an uncompacted history, only the last revision is
+    // certain to lie after the point where the histories diverged.
     return [0, RECORDS_MAX - 1, REVISIONS_MAX].some((back) =>
       differFrom(Math.max(compactRevision + 1, revision - back), own, received),
     );
@@ -28,8 +32,8 @@ export function lacksWritesOf(own: History, received: History): boolean {
 }
 
 /**
- * True if `received` has a record from `firstRevision` on that `own` lacks. `own` has all those records; `received` may
- * have compacted some, but must not have different ones.
+ * True if `received` has a record at or after `firstRevision` that `own` lacks. `own` has all its records from that
+ * revision on. `received` may have compacted some of those records, but must not have different records.
  */
 function differFrom(firstRevision: number, own: History, received: History): boolean {
   let count = 0;

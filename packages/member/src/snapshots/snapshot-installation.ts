@@ -69,8 +69,8 @@ export interface SnapshotInstallationCallbacks {
 }
 
 /**
- * The number of records loaded per turn from a new database, about a millisecond of work. A smaller `applyBudget`
- * lowers it.
+ * The number of records loaded from a received database per event-loop turn, about a millisecond of work. A smaller
+ * `applyBudget` lowers the number.
  */
 const RESTORE_SLICE_RECORDS = 2000;
 const FROM_REMOVED = "its sender was removed from the cluster";
@@ -81,7 +81,7 @@ export class SnapshotInstallation {
   readonly #callbacks: SnapshotInstallationCallbacks;
   /** True from the arrival of a file until its state is installed or rejected. */
   #isInProgress = false;
-  /** The state loaded in step 3, once it is complete. */
+  /** The state loaded from the received snapshot; null until loading is complete. */
   #received: AppliedState | null = null;
   #isStopped = false;
 
@@ -110,7 +110,8 @@ export class SnapshotInstallation {
     }
     const metadata = message.snapshot?.metadata;
     if (metadata !== undefined && metadata.index <= consensus.commitIndex && !this.#isStopped) {
-      // The snapshot is a duplicate or out of date. Raft only reports this member's position to the leader.
+      // The snapshot is a duplicate or out of date, so discard the file. Raft only responds to the leader with this
+      // member's log position.
       databases.removeFile(path);
       const divergence = this.#callbacks.diverged && consensus.divergenceIn(message);
       if (divergence !== null) {
@@ -191,7 +192,8 @@ export class SnapshotInstallation {
     checkpoint?: Uint8Array,
   ): AppliedState {
     const state = new AppliedState(storage, this.#options, checkpoint && readerOver(checkpoint));
-    // If this database were installed, the next start would reject it.
+    // Reject a database format that this server does not support: once installed, the database would be rejected at the
+    // next start.
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     const { appliedIndex, appliedTerm } = state.backend;
     if (appliedIndex !== metadata.index || appliedTerm !== metadata.term) {
@@ -207,7 +209,9 @@ export class SnapshotInstallation {
     return state;
   }
 
-  /** Loads the keys, one slice per turn, and then passes the snapshot message to Raft. */
+  /**
+   * Loads the received database's keys, one batch per event-loop turn, and then passes the snapshot message to Raft.
+   */
   #restore(state: AppliedState, message: Message, done: (error: Error | null) => void): void {
     const { consensus } = this.#deps;
     const records = Math.min(RESTORE_SLICE_RECORDS, this.#options.applyBudget ?? RESTORE_SLICE_RECORDS);
@@ -252,8 +256,8 @@ export class SnapshotInstallation {
   }
 
   /**
-   * Messages from a removed member must not reach Raft, but the network still delivers them while that member is
-   * leaving.
+   * True if the snapshot's sender was removed from the cluster. Messages from a removed member must not reach Raft, but
+   * the network still delivers them until that member is disconnected.
    */
   #isFromRemoved({ from }: Message): boolean {
     return this.#deps.state.membership.isRemoved(from);

@@ -17,9 +17,9 @@ export interface Bootstrap {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   /**
-   * All members, including this one, by ascending ID. For "new" they come from the configuration. For "join" the
-   * running cluster lists them, so that this member can respond to them before its Raft log names them. For "observer"
-   * likewise, but without this one.
+   * All members, including this member, by ascending ID. For "new" they come from the configuration. For "join" the
+   * running cluster supplies the list, so that this member can respond to its peers before its Raft log names them. For
+   * "observer" the cluster also supplies the list, which does not include the observer.
    */
   readonly members: readonly Member[];
   readonly token: string;
@@ -31,7 +31,7 @@ export type WalIdentity = Pick<Bootstrap, "kind" | "memberId" | "clusterId">;
 /** The configured cluster cannot be bootstrapped or joined. The message is one line that tells the operator why. */
 export class BootstrapError extends Error {
   readonly kind = "Bootstrap";
-  /** What the operator can do about it, in one line. */
+  /** What the operator can do about the error, in one line. */
   declare readonly advice?: string;
 
   constructor(message: string, options: ErrorOptions & { readonly advice?: string } = {}) {

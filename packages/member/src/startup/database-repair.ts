@@ -25,7 +25,10 @@ import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";
 import type { OfflineWal } from "./offline-wal.ts";
 import { isDatabaseCorruption, type Platform } from "./open-member.ts";
 
-/** A donor's response. "behind" means that it lags and may be able to provide the database a little later. */
+/**
+ * A peer's response to a request for its database. "behind" means that the peer lags and may be able to provide the
+ * database a little later.
+ */
 export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
 
 /** A peer that is asked for a database which has applied the entry at `leastIndex`. */
@@ -38,7 +41,7 @@ export interface Donor {
 
 export interface DatabaseRepairOptions {
   readonly memberDirectory: string;
-  /** The caller keeps ownership and closes it. */
+  /** The stopped member's WAL. The caller keeps ownership and closes the WAL. */
   readonly wal: OfflineWal;
   readonly platform: Platform;
   /** Creates a database set in a directory other than the member directory. */
@@ -46,7 +49,7 @@ export interface DatabaseRepairOptions {
 }
 
 export interface RetryPolicy {
-  /** True if the member can run despite the corruption, in which case the timeout is short. */
+  /** True if the member can run despite the corruption. It then waits only briefly for a peer to provide a database. */
   readonly canRun: boolean;
   /** True to retry without a deadline while no peer has responded at all. */
   readonly waitsForPeers: boolean;
@@ -55,14 +58,17 @@ export interface RetryPolicy {
 }
 
 const POLL_INTERVAL_MS = 250;
-/** How long to wait for unreachable or lagging donors, if the member has an alternative. */
+/**
+ * How long to wait for unreachable or lagging peers to provide a database, if the member has an alternative to waiting.
+ */
 const TIMEOUT_MS = 10_000;
 const WARN_INTERVAL_MS = 30_000;
 
 /**
- * True if a member that can run despite its corruption should stop for a repair: a database is offered, and the
- * remaining voters form a quorum. Of several corrupt members, the lowest ID goes first. With one or two voters the rest
- * is never a quorum, so the cluster has to pause. `answers` are the responses of the connected peers.
+ * True if a member that can run despite its corrupt database should stop for a repair: a peer offers its database, and
+ * the remaining voters form a quorum. If several members are corrupt, the member with the lowest ID repairs first. In a
+ * cluster of one or two voters the remaining voters never form a quorum, so the cluster has to pause. `answers` are the
+ * responses of the connected peers.
  */
 export function mayStopToRepair(
   memberId: bigint,
@@ -101,8 +107,8 @@ export class DatabaseRepair {
   }
 
   /**
-   * Polls the donors. Resolves with true once one has provided its database, or false if all rejected or failed. Call
-   * {@link finish} next.
+   * Polls the peers for an intact database. Resolves with true once a peer has provided its database, or false if all
+   * peers rejected the request or failed. Call {@link finish} next.
    */
   async fetch(donors: readonly Donor[], { canRun, waitsForPeers, isCanceled }: RetryPolicy): Promise<boolean> {
     const { clock, timers, log } = this.#options.platform;
@@ -135,15 +141,17 @@ export class DatabaseRepair {
   }
 
   /**
-   * Performs the steps from `mended/` on, each of which is idempotent. Resolves with false if there is no fetched
-   * database, or if it has become unusable. Rejects with the WAL's or the operating system's error.
+   * Replaces the corrupt database with the downloaded database in `mended/`. Each step is idempotent. Resolves with
+   * false if no database was downloaded, or if the download has become unusable. Rejects with the WAL's or the
+   * operating system's error.
    */
   async finish(): Promise<boolean> {
     const { wal, platform, databasesAt } = this.#options;
     const disk = this.#disk;
     removeTree(disk, this.#stagingDirectory);
     if (!disk.exists(this.#readyDirectory)) return false;
-    // A killed process may not have fsynced the directory entry, and the WAL is about to depend on the database.
+    // Fsync the member directory: a killed process may not have made the downloaded database's directory entry durable,
+    // and the WAL is about to depend on that database.
     disk.syncDirectory(this.#member);
     const [intact] = databasesIn(disk, this.#readyDirectory);
     if (intact !== undefined) {
@@ -193,7 +201,8 @@ export class DatabaseRepair {
   #swapIn(intact: string): void {
     const disk = this.#disk;
     const nameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
-    // The key index checkpoint belongs to the corrupt database, which may have been compacted differently.
+    // Also remove the key index checkpoint. It belongs to the corrupt database, which may have been compacted
+    // differently than the new database.
     for (const name of ["index", "damaged"]) removeTree(disk, `${this.#member}/${name}`);
     for (const old of databasesIn(disk, this.#member)) {
       const quarantined = `${this.#readyDirectory}/damaged-${nameOf(old)}`;

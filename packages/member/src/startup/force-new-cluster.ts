@@ -47,8 +47,8 @@ export interface Survivor {
 }
 
 /**
- * Probes for running members, long enough to find one that is just starting. It looks for `others`, and for members
- * that joined while this member was down and are therefore missing from `membership`.
+ * Probes for running members, long enough to find a member that is just starting. The probe looks for `others`, and for
+ * members that joined while this member was down and are therefore missing from `membership`.
  */
 export type FindSurvivors = (
   others: readonly Member[],
@@ -66,7 +66,7 @@ export interface ForceNewClusterPlan {
   readonly lastEntry: { readonly term: number; readonly index: number };
   /** The number of entries at the end of the Raft log that are not known to be committed. */
   readonly uncommittedCount: number;
-  /** The state that storage holds, borrowed until the call returns. */
+  /** The applied state stored in the database. Valid only until the callback returns. */
   readonly state: Pick<AppliedState, "auth">;
 }
 
@@ -104,7 +104,7 @@ export function forcedEntries({ self, members, term, lastIndex }: ForcedStart): 
 interface ForceOptions {
   readonly replay: Replay;
   readonly wal: Wal;
-  /** The state that storage holds; entries after it are still to be applied. */
+  /** The applied state stored in the database. Later entries in the WAL are not applied yet. */
   readonly state: AppliedState;
   readonly memberId: bigint;
   readonly maxLearners: number;
@@ -134,7 +134,8 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
     );
     return replay;
   }
-  // The WAL may also contain membership changes that every member rejects when applying them.
+  // Compute the membership by the same rules as the applier, because the WAL may also contain membership changes that
+  // every member rejects when applying them.
   const atEnd = state.membership.after(changesAfter(state.backend.flushedIndex, replay.entries), options.maxLearners);
   if (atEnd.isRemoved(memberId)) {
     throw new BootstrapError(
@@ -182,7 +183,8 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
     const name = member.name || idText(member.id);
     return `${name} at ${url}, ${revision === null ? "which does not report its revision" : `with revision ${revision}`}`;
   });
-  // After a crash, the newest writes are only in the WAL. Each adds one revision if it changed anything.
+  // After a crash, the newest writes are only in the WAL. Each such write adds one revision to the database's revision,
+  // if it changed a key.
   const { revision } = state.store;
   const writeCount = replay.entries.filter(
     ({ index, type, data }) => index > state.backend.flushedIndex && type === EntryType.Normal && data.length > 0,

@@ -81,7 +81,8 @@ export class MemberIdFile {
 
 /**
  * True if `owner`, the ID read from the file, matches this member. The file has no checksum, so an ID that differs in
- * one digit counts as a corrupt copy of the member's. Two distinct member IDs are that similar once in 10^17.
+ * one digit is treated as this member's ID with a corrupt digit. The chance that two distinct member IDs are that
+ * similar is 1 in 10^17.
  */
 export function isOwnedBy(owner: bigint | null, memberId: bigint): boolean {
   return owner === null || (owner ^ memberId).toString(16).replaceAll("0", "").length <= 1;

@@ -51,13 +51,16 @@ export interface Platform {
   readonly raftLog: Log;
   /** The size of new WAL segments. For the default, see packages/wal. */
   readonly segmentBytes?: number;
-  /** Overrides Raft's message and in-flight limits. The simulator's are tiny, so that they are reached constantly. */
+  /**
+   * Overrides Raft's limits on message size and in-flight data. The simulator sets tiny limits, so that they are
+   * reached constantly.
+   */
   readonly raftLimits?: Partial<RaftLimits>;
-  /** Overrides how often, and in what slice size, the key index checkpoint is written. */
+  /** Overrides how often the key index checkpoint is written, and how much of it is written per event-loop turn. */
   readonly checkpointSchedule?: CheckpointSchedule | undefined;
   /**
-   * Overrides the memory for recent records. The simulator's is tiny, so that records are read back from the database
-   * files.
+   * Overrides the size of the memory that holds recent records. The simulator sets a tiny size, so that records are
+   * read back from the database files.
    */
   readonly recordMemory?: RecordMemory | undefined;
 }
@@ -104,7 +107,7 @@ export interface StartupSettings {
 export interface OpenOptions {
   readonly settings: StartupSettings &
     Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
-  /** All complete databases that were found. The unused ones are discarded. */
+  /** All complete databases that were found. Startup uses one database and discards the rest. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
   /** The directory of the database, the key index checkpoint and the member ID file. */
@@ -134,7 +137,10 @@ const UNCOMMITTED_BYTES_MAX = 256 * 1024 * 1024;
 const SMALL_VOLUME_BYTES = 1024 ** 3;
 const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
-/** One of these bytes follows the IDs in the WAL metadata, unless the member bootstrapped its cluster. */
+/**
+ * For a joining member or an observer, one of these bytes follows the IDs in the WAL metadata. A member that
+ * bootstrapped its cluster has no such byte.
+ */
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 
 /** Creates an empty WAL that holds the member's identity. {@link openMember} writes the cluster's initial entries. */
@@ -152,8 +158,9 @@ export function createWal(bootstrap: Bootstrap, directory: string, platform: Pla
 }
 
 /**
- * Takes ownership of the storages. Rejects with {@link DataDirectoryError}, or with the error of the WAL or the
- * database. If the database is corrupt, both are closed, so that this process can repair and reopen them.
+ * Opens a member's WAL and database, and takes ownership of `options.storages`. Rejects with
+ * {@link DataDirectoryError}, or with the error of the WAL or the database. If the database is corrupt, the WAL and the
+ * database are closed, so that this process can repair and reopen them.
  */
 export async function openMember(options: OpenOptions): Promise<MemberResources> {
   const resources: OpenResources = { wal: null, storages: options.storages };
@@ -208,8 +215,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
   resources.wal = wal;
   if (used !== least && termAt(replay, used.flushedIndex) !== used.flushedTerm) {
-    // Corruption has rolled the member's database back before the marker, and the other database is from a snapshot
-    // that was never installed.
+    // Corruption has rolled the member's database back to before the WAL's snapshot marker. The only other database
+    // cannot be used either: it is from a snapshot that was never installed.
     throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
   }
   for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
@@ -259,8 +266,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   if (!settings.forceNewCluster) marker.remove();
   let initialPeers: readonly ClusterMember[] = [];
   if (replay.lastIndex === 0) {
-    // There are no members to remove yet. Write the marker anyway, so that a forgotten flag does not remove them at a
-    // later start.
+    // The Raft log is empty, so --force-new-cluster has no members to remove. Write its marker file anyway, so that a
+    // forgotten flag does not remove members at a later start.
     if (settings.forceNewCluster) marker.write();
     const bootstrap = options.created ?? (await options.identify(identity));
     // The initial entries list all members and must be identical everywhere. A different member list would conflict
@@ -272,8 +279,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     }
     initialPeers = bootstrap.members;
     if (identity.kind !== "new") {
-      // The member may have voted before it received any entry. If it forgot that vote, it could vote twice in a term
-      // and elect two leaders.
+      // Restore the hard state even though the log is empty: the member may have voted before it received any entry. If
+      // the member forgot that vote, it could vote twice in a term and elect two leaders.
       logStorage.restore(replay, flushedIndex);
     } else {
       const { entries, hardState } = await bootstrapCluster(bootstrap, wal);
@@ -380,7 +387,7 @@ function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): 
 
 /**
  * Writes a new cluster's initial entries, which are identical on every member, as in etcd: one committed entry per
- * member. After an earlier crash the WAL is empty, and the next start writes them.
+ * member. If the process crashes before this write, the WAL stays empty, and the next start writes the entries.
  */
 function bootstrapCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[]; hardState: HardState }> {
   const entries = bootstrapEntries(bootstrap);
@@ -419,7 +426,10 @@ function describe({ memberId, clusterId }: WalIdentity): string {
   return `member ${idText(memberId)} of cluster ${idText(clusterId)}`;
 }
 
-/** Returns the WAL segment size for this directory. The default would take up too much of a small volume. */
+/**
+ * Returns the WAL segment size for this directory. A small volume gets smaller segments, because the default size would
+ * take up too much of it.
+ */
 function segmentSizeIn(directory: string, platform: Platform): { segmentBytes?: number } {
   const { disk } = platform;
   if (platform.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(platform);

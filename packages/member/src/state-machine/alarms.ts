@@ -29,7 +29,10 @@ export interface AlarmTable {
 
 const MEMBER_ID = 0x08;
 const ALARM = 0x10;
-/** The protobuf tag of the origin (field 1000, a varint), followed by its values. */
+/**
+ * The protobuf tag of the field that records who raised an alarm (field 1000, a varint). The field's values are defined
+ * next.
+ */
 const ORIGIN = 1000 << 3;
 const BY_MEMBER = 1;
 const BY_OPERATOR = 2;
@@ -39,7 +42,10 @@ export function noSpaceRequest(memberId: bigint): Uint8Array {
   return withOrigin({ action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NOSPACE }, BY_MEMBER);
 }
 
-/** Encodes a client's alarm request for the Raft log. Only a request that raises NOSPACE includes its origin. */
+/**
+ * Encodes a client's alarm request for the Raft log. A request that raises NOSPACE also records that an operator raised
+ * the alarm.
+ */
 export function operatorRequest(request: Init<AlarmRequest>): Uint8Array {
   const raisesNoSpace = request.action === AlarmAction.ACTIVATE && request.alarm === AlarmType.NOSPACE;
   return raisesNoSpace ? withOrigin(request, BY_OPERATOR) : AlarmRequest.encode(request);
@@ -54,7 +60,10 @@ function withOrigin(request: Init<AlarmRequest>, origin: number): Uint8Array {
   return writer.copy();
 }
 
-/** Returns the origin of the well-formed AlarmRequest in `bytes[start, end)`. */
+/**
+ * Returns who raised the alarm, a member or an operator, according to the well-formed AlarmRequest in `bytes[start,
+ * end)`.
+ */
 export function originOfRequest(bytes: Uint8Array, start: number, end: number): AlarmOrigin {
   const reader = new Reader();
   reader.reset(bytes, start, end);
@@ -69,7 +78,7 @@ export function originOfRequest(bytes: Uint8Array, start: number, end: number): 
 export class Alarms {
   readonly #table: AlarmTable;
   #raised: AlarmMember[] = [];
-  /** The origins of the NOSPACE alarms, by member. */
+  /** Who raised each NOSPACE alarm (a member or an operator), keyed by the ID of the affected member. */
   readonly #origins = new Map<bigint, AlarmOrigin>();
 
   constructor(table: AlarmTable) {
@@ -99,14 +108,14 @@ export class Alarms {
     return false;
   }
 
-  /** Returns the origin of this member's NOSPACE alarm, or null if it has none. */
+  /** Returns who raised the NOSPACE alarm of member `memberId`, or null if that member has no such alarm. */
   originOf(memberId: bigint): AlarmOrigin | null {
     return this.#origins.get(memberId) ?? null;
   }
 
   /**
-   * Raises an alarm and returns it, even if it was already active. The origin "operator" is never overwritten, and
-   * "unknown" does not overwrite a known origin.
+   * Raises an alarm and returns it, even if the alarm was already active. `origin` records who raised it. The origin
+   * "operator" is never overwritten, and "unknown" does not overwrite a known origin.
    */
   activate(alarm: AlarmMember, origin: AlarmOrigin = "unknown"): AlarmMember {
     if (!this.#raised.some((each) => same(each, alarm))) {

@@ -35,7 +35,7 @@ export class AppliedState {
   readonly alarms: Alarms;
   readonly auth: AuthStore;
   readonly lessor: Lessor;
-  /** Loads the keys incrementally, so that other work can run between the steps. */
+  /** Loads the store's keys in batches, so that other work can run between the batches. */
   readonly opening: StoreOpening;
   /** The Raft configuration at the applied index; empty before the first change is applied. Set by the applier. */
   confState: ConfState;
@@ -44,7 +44,7 @@ export class AppliedState {
   static open(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader): AppliedState {
     const state = new AppliedState(storage, options, checkpoint);
     while (state.opening.step(Number.MAX_SAFE_INTEGER)) {
-      // Each step loads more keys.
+      // Each iteration loads the next batch of keys from storage.
     }
     return state;
   }
@@ -93,7 +93,7 @@ export class AppliedState {
 const STORAGE_VERSION_KEY: Uint8Array = Buffer.from("storageVersion");
 /** The version of a database that has applied entries but stores no version. */
 const UNSTATED = "3.5.0";
-/** Older formats are unknown here and to etcd 3.7. */
+/** The oldest supported storage version. Neither Quorate nor etcd 3.7 knows older formats. */
 const OLDEST = parseVersion("3.5.0")!;
 const NEWEST = parseVersion(VERSIONS.cluster)!;
 
@@ -133,8 +133,8 @@ class StorageVersion {
   }
 
   /**
-   * Sets the storage version to the cluster version if both are supported. Returns true if it changed and needs a
-   * flush.
+   * Sets the storage version to the cluster version, if this server supports both versions. Returns true if the storage
+   * version changed and must be flushed.
    */
   follow(clusterVersion: string, log: Log): boolean {
     const { text } = this;

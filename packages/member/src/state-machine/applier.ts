@@ -57,7 +57,10 @@ import { checkDelete, checkLease, checkPut, checkTxn } from "./key-permissions.t
 import { RevisionMetadataRecorder } from "./revision-metadata-recorder.ts";
 
 export interface ApplierCallbacks extends AuthApplierCallbacks {
-  /** Called after an entry is applied. The request ID identifies its proposal. `outcome` is borrowed until return. */
+  /**
+   * Called after an entry is applied. The request ID identifies the entry's proposal. `outcome` is valid only during
+   * this call.
+   */
   entryApplied(idHigh: number, idLow: number, outcome: ApplyResult): void;
   /** Applies a configuration change to Raft. A change with node ID 0 is a no-op. */
   applyConfChange(change: ConfChange): ConfState;
@@ -74,17 +77,17 @@ type AppliedCounters = Pick<MemberCounters, "applied" | "leasesGranted" | "lease
 /** The first cluster version at which a lease's record persists its remaining TTL. */
 const CHECKPOINTS_PERSIST_FROM = parseVersion("3.6.0")!;
 
-/** A lease with at most this many keys is revoked within one turn. */
+/** A lease with at most this many keys is revoked within one event-loop turn. */
 const REVOKED_PER_TURN_MAX = 256;
 /**
- * The work budget cost of each key of a revoked lease. Finding, deleting and detaching it takes twice as long as
- * deleting a key in a range.
+ * How many units of the work budget each key of a revoked lease costs. Finding, deleting and detaching such a key takes
+ * twice as long as deleting a key in a range.
  */
 const REVOKED_KEY_COST = 2;
 
 export class Applier {
   readonly #state: AppliedState;
-  /** Must be the same on every member. */
+  /** The maximum number of learners in the cluster. Must be the same on every member. */
   readonly #maxLearners: number;
   readonly #callbacks: ApplierCallbacks;
   readonly #budget: WorkBudget;
@@ -192,8 +195,8 @@ export class Applier {
     this.#term = term;
     this.#outcome.revision = store.revision;
     if (store.revision > this.#revision) this.#metadataRecorder.stamp(store.revision, this.#request);
-    // Charge the work budget for listing users and roles, which also goes through Raft, and for merging permissions,
-    // which any entry may trigger.
+    // Charge the work budget for the listed users, roles and permissions, because auth listings also go through Raft.
+    // Also charge for merging a user's permissions, which any entry may trigger.
     this.#budget.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
     backend.applied(index, term);
     this.#callbacks.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
@@ -207,7 +210,10 @@ export class Applier {
     return alarms.isRaised(AlarmType.NOSPACE) && needsSpace(this.#request) ? "NoSpace" : null;
   }
 
-  /** Executes the operation, or returns it as sliced work if it may take longer than one turn. */
+  /**
+   * Executes the entry's operation and returns null. An operation that may take longer than one event-loop turn is
+   * instead returned as work to run in time slices.
+   */
   #operate(index: number): SlicedWork<void> | null {
     const { buffer, start, end, op } = this.#request;
     switch (op) {
@@ -257,11 +263,13 @@ export class Applier {
         return this.#auth.deleteRole(this.#request, this.#outcome, this.#budget);
       case RaftOp.Range:
       case RaftOp.DowngradeVersionTest:
-        // A read in the Raft log is served by the member that proposed it, and the downgrade test changes nothing.
+        // These operations change no state. A range in the Raft log is served by the member that proposed it, and the
+        // downgrade version test has no effect.
         return null;
       default:
         if (this.#auth.apply(this.#request, index, this.#outcome)) return null;
-        // Skipping an operation that other members know would make this member's state diverge.
+        // Crash on an unknown operation. Other members may know the operation, so skipping it would make this member's
+        // state diverge.
         assert(false, "every operation in the log is known");
     }
   }
@@ -359,7 +367,10 @@ export class Applier {
     return null;
   }
 
-  /** Removes the lease last, so that no reader sees keys of a lease that does not exist. */
+  /**
+   * Revokes a lease with many keys in time slices. The lease is removed after its keys, so that no reader sees keys of
+   * a lease that does not exist.
+   */
   *#revokeLong(id: bigint): SlicedWork<void> {
     const { lessor, store } = this.#state;
     const budget = this.#budget;
@@ -404,8 +415,8 @@ export class Applier {
   }
 
   /**
-   * Applies a configuration change. All members reject an invalid change in the same way, and then pass Raft a no-op
-   * change, because Raft expects one.
+   * Applies a configuration change. All members reject an invalid change in the same way. They then pass Raft a no-op
+   * change, because Raft expects every committed change to be applied.
    */
   #applyConfChange(entry: Entry): void {
     const { membership, backend, store } = this.#state;

@@ -18,8 +18,8 @@ export class ApplyResult {
   leaseTtlSeconds = 0;
   alarms: readonly AlarmMember[] = NO_ALARMS;
   /**
-   * User or role names, for operations that list them. Unlike the other fields, these and `permissions` may be
-   * retained, because long lists are sent over several turns.
+   * User or role names, for operations that list them. Unlike the other fields, `names` and `permissions` may be
+   * retained by the handler, because long lists are sent over several event-loop turns.
    */
   names: Listing<string> = NO_NAMES;
   permissions: Listing<Permission> = NO_PERMISSIONS;

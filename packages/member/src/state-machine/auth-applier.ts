@@ -53,8 +53,8 @@ export class AuthApplier {
   }
 
   /**
-   * Returns the entry's user and the auth revision at which it was authenticated. Borrowed until the next entry. Hot
-   * path.
+   * Returns the entry's user and the auth revision at which the user was authenticated. The returned object is reused,
+   * so it is valid only until the next entry. Hot path.
    */
   callerOf(request: RaftRequestView): Identity {
     this.#caller.read(request);
@@ -62,8 +62,8 @@ export class AuthApplier {
   }
 
   /**
-   * Deletes a role and revokes it from all users. Separate from {@link apply} and sliced, because there may be very
-   * many users.
+   * Deletes a role and revokes it from all users. Unlike the operations in {@link apply}, this runs in time slices,
+   * because there may be very many users.
    */
   *deleteRole(request: RaftRequestView, outcome: ApplyResult, budget: WorkBudget): SlicedWork<void> {
     outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
@@ -73,14 +73,18 @@ export class AuthApplier {
     if (outcome.error === null) this.#callbacks.permissionsChanged();
   }
 
-  /** Applies any other operation of the Auth service. Returns false if the operation belongs to another service. */
+  /**
+   * Applies an operation of the Auth service, except for deleting a role. Returns false if the operation belongs to
+   * another service.
+   */
   apply(request: RaftRequestView, index: number, outcome: ApplyResult): boolean {
     const { op } = request;
     if (!isAuthOp(op) || op === RaftOp.AuthRoleDelete) return false;
     const { isEnabled, revision } = this.#auth;
     if (needsAdministrator(op)) outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
-    // Enabling authentication does not change the auth revision.
+    // Compare the enabled flag as well as the auth revision, because enabling authentication does not change the auth
+    // revision.
     if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#callbacks.permissionsChanged();
     return true;
   }
@@ -153,8 +157,8 @@ export class AuthApplier {
   }
 
   /**
-   * Applies a login. The password was verified before the proposal; the proposing member checks whether it has changed
-   * since.
+   * Applies a login. The password was verified before the login was proposed, and the proposing member checks
+   * afterwards whether the password has changed since.
    */
   #logIn(user: string, nonce: string, index: number, outcome: ApplyResult): ErrorKind | null {
     const error = this.#auth.checkLogin(user);

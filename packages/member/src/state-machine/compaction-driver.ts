@@ -11,16 +11,19 @@ import type { Log, Timers } from "@quorate/platform";
 import type { CompactionTimes } from "../counters/member-counters.ts";
 
 export interface CompactionOptions {
-  /** The number of records visited per slice under light write load. */
+  /** The number of records that a compaction visits per time slice under light write load. */
   readonly batchLimit: number;
-  /** The pause between two such slices, if no other compaction is queued. */
+  /** The pause between two time slices under light write load, if no other compaction is queued. */
   readonly sleepMs: number;
   readonly timers: Timers;
   readonly log: Log;
   readonly times: CompactionTimes;
-  /** Returns false while storage has yet to flush what earlier slices removed, or an entry is partially applied. */
+  /**
+   * Returns false if compaction must pause: while the removals of earlier time slices are still waiting to be flushed,
+   * or while an entry is partially applied.
+   */
   readonly mayContinue: () => boolean;
-  /** Called after each slice, whose removals must be flushed. */
+  /** Called after each time slice of compaction, because the records that it removed must be flushed. */
   readonly stepped: () => void;
   /** Called when the compaction needs records that are unreadable. The next scheduled compaction retries. */
   readonly stuck: (error: StorageCorruptError) => void;
@@ -32,7 +35,7 @@ export interface CompactionOptions {
 const RETRY_MS = 20;
 
 const RECORDS_PER_WRITE = 3;
-/** No slice is larger than this many times the configured limit. */
+/** Under heavy write load, a time slice of compaction visits at most this many times `batchLimit` records. */
 const LIMITS_MAX = 5;
 
 export class CompactionDriver {
@@ -40,7 +43,7 @@ export class CompactionDriver {
   readonly #options: CompactionOptions;
   #isRunning = false;
   #isStopped = false;
-  /** The store's count of written records at the start of the last slice. */
+  /** The store's count of written records when the last time slice of compaction began. */
   #lastWritten = 0;
 
   constructor(store: Store, options: CompactionOptions) {
@@ -48,7 +51,7 @@ export class CompactionDriver {
     this.#options = options;
   }
 
-  /** Call when there may be work: a compaction was scheduled, or a reader unpinned a revision. */
+  /** Call when compaction may have work: a compaction was scheduled, or a reader no longer needs an old revision. */
   run(): void {
     if (this.#isRunning || this.#isStopped || this.#store.pendingCompactions === 0 || this.#store.isCompactionStuck)
       return;
@@ -89,7 +92,8 @@ export class CompactionDriver {
       return;
     }
     this.#isRunning = false;
-    // A reader's pinned revision blocks the compaction. `run` is called again when it is unpinned.
+    // A reader still needs a revision that the compaction would remove. `run` is called again when the reader releases
+    // that revision.
     if (this.#store.pendingCompactions > 0) return;
     this.#options.log.info("finished scheduled compaction", { "compact-revision": this.#store.compactRevision });
     this.#options.finished();

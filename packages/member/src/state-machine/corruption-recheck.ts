@@ -16,7 +16,8 @@ export class CorruptionRecheck implements RecordVisitor {
   #isCancelled = false;
 
   /**
-   * Starts in the next turn. `passed` is called if everything is readable; otherwise storage reports the corruption.
+   * Starts rereading the database in the next event-loop turn. `passed` is called if all records are readable;
+   * otherwise storage reports the corruption.
    */
   constructor(storage: Storage, timers: Timers, passed: () => void) {
     this.#storage = storage;

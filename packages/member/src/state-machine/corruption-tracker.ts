@@ -79,8 +79,8 @@ export class CorruptionTracker {
 
   /**
    * Wraps the store for the watch hub. The hub reads once for many watchers and cannot recover from an exception, so
-   * corrupt records are presented as missing. All {@link readers} are closed first, so that none receives events with a
-   * gap.
+   * corrupt records are presented as missing. All watch streams in {@link readers} are closed first, so that no stream
+   * receives events with a gap.
    */
   guard(store: Store): WatchSource {
     const lose = (error: unknown, revision: (corruption: StorageCorruptError) => number): void => {

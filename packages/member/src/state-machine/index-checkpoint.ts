@@ -14,25 +14,32 @@ export interface IndexCheckpointOptions {
   readonly timers: Timers;
   readonly log: Log;
   /**
-   * A running member rewrites the file after this many new key revisions; a transaction may create many. Default
-   * 500000.
+   * A running member rewrites the checkpoint file after this many key changes (puts and deletes); one transaction may
+   * make many. Default 500000.
    */
   readonly dueRevisions?: number;
   /**
-   * The lower threshold for a nearly idle member, which must also be at least a tenth of the key count. Default 50000.
+   * A nearly idle member rewrites the checkpoint file after only this many key changes, provided that they are at least
+   * a tenth of the key count. Default 50000.
    */
   readonly quietRevisions?: number;
   /** The number of keys and revisions written per event-loop turn. Default 20000, about 2 ms. */
   readonly slice?: number;
 }
 
-/** Startup after a crash reads at most about this many revisions in addition to the file. */
+/**
+ * The default number of key changes between two checkpoints. Startup after a crash reads the checkpoint file and at
+ * most about this many newer records.
+ */
 const DUE_REVISIONS = 500_000;
 const QUIET_REVISIONS = 50_000;
-/** A member is quiet if it has changed fewer keys than this between two checks. */
+/** A member counts as nearly idle if it has changed fewer keys than this between two periodic checks. */
 const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
-/** A checkpoint written early, while the member is quiet, uses slices that are smaller by this factor. */
+/**
+ * A nearly idle member writes its checkpoint more gently: the amount written per event-loop turn is divided by this
+ * number.
+ */
 const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;
 
@@ -54,7 +61,7 @@ export class IndexCheckpoint {
     return this.#options.path;
   }
 
-  /** Returns a reader of the file, or undefined if there is no file. */
+  /** Returns a reader of the checkpoint file, or undefined if the file does not exist. */
   reader(): CheckpointReader | undefined {
     const { disk, path, log } = this.#options;
     if (!disk.exists(path)) return undefined;
@@ -68,8 +75,8 @@ export class IndexCheckpoint {
   }
 
   /**
-   * Returns a writer that keeps the file up to date with `store`. The store must be open, whether or not it was loaded
-   * from the file.
+   * Returns a writer that keeps the checkpoint file up to date with `store`. The store must be open, whether or not its
+   * index was loaded from the checkpoint file.
    */
   writerOf(store: Store, callbacks: IndexCheckpointCallbacks): IndexCheckpointWriter {
     return new IndexCheckpointWriter(this.#options, store, callbacks);
@@ -84,7 +91,10 @@ export class IndexCheckpointWriter {
   #savedRevision: number;
   /** The store's count of puts and deletes at the newest checkpoint. */
   #savedChanges: number;
-  /** The same count at the last call of {@link saveIfQuiet}, and at its last write attempt. */
+  /**
+   * The store's count of puts and deletes at the last call of {@link saveIfQuiet}. `#triedChanges` is the count when
+   * that method last tried to write a checkpoint.
+   */
   #checkedChanges: number;
   #triedChanges = -1;
   /** The checkpoint that is being written in time slices. */
@@ -105,22 +115,24 @@ export class IndexCheckpointWriter {
   }
 
   /**
-   * The number of changes since the last checkpoint. Those from before the store was opened can only be counted by
-   * revision.
+   * The number of key changes since the last checkpoint. Changes from before the store was opened can only be counted
+   * as one per revision.
    */
   get #unsaved(): number {
     return Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
   }
 
-  /** Starts writing a checkpoint, one slice per turn, if enough has changed since the last one. */
+  /**
+   * Starts writing a checkpoint, one part per event-loop turn, if enough keys have changed since the last checkpoint.
+   */
   saveIfDue(): void {
     const { dueRevisions = DUE_REVISIONS, slice = SLICE } = this.#options;
     if (this.#unsaved >= dueRevisions) this.#save(slice);
   }
 
   /**
-   * Starts writing a checkpoint, one slice per turn. A write in progress is abandoned, because it may be at an older
-   * revision.
+   * Starts writing a checkpoint, one part per event-loop turn. A checkpoint that is already being written is abandoned,
+   * because it may be at an older revision.
    */
   save(): void {
     const wasWriting = this.#writing !== null;
@@ -140,7 +152,8 @@ export class IndexCheckpointWriter {
     this.#checkedChanges = changes;
     if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.keyCount / 10))
       return;
-    // If a write could not be started, do not retry at every check.
+    // If the last attempt to start writing a checkpoint failed, wait for more key changes instead of retrying at every
+    // check.
     if (this.#triedChanges >= 0 && changes - this.#triedChanges < quietRevisions) return;
     this.#triedChanges = changes;
     this.#save(Math.ceil(slice / QUIET_SLICES));
@@ -152,7 +165,7 @@ export class IndexCheckpointWriter {
     if (writing === null) return;
     this.#writing = writing;
     const slice = (): void => {
-      if (this.#writing !== writing) return; // The write was abandoned.
+      if (this.#writing !== writing) return; // This checkpoint write was abandoned in the meantime.
       if (writing.step(budget)) {
         this.#options.timers.nextTurn(slice);
         return;
@@ -175,7 +188,7 @@ export class IndexCheckpointWriter {
     const writing = this.#begin();
     if (writing === null) return;
     while (writing.step(Number.MAX_SAFE_INTEGER)) {
-      // Each step writes another slice.
+      // Each iteration writes the next part of the checkpoint file.
     }
     writing.publish();
   }
@@ -233,7 +246,7 @@ class CheckpointWrite {
     return this.#task !== null;
   }
 
-  /** Writes another slice. Returns false when the file is complete. */
+  /** Writes the next part of the checkpoint file, within the work budget. Returns false when the file is complete. */
   step(budget: number): boolean {
     try {
       if (this.#failure === null && this.#task!.step(budget)) return true;
@@ -311,8 +324,8 @@ export function readerOver(checkpoint: Uint8Array): CheckpointReader {
 }
 
 /**
- * Returns a buffered reader that closes the file at its end. A read error counts as the end of the file, and a
- * truncated checkpoint is not used.
+ * Returns a buffered reader that closes the file after its last byte. A read error is treated as the end of the file,
+ * so the checkpoint looks truncated and is not used.
  */
 function readerOf(file: DiskFile, log: Log): CheckpointReader {
   let sizeBytes = file.sizeBytes();

@@ -18,7 +18,9 @@ const CHANGED_SHARE = 0.05;
 const TEXT_BYTES_MAX = 120;
 
 export class LargestPrefixes {
-  /** The largest prefixes. Empty unless the database is nearly full and some prefix stands out. */
+  /**
+   * The key prefixes that take up the most space. Empty unless the database is nearly full and some prefix stands out.
+   */
   found: NonNullable<SpaceReport["forRoot"]> = {};
   readonly #deps: LargestPrefixesDeps;
   /** How full the database was at the start of the last scan. */
@@ -56,7 +58,10 @@ export class LargestPrefixes {
   }
 }
 
-/** Returns the longest prefix with more than half of the bytes, or else the largest prefix with more than a tenth. */
+/**
+ * Returns the longest key prefix that holds more than half of the bytes. If there is none, returns the largest prefix
+ * that holds more than a tenth.
+ */
 function heaviestOf(
   parts: readonly PrefixUsage[],
   measure: "liveBytes" | "historyBytes",

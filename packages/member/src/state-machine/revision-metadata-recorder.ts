@@ -38,8 +38,8 @@ function requestOf(op: RaftOp): RevisionRequestKind {
 }
 
 /**
- * Decodes a string only if it differs from the previous one, because consecutive writes often come from the same
- * client.
+ * Decodes a string only if its bytes differ from those of the previous string, because consecutive writes often come
+ * from the same client.
  */
 class CachedText {
   #bytes: Uint8Array = NO_BYTES;

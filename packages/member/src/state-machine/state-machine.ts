@@ -61,7 +61,8 @@ export interface StateMachineCallbacks extends ApplierCallbacks {
   /** Returns the hard state to write with a snapshot marker. */
   hardStateForMarker(): HardState;
   /**
-   * Returns the index after which followers still need entries, which therefore stay in memory; Infinity if none does.
+   * Returns the Raft index after which followers still need entries, so that those entries stay in memory. Infinity if
+   * no follower needs any.
    */
   neededIndex(): number;
   /**
@@ -70,7 +71,10 @@ export interface StateMachineCallbacks extends ApplierCallbacks {
   isFollowerInactive(): boolean;
   /** Called after a flush has completed and its waiters were called. */
   flushed(): void;
-  /** Returns how many bytes of entries may enter the WAL at a time; finite if a volume is low on space. */
+  /**
+   * Returns how many bytes of entries may be written to the WAL in one batch. Infinite unless a volume is low on disk
+   * space.
+   */
   windowBytes(): number;
   /** False while the volume has no spare space for the key index checkpoint. */
   hasSpaceForCaches(): boolean;
@@ -78,7 +82,7 @@ export interface StateMachineCallbacks extends ApplierCallbacks {
   flushRejected(error: StorageFullError): boolean;
   /** Called when a write to storage or the WAL has failed. The process must exit. */
   failed(error: Error): void;
-  /** See {@link CorruptionTracker}. */
+  /** Called when corruption is found in the database. See {@link CorruptionTracker}. */
   corruptionFound(error: StorageCorruptError): void;
   /** Called when a snapshot has replaced a corrupt database, or a compaction has dropped all corrupt records. */
   corruptionCleared(): void;
@@ -93,8 +97,8 @@ export type CompactedDone = (error: "LeaderChanged" | StorageCorruptError | null
 const APPLY_BUDGET = 4096;
 
 /**
- * After this long without a write, storage stops its worker thread. This is well before {@link IDLE_AFTER_MS}, because
- * V8 keeps a thread's memory for a few seconds.
+ * After this long without a write, storage stops its worker thread. The delay is well below {@link IDLE_AFTER_MS},
+ * because V8 keeps a stopped thread's memory for a few seconds.
  */
 const STORAGE_IDLE_AFTER_MS = 4000;
 /** After this long without a write, the process may release the memory that only writes need. */
@@ -107,7 +111,7 @@ export class StateMachine {
   readonly #options: StateMachineOptions;
   readonly #callbacks: StateMachineCallbacks;
   readonly #compactionWaits = new Set<CompactedDone>();
-  /** This and the next three are replaced together when a snapshot is installed. */
+  /** `#state`, `#applier`, `#writeBehind` and `#compaction` are replaced together when a snapshot is installed. */
   #state: AppliedState;
   #applier: Applier;
   #writeBehind: WriteBehind;
@@ -116,13 +120,16 @@ export class StateMachine {
   #compactionError: StorageCorruptError | null = null;
   /** Null unless a corrupt database is being rechecked. */
   #corruptionRecheck: CorruptionRecheck | null = null;
-  /** The time of the flush after which the member was last reported as idle. */
+  /**
+   * The time of the last flush before the member was most recently reported as idle. It keeps one idle period from
+   * being reported twice.
+   */
   #idleSinceMs = -1;
   #isStopped = false;
   /** True while a snapshot is being installed and the old state must not be written. */
   #isAbandoned = false;
   readonly #budget = new WorkBudget(0);
-  /** The time that earlier turns have spent on the partially applied entry. */
+  /** The time that earlier event-loop turns have spent on the partially applied entry. */
   #inProgressMs = 0;
 
   /** `state` is the initial state. No reference to it is kept once a snapshot replaces it. */
@@ -138,9 +145,10 @@ export class StateMachine {
     this.corruption = new CorruptionTracker(options.log, (error) => callbacks.corruptionFound(error));
     deps.databases.onCorruption((storage, error) => {
       if (storage !== this.backend.storage) return;
-      // A recheck in progress may already be past the corrupt location.
+      // Cancel a rescan of the database that is in progress: it may already have passed the newly found corrupt record.
       this.#corruptionRecheck?.cancel();
-      // With a key index checkpoint, the next startup does not need to read the corrupt records.
+      // On the first corruption, save a key index checkpoint, so that the next startup does not need to read the
+      // corrupt records.
       if (this.corruption.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
       this.corruption.found(error);
     });
@@ -196,7 +204,10 @@ export class StateMachine {
     return this.#applier.term;
   }
 
-  /** True if storage lags too far. No entries should be appended until the `flushed` callback is called. */
+  /**
+   * True if database flushes lag too far behind the applied entries. No entries should be appended until the `flushed`
+   * callback is called.
+   */
   get isStorageLagging(): boolean {
     return this.#writeBehind.isLagging;
   }
@@ -212,9 +223,9 @@ export class StateMachine {
   }
 
   /**
-   * Applies committed entries starting at `entries[first]` until this turn's work budget is spent, and returns how many
-   * of `entries` are applied so far. The next call continues from there, in the middle of an entry if necessary. Every
-   * entry must be passed once, in order.
+   * Applies committed entries starting at `entries[first]`, until the work budget of this event-loop turn is spent.
+   * Returns how many of `entries` are applied so far. The next call continues from there, in the middle of an entry if
+   * necessary. Every entry must be passed once, in order.
    */
   apply(entries: readonly Entry[], first: number): number {
     const { clock, applyBudget = APPLY_BUDGET } = this.#options;
@@ -265,7 +276,10 @@ export class StateMachine {
     this.#writeBehind.applied(0);
   }
 
-  /** Stores the origin of a NOSPACE alarm whose row has none. Does nothing while an entry is partially applied. */
+  /**
+   * Records who raised a NOSPACE alarm, if the alarm's row does not say so yet. Does nothing while an entry is
+   * partially applied.
+   */
   labelAlarm(memberId: bigint, origin: AlarmOrigin): void {
     if (this.#isAbandoned || this.#isStopped || this.#applier.isInProgress) return;
     const { alarms, backend } = this.#state;
@@ -300,7 +314,10 @@ export class StateMachine {
     });
   }
 
-  /** Releases a reader's pin on a revision, and resumes a compaction that was waiting for it. */
+  /**
+   * Call when a reader no longer needs `revision` to be kept from compaction. Resumes a compaction that was waiting for
+   * that reader.
+   */
   unpin(revision: number): void {
     this.store.unpin(revision);
     this.#compaction.run();
@@ -319,7 +336,7 @@ export class StateMachine {
     this.#writeBehind.useSpareTime();
     const { lastFlushMs } = this.#writeBehind;
     if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_IDLE_AFTER_MS) return false;
-    // Storage ignores this call while it is still reclaiming space, so it is repeated each time.
+    // Storage ignores this call while it is still reclaiming disk space, so repeat the call at every idle check.
     this.backend.storage.releaseIdleResources();
     if (lastFlushMs === this.#idleSinceMs || nowMs - lastFlushMs <= IDLE_AFTER_MS) return false;
     this.#idleSinceMs = lastFlushMs;
@@ -431,7 +448,8 @@ export class StateMachine {
         this.#compactionError = error;
         for (const done of this.#compactionWaits) done(error);
         this.#compactionWaits.clear();
-        // Startup ignores a checkpoint from before the compacted revision.
+        // Save a new key index checkpoint, because startup ignores a checkpoint that is older than the compacted
+        // revision.
         this.#writeBehind.saveIndex();
       },
       finished: () => {

@@ -51,13 +51,13 @@ export interface WriteBehindCallbacks {
   confState(): ConfState;
   /** Returns the hard state to write with a snapshot marker. */
   hardStateForMarker(): HardState;
-  /** Returns the index after which followers still need entries; Infinity if none does. */
+  /** Returns the Raft index after which followers still need entries; Infinity if no follower needs any. */
   neededIndex(): number;
   /** True if this member is the leader and some follower has not responded recently. */
   isFollowerInactive(): boolean;
   /**
-   * Returns how many bytes of entries may enter the WAL at a time. If finite, entries are flushed and segments released
-   * as early as possible.
+   * Returns how many bytes of entries may be written to the WAL in one batch. A finite value means that disk space is
+   * low, so entries are flushed and WAL segments deleted as early as possible.
    */
   windowBytes(): number;
   hasSpaceForCaches(): boolean;
@@ -79,24 +79,28 @@ export interface WriteBehindCallbacks {
 /** A flush starts immediately when this much state is unflushed. */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 /**
- * Backpressure limits. With more unflushed state than this, no entries are appended until a flush completes, and
- * compactions pause. This bounds memory, the WAL's size, and the time for which a commit blocks the event loop: changed
- * keys of small tables and dropped records are passed to storage, and entered into its catalog, in one turn each.
+ * The backpressure limits on unflushed state. Beyond them, no entries are appended until a flush completes, and
+ * compactions pause. The limits bound memory use, the WAL's size, and how long a database commit blocks the event loop.
+ * A commit blocks for one event-loop turn to pass storage the changed keys of small tables and the dropped records, and
+ * for another turn to enter them into storage's catalog.
  */
 const LAG_BYTES = 64 * 1024 * 1024;
 const LAG_CHANGES = 24_000;
 const LAG_DROPS = 48_000;
 /**
- * The limit while the volume is full. It exceeds what a member can have accumulated by then, so that a compaction can
- * still be appended.
+ * The limit on unflushed bytes while the volume is full. The limit exceeds what a member can have accumulated when its
+ * volume fills up, so that an entry that requests a compaction can still be appended.
  */
 const FULL_LAG_BYTES = 512 * 1024 * 1024;
-/** On a volume that is low on space, no entries are appended while this many windows of entries are unflushed. */
+/**
+ * On a volume that is low on space, entries are appended in batches of limited size (`windowBytes`). No entries are
+ * appended while this many such batches are unflushed.
+ */
 const LAG_WINDOWS = 2;
 /**
  * A snapshot marker is written after this many bytes of entries, whatever their count, so that the WAL's size and
- * replay time do not grow with the size of values. It is below {@link FLUSH_BYTES}, so that under load every flush
- * releases a segment.
+ * replay time do not grow with the size of values. The threshold is below {@link FLUSH_BYTES}, so that under load every
+ * flush lets a WAL segment be deleted.
  */
 const MARKER_BYTES = 8 * 1024 * 1024;
 /** The bytes of entries kept in memory in case this member becomes the leader of a slightly lagging follower. */
@@ -122,7 +126,10 @@ export class WriteBehind {
   #startedMs = 0;
   /** The bytes of entries applied since the last snapshot marker. */
   #unmarkedBytes = 0;
-  /** The bytes of entries applied since the last flush began, and of those in the current flush. */
+  /**
+   * The bytes of entries applied since the last flush began. The next field counts the bytes of entries in the flush in
+   * progress.
+   */
   #accumulatedBytes = 0;
   #flushingBytes = 0;
   #isFull = false;
@@ -156,7 +163,7 @@ export class WriteBehind {
     return unflushedBytes - largeEntryBytes > LAG_BYTES || unflushedChanges > LAG_CHANGES;
   }
 
-  /** True if the next flush has capacity for the records that another compaction slice drops. */
+  /** True if the next flush can take the record removals of one more time slice of compaction. */
   get acceptsDrops(): boolean {
     return this.#isFull || this.#deps.backend.pendingDrops <= LAG_DROPS;
   }
@@ -197,7 +204,8 @@ export class WriteBehind {
     if (this.#isClosing) return;
     if (this.#callbacks.hasSpaceForCaches()) this.#deps.indexCheckpoint.saveIfQuiet();
     if (this.#mayReleaseEarly()) this.#truncateLog();
-    // The window may have shrunk below the accumulated bytes.
+    // When disk space is low, flush now: the limit on unflushed entries may have shrunk below the bytes already
+    // accumulated.
     if (!this.#isFull && this.#hasWindow()) this.#flush();
   }
 
@@ -252,8 +260,9 @@ export class WriteBehind {
       for (const done of this.#flushing.splice(0)) done();
       this.#truncateLog();
       if (this.#waiters.length > 0 || (this.#hasWindow() && !this.#isClosing)) this.#flush();
-      // The timer may have fired during this flush. The next flush cannot wait for another entry, which may never come:
-      // a follower may need a snapshot, or Consensus may be blocked by backpressure.
+      // Schedule another flush, because the flush timer may have fired during this flush. Waiting for the next entry to
+      // trigger a flush is not safe, because that entry may never come: a follower may be waiting for a snapshot, or
+      // backpressure may be blocking Consensus.
       else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();
       this.#callbacks.flushed(this.#options.clock.monotonicMs() - startedMs, this.#flushedMetadata());
     });
@@ -289,7 +298,8 @@ export class WriteBehind {
     }
     const confState = this.#callbacks.confState();
     backend.flush((error) => {
-      // Closing without the flush is safe, because the WAL has everything that the database lacks.
+      // If the volume is full, close without the final flush. That is safe, because the WAL has all entries that the
+      // database lacks.
       if (error instanceof StorageFullError) return this.#deps.walWriter.whenIdle(() => this.#closeFiles(done, false));
       if (error !== null) {
         done(error);
@@ -334,9 +344,9 @@ export class WriteBehind {
   }
 
   /**
-   * Removes flushed entries from the in-memory Raft log. Some are kept for briefly disconnected followers, limited by
-   * count and by bytes. More may be kept for followers that are catching up, up to a limit that protects this member's
-   * memory.
+   * Removes flushed entries from the in-memory Raft log. Some entries are kept for briefly disconnected followers,
+   * limited by count and by bytes. More entries may be kept for followers that are catching up, up to a limit that
+   * protects this member's memory.
    */
   #trimMemoryLog(): void {
     const { backend, logStorage } = this.#deps;

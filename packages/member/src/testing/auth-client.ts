@@ -33,7 +33,7 @@ export interface Callable {
 
 export interface Grant {
   readonly key: string;
-  /** Default: only `key`. */
+  /** The end of the key range. By default the permission covers only `key`. */
   readonly rangeEnd?: string;
   /** A value of PermissionType. */
   readonly permType: number;

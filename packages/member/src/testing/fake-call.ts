@@ -13,7 +13,10 @@ const NO_SOCKET = new PassThrough();
 
 export class FakeCall implements ServerCall {
   readonly path: string;
-  /** About the same as for gRPC calls, so that services take the same code paths. */
+  /**
+   * The minimum size of a message tail that is shared instead of copied. It is about the same as for gRPC calls, so
+   * that services take the same code paths.
+   */
   readonly sharedTailBytesMin = 4096;
   /** The test may set `peerCommonName`, the name in the client's certificate. */
   readonly connection: ServerPeer & { peerCommonName: string | null } = {
@@ -48,7 +51,9 @@ export class FakeCall implements ServerCall {
   #queuedBytes = 0;
   #isOwnerWaiting = false;
   #isGone = false;
-  /** The unmet part of the last {@link pull}, when a large response had no more data available. */
+  /**
+   * What the last {@link pull} still has to read, because the large response had no more data available at the time.
+   */
   #wanted = { count: 0, maxBytes: 0 };
   #source: { readonly body: BodySource; left: number; readonly pieces: Buffer[] } | null = null;
   readonly #metadata: Readonly<Record<string, string>>;

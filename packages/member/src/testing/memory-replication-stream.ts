@@ -12,7 +12,10 @@ import type { ReplicationStream, ReplicationStreamListener } from "../observer/r
 export type Deliver = (arrive: () => void, sizeBytes: number) => void;
 
 export class MemoryReplicationStream implements ReplicationStream {
-  /** Null until the member has accepted the stream, and after this end is closed. */
+  /**
+   * The listener of this end of the stream. Null until the member has accepted the stream, and after this end is
+   * closed.
+   */
   owner: ReplicationStreamListener | null = null;
   waitingBytes = 0;
   readonly #deliver: Deliver;

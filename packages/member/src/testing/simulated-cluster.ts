@@ -36,7 +36,7 @@ export class ClusterMachine extends SimulatedMachine {
   isPartitioned = false;
   /** The version that the member reports to the leader. */
   serverVersion = "3.7.1";
-  /** The time since which its peers can reach it. */
+  /** The time since which this machine has been reachable by its peers. */
   connectedSinceMs = 0;
   /** For an observer: the members that its replication streams cannot reach. */
   readonly unreached: Set<ClusterMachine> = new Set();
@@ -68,7 +68,7 @@ export class SimulatedCluster {
   readonly #settings: Partial<MachineSettings>;
   readonly #memberOptions: Partial<MemberOptions>;
 
-  /** See SimulatedMachineOptions. */
+  /** The size overrides for the cluster's machines; see SimulatedMachineOptions. */
   #sizes: MachineSizes = {};
 
   private constructor(settings: Partial<MachineSettings>, memberOptions: Partial<MemberOptions>) {
@@ -99,7 +99,7 @@ export class SimulatedCluster {
     return cluster;
   }
 
-  /** Starts the member that was added to the cluster with {@link peerUrlOf} of this name as its only URL. */
+  /** Starts a member that was already added to the cluster. Its only peer URL must be {@link peerUrlOf} of `name`. */
   async join(name: string): Promise<ClusterMachine> {
     const members = this.leader.member.state.membership.members();
     const added = members.find((each) => each.peerUrls.includes(peerUrlOf(name)));

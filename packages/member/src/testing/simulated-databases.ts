@@ -1,7 +1,7 @@
 /**
- * The databases of a simulated machine, replacing the server's DatabaseDirectories. It runs the real storage engine
- * with the real directory layout, on the simulated disk that also holds the WAL. The work of its threads runs in steps
- * that the caller triggers.
+ * The databases of a simulated machine, replacing the server's DatabaseDirectories. The real storage engine runs with
+ * the real directory layout, on the simulated disk that also holds the WAL. Work that the engine would do in worker
+ * threads is queued, and runs when the caller triggers it.
  */
 import {
   type Storage,
@@ -32,7 +32,7 @@ export class SimulatedDatabases implements Databases {
   #set: DatabaseSet | null = null;
   /** The current activity of each database's writer, by directory. */
   readonly #work = new Map<string, "commit" | "tidying">();
-  /** Work that waits for {@link step}. */
+  /** Queued storage work, which runs when {@link step} is called. */
   #steps: (() => void)[] = [];
   #schedule: Schedule = () => {};
   #found: (storage: Storage, error: StorageCorruptError) => void = () => {};
@@ -50,7 +50,10 @@ export class SimulatedDatabases implements Databases {
     return databasesIn(this.#disk, this.#directory);
   }
 
-  /** Call at process start. Opens each complete database. Without `schedule`, work waits for {@link step}. */
+  /**
+   * Call at process start. Opens each complete database. Without `schedule`, background storage work runs only when
+   * {@link step} is called.
+   */
   open(schedule?: Schedule): Storage[] {
     this.crash();
     const steps = this.#steps;
@@ -132,8 +135,8 @@ export class SimulatedDatabases implements Databases {
   }
 
   /**
-   * Runs the oldest pending step, which does work or reports its result: a commit takes two steps. Returns false if
-   * none is pending.
+   * Runs the oldest queued piece of storage work. Doing the work and reporting its result are separate pieces, so a
+   * commit takes two calls. Returns false if nothing is queued.
    */
   step(): boolean {
     const run = this.#steps.shift();
@@ -167,8 +170,8 @@ export class SimulatedDatabases implements Databases {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
           const steps = this.reclaimSteps.get(setup.directory) ?? 0;
           if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
-          // A task is a single step here. In a real thread it reads for a long time, and space reclamation would delete
-          // its files.
+          // The simulation writes a snapshot in a single step. A real worker thread reads the database files for a long
+          // time, and reclaiming space meanwhile would delete files that the thread still needs.
           assert(
             request.kind === "commit" || !copied.has(setup.directory),
             "no space is reclaimed while a snapshot is written",
@@ -209,7 +212,10 @@ export class SimulatedDatabases implements Databases {
   }
 }
 
-/** A closed storage may still serve reads from memory, which would hide a use after close. */
+/**
+ * Makes reads of a closed storage fail. A closed storage could otherwise still serve reads from memory, which would
+ * hide a use after close.
+ */
 function forbidReads(storage: Storage): void {
   const refuse = (): void => assert(false, "a closed database is not read");
   Object.assign(storage, { get: refuse, scan: refuse, readRecord: refuse, scanRecords: refuse });

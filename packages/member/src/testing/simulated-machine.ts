@@ -56,9 +56,9 @@ export interface SimulatedMachineOptions {
   readonly raftLimits?: Partial<RaftLimits>;
   /** The size at which storage seals a file. Default 64 KiB, so that tests cover many files. */
   readonly fileBytes?: number;
-  /** Default: the same as for a real member. */
+  /** The size of the memory that holds recent records. Default: the same as for a real member. */
   readonly recordMemory?: RecordMemory;
-  /** Default: the same as for a real member. */
+  /** When the key index checkpoint is written. Default: the same as for a real member. */
   readonly checkpointSchedule?: Platform["checkpointSchedule"];
   /** Called with the function that completes each durable write. By default, `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
@@ -70,9 +70,11 @@ export type MachineSizes = Pick<SimulatedMachineOptions, "fileBytes" | "recordMe
 export interface ProcessPlatform {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Default: silent. */
+  /** The member's logger. By default nothing is logged. */
   readonly log?: Log;
-  /** Called with each step of storage work. By default, `databases.step` runs them. */
+  /**
+   * Schedules each piece of background storage work. By default the work is queued until `databases.step` is called.
+   */
   readonly schedule?: (complete: () => void) => void;
   /** Called with the opened resources, before the member is constructed from them. */
   readonly opened?: (resources: MemberResources) => void;
@@ -80,7 +82,10 @@ export interface ProcessPlatform {
   readonly callbacks?: Pick<MemberCallbacks, "corruptionFound" | "corruptionCleared">;
   /** The identity of a member without a WAL. Default: a member of the new cluster that the settings describe. */
   readonly identity?: Bootstrap;
-  /** Discovers the identity instead. `stored` is the identity in a WAL without entries, or null if there is no WAL. */
+  /**
+   * Discovers the member's identity, instead of using `identity`. `stored` is the identity in a WAL without entries, or
+   * null if there is no WAL.
+   */
   readonly discover?: (stored: WalIdentity | null) => Promise<Bootstrap>;
   /** How services reach the leader. By default, every request fails. */
   readonly leaderLink?: LeaderLink;
@@ -104,7 +109,7 @@ export class SimulatedMachine {
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
   readonly #sizes: Pick<Platform, "checkpointSchedule" | "recordMemory">;
-  /** What the latest run of the process has opened; null before the first run. */
+  /** The member and resources that the latest run of the simulated process has opened; null before the first run. */
   #opened: { readonly member: Member; readonly resources: MemberResources } | null = null;
   /** The fatal error that the member has reported, if any. */
   failure: Error | null = null;
@@ -169,7 +174,8 @@ export class SimulatedMachine {
 
   /**
    * Opens a member on the machine's disk and databases, first creating its WAL if there is none. Resolves with null if
-   * the process exited meanwhile, and never resolves if that interrupted a write that startup was waiting for.
+   * the simulated process exited meanwhile. Never resolves if that exit interrupted a write that startup was waiting
+   * for.
    */
   async openOver(process: ProcessPlatform): Promise<Member | null> {
     const run = ++this.#run;
@@ -263,7 +269,8 @@ export class SimulatedMachine {
   sendBytes(path: string, bytes: Uint8Array, call: FakeCall = new FakeCall(path)): FakeCall {
     const method = this.methods.get(path)!;
     assert(method !== undefined && method.kind !== "stream", "the method takes one message");
-    // Services only borrow the buffer until they return. Overwrite it afterwards, as a real connection does.
+    // Services may use the request buffer only until they return. Pass a copy and overwrite it afterwards, as a real
+    // connection does.
     const borrowed = Buffer.from(bytes);
     method.handle(call, borrowed, 0, borrowed.length);
     borrowed.fill(0xee);

@@ -65,7 +65,9 @@ export class SimulatedMember extends SimulatedMachine {
     assert(this.isReady, "a single-member cluster becomes ready on its own");
   }
 
-  /** Runs turns and completes writes and commits until everything left waits for a timer. */
+  /**
+   * Runs event-loop turns, and completes disk writes and database commits, until all remaining work waits for a timer.
+   */
   settle(): void {
     for (let i = 0; i < 10_000; i++) {
       let isBusy = this.platform.runTurn();
@@ -79,7 +81,7 @@ export class SimulatedMember extends SimulatedMachine {
     throw new Error("the member does not become idle");
   }
 
-  /** Completes pending WAL writes and runs the resulting turns, but completes no storage work. */
+  /** Completes pending WAL writes and runs the resulting event-loop turns, but completes no database work. */
   saveLog(): void {
     this.runTurns();
     while (this.disk.pendingCount > 0) {
@@ -90,11 +92,14 @@ export class SimulatedMember extends SimulatedMachine {
 
   runTurns(): void {
     while (this.platform.runTurn()) {
-      // Work that a turn defers runs in the next one.
+      // Keep running event-loop turns, because each turn may defer work to the next turn.
     }
   }
 
-  /** Runs one event, selected by `choice`: a turn, a write completion, a storage step, or a timer. */
+  /**
+   * Runs one event, selected by `choice`: an event-loop turn, the completion of a disk write, a piece of storage work,
+   * or a timer.
+   */
   runOneEvent(choice: number): void {
     switch (choice % 4) {
       case 0:

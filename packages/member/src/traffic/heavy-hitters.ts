@@ -1,17 +1,23 @@
 /**
- * Detects heavy hitters: clients that overload a member. It uses volumes and never latencies, because a slow disk or
- * one heavy client also makes all other clients' calls slow.
+ * Detects heavy hitters: clients that overload a member. Detection uses the amount of traffic and never latencies,
+ * because a slow disk or one heavy client also makes all other clients' calls slow.
  */
 import { OTHERS, type Usage, type UsageTables, usageIdOf } from "@quorate/api/messages";
 import type { HeavyHitter } from "@quorate/health";
 
 /** A client's rates are averaged over this window. */
 export const HEAVY_HITTER_WINDOW_MS = 15_000;
-/** A client with fewer calls is not reported: that is just one or two listings, however large. */
+/**
+ * A client with fewer calls than this is never reported as a heavy hitter: so few calls are just one or two listings,
+ * however large.
+ */
 const CALLS_MIN = 10;
 const REPORTED_MAX = 5;
 
-/** The per-second rates at which one client uses a large share of a member's CPU time, or of a slow network. */
+/**
+ * The per-second rates above which a client counts as a heavy hitter. At these rates, one client uses a large share of
+ * a member's CPU time, or of a slow network.
+ */
 const LIMITS = [
   { excess: "reads", figure: "bytesOut", perSecond: 10e6 },
   { excess: "writes", figure: "bytesIn", perSecond: 10e6 },

@@ -40,8 +40,8 @@ const SLOTS = 1024;
  */
 const NUMBERS_END = 1 << 22;
 /**
- * The number of new prefixes admitted between two calls of `reset`. Beyond that, one in {@link SAMPLED_ONE_IN} is
- * admitted.
+ * The number of new key prefixes that are always tracked between two calls of `reset`. Beyond that number, one new
+ * prefix in {@link SAMPLED_ONE_IN} is tracked.
  */
 const NEW_PREFIXES_MAX = 256;
 const SAMPLED_ONE_IN = 128;

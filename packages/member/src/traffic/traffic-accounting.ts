@@ -1,7 +1,7 @@
 /**
- * Per-client traffic accounting by method and key prefix, for `quorate top` and the heavy-hitter finding. The server
- * reports the messages and the end of every call, whether it came over gRPC or HTTP. Services add the figures that only
- * they know.
+ * Per-client traffic accounting by method and key prefix, for `quorate top` and for the health report's warning about
+ * clients that overload a member. The server reports the messages and the end of every call, whether the call came over
+ * gRPC or HTTP. Services add the figures that only they know.
  *
  *     request ── its key ─▶ Prefix, kept in `call.usage` ─┐
  *     connection ── address, program; the call's user ────┼─▶ Account ── every 5 s, or when there are too many ─▶ UsageHistory
@@ -28,17 +28,20 @@ import { Sampler } from "./sampler.ts";
 import { UsageHistory } from "./usage-history.ts";
 
 /**
- * The maximum number of accounts between two transfers to the usage history. Transferring this many blocks the event
- * loop for a few milliseconds.
+ * The maximum number of accounts (usage counters per client, method and key prefix) before they are moved to the usage
+ * history. Moving this many blocks the event loop for a few milliseconds.
  */
 const ACCOUNTS_MAX = 2048;
 /** Longer user and program names are truncated. */
 const NAME_BYTES_MAX = 80;
-/** A request of this size costs more than adding a new prefix, so it bypasses prefix sampling. */
+/**
+ * A request of at least this size always has its key prefix tracked, without sampling, because serving the request
+ * costs more than adding a new prefix.
+ */
 const COSTLY_BYTES = 16 * 1024;
 /**
- * The number of single-key reads counted exactly between two sweeps. Beyond that, one in {@link READS_PER_SAMPLE} is
- * counted.
+ * The number of single-key reads that are counted exactly between two calls of `sweep`. Beyond that number, one read in
+ * {@link READS_PER_SAMPLE} is counted.
  */
 const EXACT_READS_MAX = 2500;
 const READS_PER_SAMPLE = 16;
@@ -55,13 +58,13 @@ interface WatchedKeys {
 }
 
 export class Traffic {
-  /** The clients that were overloading this member when the last bucket was closed. */
+  /** The clients that were overloading this member at the end of the last time bucket of the usage history. */
   heavyHitters: readonly HeavyHitter[] = [];
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #history: UsageHistory;
   readonly #prefixes = new Prefixes();
   readonly #methods = new Map([...METHODS_BY_PATH.values()].map((row, i) => [row.path, new CountedMethod(row, i)]));
-  /** The clients and accounts seen since the last transfer to the usage history. */
+  /** The clients, each with its usage counters, seen since the counters were last moved to the usage history. */
   readonly #clients = new Map<string, Client>();
   #accounts: Account[] = [];
   /** One-entry caches: consecutive calls often have the same method, and consecutive events the same watched range. */
@@ -142,7 +145,10 @@ export class Traffic {
     this.#accountOf(call, this.#methodOf(call.path)!, prefixOf(usage))[figure] += weightOf(usage) * amount;
   }
 
-  /** Resets the samplers, and closes the current bucket when it is due. Call about twice a second. */
+  /**
+   * Resets the samplers, and closes the current time bucket of the usage history when it is due. Call about twice a
+   * second.
+   */
   sweep(nowMs: number): void {
     this.#prefixes.reset();
     this.#readSampler.reset();
@@ -164,7 +170,8 @@ export class Traffic {
 
   #methodOf(path: string): CountedMethod | undefined {
     if (path !== this.#lastPath) this.#lastMethod = this.#methods.get(path);
-    // Always store the latest string: comparing identical strings is much faster than comparing equal ones.
+    // Store the path even if it equals the cached path: V8 compares two references to the same string much faster than
+    // two equal strings.
     this.#lastPath = path;
     return this.#lastMethod;
   }
@@ -195,8 +202,8 @@ export class Traffic {
   #accountOf(call: CountedCall, method: CountedMethod, prefix: Prefix): Account {
     if (this.#accounts.length >= ACCOUNTS_MAX) this.#transfer();
     let client = call.connection.state as Client | undefined;
-    // Lock and election calls are not authenticated themselves. Use the connection's last user, who has usually just
-    // granted the lease.
+    // Lock and election calls are not authenticated themselves, so attribute them to the connection's last user. That
+    // user has usually just been granted the session's lease.
     const user = userOf(call) ?? (method.isByParts ? (client?.loggedInAs ?? "") : "");
     if (client === undefined || client.isTransferred || client.loggedInAs !== user) client = this.#clientOf(call, user);
     const number = prefix.number * METHODS_MAX + method.number;
@@ -233,7 +240,7 @@ export class Traffic {
     for (const account of this.#accounts) account.timeMicros = Math.round(account.timeMicros);
     this.#history.add(this.#accounts);
     this.#accounts = [];
-    // Idle connections still reference their Client, which must not keep its accounts in memory.
+    // Idle connections still reference their Client object, so clear its usage counters to free their memory.
     for (const client of this.#clients.values()) {
       client.isTransferred = true;
       client.accounts.clear();
@@ -280,7 +287,7 @@ class Client {
   readonly user: string;
   readonly address: string;
   readonly program: string;
-  /** The client's accounts, keyed by a combination of prefix number and method number. */
+  /** The client's usage counters, keyed by a combination of key prefix number and method number. */
   readonly accounts = new Map<number, Account>();
   lastNumber = -1;
   last: Account | null = null;
@@ -316,7 +323,10 @@ class Account implements Usage {
   }
 }
 
-/** The `usage` of a stream: its prefix, and the requests that have not been counted yet. */
+/**
+ * The accounting state of a stream, stored in `call.usage`: its key prefix, and the requests that have not been counted
+ * yet.
+ */
 class OpenStream {
   prefix: Prefix;
   requests = 0;
@@ -327,7 +337,9 @@ class OpenStream {
   }
 }
 
-/** The `usage` of a sampled read, which is counted with the weight of several reads. */
+/**
+ * The accounting state of a sampled read, stored in `call.usage`. The read is counted with the weight of several reads.
+ */
 class SampledRead {
   readonly prefix: Prefix;
 
@@ -345,8 +357,8 @@ function weightOf(usage: unknown): number {
 }
 
 /**
- * Returns the client's program name from its user agent. For HTTP calls the header has the name that etcd's gateway
- * gives it.
+ * Returns the client's program name from its user agent. For HTTP calls, the user agent is in the metadata key that
+ * etcd's gRPC gateway uses for that header.
  */
 function programOf(call: CountedCall): string {
   const agent = call.metadata("user-agent") ?? call.metadata("grpcgateway-user-agent") ?? "";

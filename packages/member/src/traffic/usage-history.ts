@@ -52,7 +52,7 @@ export class UsageHistory {
     return Math.max(this.#beganMs, Math.min(nowMs - KEPT_MS, this.#closed[0]?.fromMs ?? nowMs));
   }
 
-  /** Adds detail rows (with client, method and prefix all set) to the open bucket. */
+  /** Adds usage rows, each for one combination of client, method and key prefix, to the current time bucket. */
   add(rows: readonly Usage[]): void {
     if (rows.length === 0) return;
     const added = { details: rows, clients: rows, methods: rows, prefixes: rows };

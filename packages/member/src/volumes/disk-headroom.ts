@@ -15,7 +15,7 @@ import type { VolumeSpace } from "@quorate/platform";
 /** A member's disk usage at one moment, in bytes. */
 export interface DiskUsage {
   readonly databaseBytes: number;
-  /** Applied, but not yet in the database files. */
+  /** The bytes that are applied, but not yet in the database files. */
   readonly unflushedBytes: number;
   readonly walBytes: number;
   readonly segmentBytes: number;
@@ -24,16 +24,22 @@ export interface DiskUsage {
 
 /** The most WAL segments, including preallocated ones, on a volume that is low on space. */
 export const WAL_SEGMENTS = 3;
-/** Safety margins are multiples of this unit, or of a smaller one on a very small volume. */
+/** Disk space margins are multiples of this unit. A very small volume uses a smaller unit. */
 const UNIT_BYTES = 4 * 1024 * 1024;
 const UNITS_PER_VOLUME_MIN = 32;
 /** One database file holds at most a fifth of the database, between 8 and 128 MiB (mvcc/src/storage/file-writer.ts). */
 const FILE_SHARE = 1 / 5;
 const FILE_UNITS_MIN = 2;
 const FILE_UNITS_MAX = 32;
-/** The slack for deletes, the manifest, and entries in flight. */
+/**
+ * The disk space kept free for deletes, the database's manifest file and entries in flight, in multiples of
+ * {@link UNIT_BYTES}.
+ */
 const SLACK_UNITS = 2;
-/** The alarm is cleared once the headroom is back to this many units. */
+/**
+ * The NOSPACE alarm is cleared once the member has disk space for this many units ({@link UNIT_BYTES}) of new data
+ * again.
+ */
 const DISARM_UNITS = 2;
 /** The alarm is raised with fewer free inodes than this, and cleared with twice as many. */
 const INODES_MIN = 16;
@@ -42,7 +48,10 @@ export function unitBytesOf({ totalBytes }: VolumeSpace, { segmentBytes }: Pick<
   return Math.min(UNIT_BYTES, segmentBytes, Math.floor(totalBytes / UNITS_PER_VOLUME_MIN));
 }
 
-/** Returns the most space needed to rewrite one database file, which is the target size of the reserve file. */
+/**
+ * Returns the most disk space needed to rewrite one database file. The reserve file, a ballast file, is grown to this
+ * size.
+ */
 export function rewriteBytesOf(space: VolumeSpace, usage: DiskUsage): number {
   const unitBytes = unitBytesOf(space, usage);
   const fileBytes = Math.floor(usage.databaseBytes * FILE_SHARE);
@@ -50,7 +59,8 @@ export function rewriteBytesOf(space: VolumeSpace, usage: DiskUsage): number {
 }
 
 /**
- * Returns the bytes of entries that use up this much headroom, given that the rewrite margin grows with the database.
+ * Returns how many bytes of entries fit into `roomBytes` of disk space. The result is smaller than `roomBytes`, because
+ * the margin kept for rewriting a database file grows with the database.
  */
 export function entryBytesIn(roomBytes: number): number {
   return roomBytes / (1 + FILE_SHARE);

@@ -11,9 +11,9 @@ const SLICE_BYTES = 256 * 1024;
 const PIECE_SHARE = 1 / 4;
 
 /**
- * Releases a piece of the reserve file if the volume has less free space than that piece. Call before the databases and
- * the WAL are opened: both rewrite their last bytes, which needs space on a copy-on-write file system. Failures are
- * ignored here, and surface when the files are opened.
+ * Shrinks the reserve file (a ballast file) by one piece if the volume has less free space than that piece. Call before
+ * the databases and the WAL are opened: both rewrite their last bytes, which needs space on a copy-on-write file
+ * system. Failures are ignored here, and surface when the databases and the WAL are opened.
  */
 export function freeSpaceForStart(disk: Disk, memberDirectory: string, log: Log): void {
   const reserve = new ReserveFile(disk, memberDirectory, log);
@@ -32,7 +32,7 @@ export class ReserveFile {
   readonly #log: Log;
   #sizeBytes = 0;
   #wantedBytes = 0;
-  /** The open file, while a slice is being written. */
+  /** The open reserve file, while the next part is being appended to it; otherwise null. */
   #growing: DiskFile | null = null;
   #hasWarned = false;
 
@@ -57,7 +57,10 @@ export class ReserveFile {
     });
   }
 
-  /** Grows the file to this size in the background, unless a later call overrides it. 0 only stops the growth. */
+  /**
+   * Grows the reserve file to this size in the background, unless a later call sets another size. A size of 0 stops the
+   * growth, and does not shrink the file.
+   */
   growTo(sizeBytes: number): void {
     this.#wantedBytes = sizeBytes;
     if (this.#growing !== null || sizeBytes <= this.#sizeBytes) return;

@@ -31,18 +31,21 @@ export interface VolumePaths {
 export interface VolumeMonitorDeps extends VolumePaths {
   readonly wal: Wal;
   readonly state: Pick<StateMachine, "backend" | "isStorageFull" | "store">;
-  /** Called after each measurement but the first. */
+  /** Called after each measurement of free disk space, except the first. */
   readonly measured: () => void;
 }
 
-/** The member's disk usage and position at the start of a measurement. */
+/** The member's disk usage and Raft log position at the start of a measurement of free disk space. */
 interface UsageSample extends DiskUsage {
   readonly appliedIndex: number;
   readonly walWrittenBytes: number;
 }
 
 export const LOW_HEADROOM_BYTES: number = 1024 ** 3;
-/** More than an unrestricted WAL can use for uncommitted entries, unflushed entries and spare segments. */
+/**
+ * With less usable disk space than this, the WAL's size is restricted. The threshold exceeds what an unrestricted WAL
+ * can use for uncommitted entries, unflushed entries and spare segments.
+ */
 const SHORT_HEADROOM_BYTES = 512 * 1024 * 1024;
 const WINDOWS_PER_SEGMENT = 4;
 const MEASUREMENTS_PER_HEADROOM = 8;
@@ -54,7 +57,8 @@ export class VolumeMonitor {
   /** The bytes of entries that may enter the WAL at a time. Infinite unless a volume is low on space. */
   windowBytes: number = Number.POSITIVE_INFINITY;
   /**
-   * The bytes that the entries after {@link measuredIndex} may add before the alarm is due; negative once it is due.
+   * The bytes of entries after {@link measuredIndex} that fit on disk before the NOSPACE alarm must be raised. Negative
+   * once the alarm is due.
    */
   headroomBytes: number = Number.POSITIVE_INFINITY;
   measuredIndex = 0;
@@ -66,7 +70,8 @@ export class VolumeMonitor {
   #unitBytes = 0;
   #isWalSeparate = false;
   /**
-   * The values of the WAL's `writtenBytes` at which the next measurement is due, and at which its volume would be full.
+   * The value of the WAL's `writtenBytes` at which free disk space must be measured again. `#walFullAtBytes` is the
+   * value at which the WAL's volume would be full.
    */
   #dueAtBytes: number = Number.POSITIVE_INFINITY;
   #walFullAtBytes: number = Number.POSITIVE_INFINITY;
@@ -90,7 +95,7 @@ export class VolumeMonitor {
     this.#reserve = new ReserveFile(deps.disk, deps.memberDirectory, log);
   }
 
-  /** The last reports of the volumes that have a finite size. */
+  /** The latest disk space report for each volume that has a finite size. */
   get reports(): readonly VolumeReport[] {
     return this.#reports;
   }
@@ -104,24 +109,24 @@ export class VolumeMonitor {
   get walFreeBytes(): number {
     if (this.#walFullAtBytes === Number.POSITIVE_INFINITY) return this.#walFullAtBytes;
     const { wal } = this.#deps;
-    // Spare segments may have been released for the database since the measurement.
+    // Spare WAL segments may have been deleted since the last measurement, to make space for the database.
     return Math.min(this.#walFullAtBytes - wal.writtenBytes, this.#walGrowthBytes + wal.preparedBytes);
   }
 
   /**
-   * Measures once synchronously, and frees space for the first entries if necessary. Call before the WAL is written,
-   * with the index of its newest snapshot marker.
+   * Measures free disk space synchronously, and frees space for the first entries if necessary. Call before the WAL is
+   * written, with the index of the WAL's newest snapshot marker.
    */
   start(markerIndex: number): void {
     const { disk, memberDirectory, walDirectory, wal } = this.#deps;
     const measure = (): void => this.#take(this.#sample(), disk.spaceOf(memberDirectory), disk.spaceOf(walDirectory));
     try {
       measure();
-      // A crash may have occurred between a snapshot marker and the release of its segments, which may be the only
-      // space left to free.
+      // The process may have crashed after writing a snapshot marker but before deleting the WAL segments that the
+      // marker made obsolete. Those segments may be the only space left to free.
       if (Number.isFinite(this.windowBytes) && wal.canRelease(markerIndex)) wal.release(index(markerIndex));
-      // A reopened WAL does not know which parts of its files are sparse, so only free space is certain to hold an
-      // entry.
+      // A reopened WAL does not know which parts of its files are sparse, so its preallocated space cannot be relied
+      // on. Only the volume's free space is certain to hold an entry.
       const isFull =
         !this.#isWalSeparate && disk.spaceOf(walDirectory).writableBytes < this.#unitBytes / WINDOWS_PER_SEGMENT;
       if (isFull && this.#releaseSpace()) measure();
@@ -136,7 +141,7 @@ export class VolumeMonitor {
     this.#reserve.growTo(0);
   }
 
-  /** Call after each turn. Hot path. */
+  /** Call after each event-loop turn. Hot path. */
   turnEnded(): void {
     if (this.#deps.wal.writtenBytes >= this.#dueAtBytes) this.measure();
   }
@@ -202,7 +207,7 @@ export class VolumeMonitor {
     return databaseBytes + reserveFileBytes + (this.#isWalSeparate ? 0 : walBytes);
   }
 
-  /** Processes a measurement, and adapts the WAL and the reserve file to it. */
+  /** Processes a measurement of free disk space, and adjusts the WAL's limits and the size of the reserve file. */
   #take(sample: UsageSample, measured: VolumeSpace, measuredWal: VolumeSpace): void {
     this.#isWalSeparate = measuredWal.device !== measured.device;
     const data = this.#withinQuota(measured, sample);
@@ -219,7 +224,8 @@ export class VolumeMonitor {
     if (ofWal !== undefined) reports.push(ofWal);
     this.#reports = reports.filter(({ totalBytes }) => Number.isFinite(totalBytes));
     const leastBytes = Math.min(...reports.map(({ roomBytes }) => roomBytes));
-    // Entries consume headroom only on the database's volume, because the WAL stays within its segments.
+    // Only the free space on the database's volume limits new entries, because the WAL stays within a fixed number of
+    // segments.
     this.headroomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
     this.measuredIndex = sample.appliedIndex;
     this.#unitBytes = unitBytesOf(data, sample);
@@ -245,7 +251,8 @@ export class VolumeMonitor {
     } else if (wasShort) {
       wal.keepSpares(null);
     }
-    // The next database commit gets its space first, and the WAL grows by whole segments.
+    // Work out how far the WAL may grow. Space for the next database commit is set aside first, and the WAL grows only
+    // by whole segments.
     const leftBytes = writableBytes - (this.#isWalSeparate || state.isStorageFull ? 0 : state.backend.unflushedBytes);
     this.#walGrowthBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes;
     const headroomBytes = this.#walGrowthBytes + wal.preparedBytes;
@@ -259,7 +266,8 @@ export class VolumeMonitor {
     if (reserve.sizeBytes > 0 && !this.hasEnoughSpace) reserve.refresh();
     if (reserve.sizeBytes > 2 * wantedBytes) reserve.shrinkTo(wantedBytes);
     const mayGrow = headroomBytes < LOW_HEADROOM_BYTES && this.hasEnoughSpace && !this.#isReclaiming;
-    // The reserve grows in steps, not with every commit.
+    // Grow the reserve file only when it is well below its target size, so that it is not extended after every database
+    // commit.
     if (!mayGrow) reserve.growTo(0);
     else if (wantedBytes - reserve.sizeBytes >= this.#unitBytes / 4) reserve.growTo(wantedBytes);
   }

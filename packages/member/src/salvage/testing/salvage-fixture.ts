@@ -35,8 +35,8 @@ export class SalvageFixture {
   /** The member's contents when it stopped or was killed. */
   expected!: Contents;
   /**
-   * The revision of each key's last put or delete. If a lease revocation deleted the key, also the revision of the put
-   * that attached it.
+   * The revision of each key's last put or delete. If a lease revocation deleted the key, the list also has the
+   * revision of the put that attached the key to the lease.
    */
   readonly changedAt: Map<string, number[]> = new Map();
   /** The Raft index of each key's last change. */
@@ -53,8 +53,8 @@ export class SalvageFixture {
   }
 
   /**
-   * WAL segments are small, so that a few hundred writes release some. With a small `fileBytes`, they also cause
-   * database files and the manifest to be rewritten.
+   * Starts a member with small WAL segments, so that a few hundred writes cause old segments to be deleted. With a
+   * small `fileBytes`, those writes also cause database files and the manifest to be rewritten.
    */
   static async start(
     seed: number,
@@ -257,7 +257,8 @@ export class SalvageFixture {
   }
 
   /**
-   * Returns null if the corruption has changed a format number to that of a later release, whose files salvage rejects.
+   * Runs a salvage. Returns null if the injected corruption has changed a file's format number to that of a later
+   * release, because salvage rejects such files.
    */
   salvageUnlessNewer(): ReturnType<SalvageFixture["salvage"]> | null {
     try {

@@ -234,8 +234,8 @@ function hash(
 }
 
 /**
- * True if a name is too long for a key of Quorate's database. It must be rejected before it is proposed, because an
- * etcd member would apply it.
+ * True if a user or role name is too long to be a key in Quorate's database. Such a name must be rejected before it is
+ * proposed, because an etcd member in the same cluster would apply the entry.
  */
 function isNameTooLong(name: string): boolean {
   return Buffer.byteLength(name) > NAME_BYTES_MAX;
@@ -250,12 +250,15 @@ type LoginAttemptMember = Pick<
 >;
 
 /**
- * One Authenticate request. It may be queued for a long time, so it truncates a huge name or password to save memory.
+ * One Authenticate request. The request may be queued for a long time, so a huge name or password is truncated to save
+ * memory.
  */
 class LoginAttempt {
   readonly #member: LoginAttemptMember;
   readonly #call: ServerCall;
-  /** Truncated to one character above the limit, so that a name that is too long is still detected. */
+  /**
+   * The user name, truncated to one character more than the limit, so that a name that is too long is still detected.
+   */
   readonly #user: string;
   readonly #password: string;
 

@@ -210,8 +210,8 @@ export class Reconfiguration {
   }
 
   /**
-   * Adds a member. Here and below, the wait stops early if `call` ends; `call` is null for a change forwarded by
-   * another member.
+   * Adds a member. This method and the other membership changes stop waiting if `call` ends. `call` is null for a
+   * change forwarded by another member.
    */
   add(added: ClusterMember, call: ServerCall | null, done: ChangeDone): void {
     const rejection = this.#isStrict ? checkAdd(this.#conditions(), added.isLearner) : null;
@@ -258,8 +258,8 @@ export class Reconfiguration {
   }
 
   /**
-   * True if `id` is the only voter. Without strict checks, etcd allows removing it, and the cluster can never start
-   * again.
+   * True if `id` is the only voter. With strict checks off, etcd allows removing the only voter, and the cluster can
+   * then never start again.
    */
   #isLastVoter(id: bigint): boolean {
     return this.#member.state.membership.voters().every((each) => each.id === id);

@@ -11,9 +11,9 @@ import { Reconfiguration } from "./cluster.ts";
 
 export type MembershipChangeOutcome =
   | { readonly kind: "done" }
-  /** Only the leader knows the other members' replication progress. */
+  /** This member is not the leader, and only the leader knows the other members' replication progress. */
   | { readonly kind: "not leader" }
-  /** `why` is a human-readable explanation. */
+  /** The membership change cannot proceed yet. `why` is a human-readable explanation. */
   | { readonly kind: "not yet"; readonly why: string };
 
 type LeaderMember = Pick<
@@ -32,8 +32,8 @@ type LeaderMember = Pick<
 >;
 
 /**
- * Performs all steps that need no waiting, then calls `done` once. The caller adds learners itself, because it knows
- * their IDs.
+ * Performs all steps of the membership change that need no waiting, then calls `done` once. Adding learners is left to
+ * the caller, which knows their IDs.
  */
 export function advanceMembershipChange(
   member: LeaderMember,

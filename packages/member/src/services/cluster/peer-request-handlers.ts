@@ -134,12 +134,12 @@ type KeepAliveMember = Pick<
 
 /**
  * Renews a lease for a keep-alive forwarded by a follower. The follower checks nothing itself, so even a known lease is
- * renewed only after all committed entries are applied: one of them may revoke it. The renewal does not wait for an
- * entry that takes many event-loop turns to apply, which could outlast the lease.
+ * renewed only after all committed entries are applied, in case an entry revokes the lease. The renewal does not wait
+ * for an entry that takes many event-loop turns to apply, because that could take longer than the lease's TTL.
  */
 function respondKeepAlive(member: KeepAliveMember, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
   const renewal = new LeaseRenewal(member, id, true, {
-    // The forwarding member has already checked the permission.
+    // No permission check is needed: the member that forwarded the request has already checked the client's permission.
     refusal: () => null,
     renewed: (ttlSeconds) => done(ttlSeconds === 0 ? { kind: "not found" } : { kind: "renewed", ttlSeconds }),
     notPrimary: () => done(failed("NotPrimaryLessor")),
@@ -165,7 +165,10 @@ function respondTimeToLive(
   });
 }
 
-/** Reports whether a downgrade is in progress. A server of the next lower version requests this before it joins. */
+/**
+ * Reports whether a downgrade is in progress. A server of the next lower version asks for this before it joins the
+ * cluster.
+ */
 function respondDowngrade(
   member: Pick<MemberView, "consensus" | "state">,
   done: (outcome: DowngradeOutcome) => void,

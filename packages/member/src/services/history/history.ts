@@ -52,7 +52,10 @@ export function historyMethods(member: Deps): [string, Method][] {
   ];
 }
 
-/** Lists the versions of a key. It requires the same permission as a watch, which would reveal the same information. */
+/**
+ * Lists the versions of a key. The caller needs the same permission as for a watch, which would reveal the same
+ * information.
+ */
 function respondVersions(member: Deps, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
   const { auth, store } = member.state;
   const rejection = checkWatch(auth, call, key, NO_BYTES);

@@ -142,8 +142,8 @@ export class KvReads {
   }
 
   /**
-   * While storage reads are waiting for the disk, fetches a single key asynchronously so that other requests are not
-   * blocked. Returns true if this read was deferred.
+   * If the store's recent reads have had to wait for the disk, fetches a single key asynchronously so that other
+   * requests are not blocked. Returns true if this read was deferred.
    */
   #isFetching(call: ServerCall, view: RangeView, buffer: Uint8Array, start: number, end: number): boolean {
     const { backend, store, auth } = this.#member.state;
@@ -205,8 +205,8 @@ export class KvReads {
   }
 
   /**
-   * Continues a scan in later event-loop turns. Its latency is measured from the second slice on, including the waits
-   * between slices.
+   * Continues a range scan in later event-loop turns. The scan's latency is measured from its second time slice on,
+   * including the waits between time slices.
    */
   #serveScanLater(call: ServerCall, scan: RangeScan): void {
     const { counters, options } = this.#member;
@@ -218,8 +218,8 @@ export class KvReads {
   }
 
   /**
-   * Reads a single key. Returns false without responding if the value is large and this turn's time budget is used up.
-   * Hot path.
+   * Reads a single key. Returns false without responding if the value is large and the time budget of this event-loop
+   * turn is used up. Hot path.
    */
   #serveGet(call: ServerCall, view: RangeView): boolean {
     const { store } = this.#member.state;
@@ -253,7 +253,7 @@ export class KvReads {
       respondTxn(this.#member, call, read.result, read.readRevision);
       return;
     }
-    // The request buffer is only valid during this turn, so restart the read on a copy of the request.
+    // The request buffer is only valid during this event-loop turn, so restart the read on a copy of the request.
     read.supersede();
     const request = Buffer.from(buffer.subarray(start, end));
     const again = store.startReadTxn(decodeTxnRequest(request, 0, request.length).txn);
@@ -293,7 +293,10 @@ function requestOf(view: RangeView): RangeRequest {
   };
 }
 
-/** Serves the encoded read `request`. Returns false, having done nothing, if this turn's time budget is used up. */
+/**
+ * Serves the encoded read `request`. Returns false, having done nothing, if the time budget of this event-loop turn is
+ * used up.
+ */
 type ReadHandler = (call: ServerCall, request: Uint8Array) => boolean;
 
 /**

@@ -97,8 +97,8 @@ export function respondDeleted(
 }
 
 /**
- * Returns `revision`, or the compact revision if that is higher: every record that a just-applied entry returned is
- * still readable there.
+ * Returns `revision`, or the compact revision if that is higher. Every record returned by an entry that was just
+ * applied is still readable at the returned revision.
  */
 function readableNow(member: ServedMember, revision: number): number {
   return Math.max(revision, member.state.store.compactRevision);
@@ -136,8 +136,8 @@ function recordsOf(result: TxnResult): RecordList[] {
 }
 
 /**
- * Returns the oldest revision at which any record of the result is read. Records that the transaction replaced are read
- * at the preceding revision.
+ * Returns the oldest revision that must stay uncompacted to read all records of the result. Previous values that the
+ * transaction replaced are read at the revision before the transaction.
  */
 function oldestRevisionOf(result: TxnResult): number {
   let oldest = result.revision - 1;

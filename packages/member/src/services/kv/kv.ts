@@ -253,7 +253,10 @@ export class KvWrites {
     respondWith(call, writer);
   }
 
-  /** Runs before the next entry is applied, so the index shows the key as this put left it. */
+  /**
+   * Responds to a put that reports whether it created the key. This runs before the next entry is applied, so the key
+   * index still shows the key as this put left it.
+   */
   #reportingPutApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
     if (!call.isOpen) return;

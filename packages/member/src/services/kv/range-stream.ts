@@ -54,7 +54,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   readonly #member: ServedMember;
   readonly #call: ServerCall;
   #request: RangeRequest;
-  /** True if the range must be read in a single scan; see {@link isUnsplittable}. */
+  /** True if the range must be read in a single scan instead of in consecutive parts; see {@link isUnsplittable}. */
   readonly #isUnsplittable: boolean;
   /** How many more keys the client's limit allows; Infinity without a limit. */
   #left: number;
@@ -68,9 +68,9 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   #nextRecord = 0;
   /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = TURN_RECORDS;
-  /** True while the stream is queued in LongReads for its next time slice. */
+  /** True while the stream is queued in the LongReads scheduler for its next time slice. */
   #isWaiting = false;
-  /** The number of keys in the parts that were already sent. */
+  /** The number of keys in the earlier parts of the range, which were already sent. */
   #sentBefore = 0;
   readonly #pin: ReadPin;
   /**
@@ -163,7 +163,9 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     else this.#fail(reason === "stopped" ? "Stopped" : "TooManyRequests");
   }
 
-  /** Sends chunks until backpressure applies, this turn's budget is used up, or the stream ends. */
+  /**
+   * Sends chunks until backpressure applies, the work budget of this event-loop turn is used up, or the stream ends.
+   */
   pump(): void {
     this.#isDue = this.#isHeld;
     if (this.#isHeld) return;
@@ -211,10 +213,12 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     const start = writer.begin(RANGE_RESPONSE);
     if (isLast) this.#member.responseHeader.write(writer, this.#revision, this.#member.state.appliedTerm);
     writeSomeRecords(writer, KVS, records, from, to);
-    // Each part's `count` covers the keys from its own first key to the end of the range.
+    // The range is scanned in parts, and each part's `count` covers the keys from that part's first key to the end of
+    // the range. So add the keys of the earlier parts.
     if (isLast) writeRangeTail(writer, more, this.#sentBefore + count);
     writer.finish(start);
-    // The last part's scan counted the rest of the range, including keys that the limit kept from being sent.
+    // The scan of the last part also counted all remaining keys of the range, including keys beyond the request's limit
+    // that are not sent.
     const scannedKeys = isLast ? Math.max(count, records.length) - from : to - from;
     this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
     const mayContinue = sendWith(this.#call, writer);

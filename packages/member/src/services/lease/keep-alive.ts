@@ -62,7 +62,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #work: { abandon(): void } | null = null;
   /** The lease ID of the request in progress. */
   #id = 0n;
-  /** The store's revision before the renewal was attempted. The response header shows it. */
+  /** The store's revision before the renewal was attempted, which is sent in the response header. */
   #revision = 0;
   /** True if the client must read its responses before more requests are handled. */
   #isBackpressured = false;
@@ -147,7 +147,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     failWith(this.#call, error);
   }
 
-  /** Returns the lease ID in progress and the queued IDs, up to the first lease that the caller may not renew. */
+  /**
+   * Returns the lease IDs to forward to the leader in one batch: the ID in progress, then the queued IDs up to the
+   * first lease that the caller may not renew.
+   */
   #idsToForward(): bigint[] {
     const further = this.#waiting.first(RENEWALS_PER_REQUEST_MAX - 1);
     const rejectedAt = further.findIndex((id) => this.#refusalOf(id) !== null);
@@ -184,7 +187,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     renewal.begin();
   }
 
-  /** Handles the queued requests. A renewal that completes synchronously re-enters this method, hence `#isDraining`. */
+  /**
+   * Handles the queued requests. A renewal that completes synchronously re-enters this method, and `#isDraining` guards
+   * against that recursion.
+   */
   #drainQueue(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
@@ -221,7 +227,7 @@ const FIRST_BYTES = 64;
 /** Consumed bytes are discarded once they make up half of the buffer and number at least this many. */
 const TAKEN_BYTES_MIN = 1024;
 
-/** Shared by all queues, which is safe because every use is synchronous. */
+/** A decoder shared by all renewal queues. Sharing is safe because every use is synchronous. */
 const reader: Reader = new Reader();
 
 /**
@@ -275,8 +281,9 @@ type ServedMember = Pick<
 >;
 
 /**
- * Renews a lease if that is possible without waiting. Returns its TTL in seconds, 0 for an unknown lease, or null if
- * the caller must start a {@link LeaseRenewal}, which also explains `waitsForApplied`.
+ * Renews a lease if that is possible without waiting. Returns the lease's TTL in seconds, 0 for an unknown lease, or
+ * null if the caller must start an asynchronous {@link LeaseRenewal}. See that class for the meaning of
+ * `waitsForApplied`.
  */
 function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): number | null {
   if (!member.leaderLease.mayRenew()) return null;
@@ -323,15 +330,19 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   readonly #member: ServedMember;
   readonly #id: bigint;
   /**
-   * If true, even a known lease waits until all committed entries are applied, except for an entry that takes many
-   * turns to apply.
+   * If true, even the renewal of a known lease waits until all committed entries are applied. It never waits for an
+   * entry that takes many event-loop turns to apply.
    */
   readonly #waitsForApplied: boolean;
   readonly #owner: RenewalListener;
-  /** The lessor that will notify this renewal when the expired lease is revoked; null unless it is waiting for that. */
+  /**
+   * The lessor that will notify this renewal when the expired lease is revoked; null unless the renewal is waiting for
+   * that revocation.
+   */
   #awaiting: Lessor | null = null;
   /**
-   * Notifies the lessor that this renewal's checkpoint-clearing entry was applied; null until that entry is proposed.
+   * A callback that tells the lessor that the entry which clears the lease's TTL checkpoint was applied. Null until
+   * this renewal has proposed such an entry.
    */
   #cleared: (() => void) | null = null;
   #isOver = false;
@@ -392,8 +403,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   }
 
   /**
-   * Fails the renewal if the checkpoint could not be cleared, because the next leader would expire the lease early.
-   * etcd reports success in this case.
+   * Fails the renewal if the lease's TTL checkpoint could not be cleared, because the next leader would use that
+   * checkpoint and expire the lease early. etcd reports success in this case.
    */
   failed(_pending: PendingProposal, error: ErrorKind): void {
     this.#fail(error);

@@ -129,7 +129,8 @@ function respondTimeToLive(
     const { auth } = member.state;
     if (withKeys && auth.isEnabled) {
       if (auth.revision !== authRevision) return failWith(call, "AuthOldRevision");
-      // Keys may have been attached since the first permission check. etcd would reveal them.
+      // Check the permissions again, because keys may have been attached to the lease since the first check. etcd does
+      // not, and would reveal those keys.
       const hidden = checkKeys(auth, caller, keys, Access.Read);
       if (hidden !== null) return failWith(call, hidden);
     }
@@ -156,7 +157,8 @@ function respondTimeToLive(
       const { ttlSeconds, grantedTtlSeconds, keys } = outcome;
       if (!isLong) respondWithTtl(ttlSeconds, grantedTtlSeconds, keys);
       else {
-        // A partly applied entry may have detached only some of the keys, so wait until it is fully applied.
+        // A partly applied entry may have detached only some of the lease's keys, so wait until that entry is fully
+        // applied.
         const list = (): void => {
           if (member.state.store.isWriting) afterRead(member, call, list);
           else listKeys(member, call, ID, ttlSeconds, grantedTtlSeconds);
@@ -203,7 +205,8 @@ export function leaseTimeOf(
 ): void {
   const applied = (error: ErrorKind | null): void => {
     if (error !== null) return done(null, error);
-    // A partly applied entry may have detached only some of the lease's keys, so wait for it.
+    // A partly applied entry may have detached only some of the lease's keys, so wait until that entry is fully
+    // applied.
     if (member.state.store.isWriting) return member.appliedIndexWaiters.whenApplied(applied);
     const time = member.state.lessor.timeToLive(id);
     // Until a new leader has applied the first entry of its term, it knows neither all committed entries nor the

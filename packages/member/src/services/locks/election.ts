@@ -63,7 +63,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         },
       },
     ],
-    // etcd also grants a lease here if the request has none, but never uses it.
+    // If a Resign request has no lease, etcd grants a new lease but never uses it. Quorate skips that grant.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");
       const { key, rev } = leader;
@@ -77,8 +77,8 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
 }
 
 /**
- * Implements Election.Campaign. If the session is already queued with another value, the new value is proclaimed before
- * the wait continues.
+ * Implements Election.Campaign. If the session is already a candidate with another value, its key is updated to the new
+ * value before the wait continues.
  */
 function campaign(methods: LocalMethods, call: ServerCall, { name, lease, value }: CampaignRequest): void {
   new LockQueueWait(

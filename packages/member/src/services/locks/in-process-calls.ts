@@ -110,7 +110,7 @@ export function failOuter(outer: ServerCall, { code, message }: LocalFailure): v
   outer.fail(ERRORS.ElectionNoLeader.code, message);
 }
 
-/** The errors whose status code is passed on to the client. */
+/** The errors of an in-process call whose gRPC status code is passed on to the client. */
 const KEPT: readonly ErrorKind[] = ["ContextCanceled", "ContextDeadlineExceeded"];
 
 /** The gRPC status with which an inner call failed. */
@@ -137,8 +137,8 @@ interface LocalCaller {
   readonly requiresLeader?: boolean;
   /**
    * If true, the call fails when the client loses permission to read the requested keys. Any failure is then delivered
-   * immediately, even while the call is paused, and undelivered messages are dropped. By default the service's normal
-   * behavior applies.
+   * immediately, even while the call is paused, and undelivered messages are dropped. By default, the called service
+   * decides what happens when permissions change.
    */
   readonly requiresPermissions?: boolean;
   /** Called with each complete response message. The receiver may retain the buffer. */
@@ -156,8 +156,8 @@ interface CallTracing {
 const HIGH_WATER_BYTES = DEFAULT_LIMITS.streamHighWaterBytes;
 const PIECE_BYTES = 64 * 1024;
 /**
- * This metadata is not inherited: the client's own call was already checked for a leader. As in etcd, an inner watch
- * continues without a leader unless `requiresLeader` is set.
+ * The metadata key `hasleader` is not passed on to in-process calls, because the client's own call was already checked
+ * for a leader. As in etcd, an in-process watch continues without a leader unless `requiresLeader` is set.
  */
 const REQUIRE_LEADER = "hasleader";
 
@@ -177,7 +177,10 @@ const REQUIRE_LEADER = "hasleader";
 export class LocalCall implements ServerCall, ObservedCall {
   readonly path: string;
   readonly connection: ServerPeer;
-  /** The deadline of the client's call. When it passes, that call fails, and its service abandons this inner call. */
+  /**
+   * The deadline of the client's call. When the deadline passes, the client's call fails, and its service abandons this
+   * in-process call.
+   */
   readonly deadlineMs: number;
   owner: CallOwner | null = null;
   state: unknown = undefined;
@@ -306,7 +309,10 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.resume();
   }
 
-  /** Reads as much of the response body as its source has available: there is no slow client to wait for. */
+  /**
+   * Reads all of the response body that is currently available. An in-process call has no slow client, so no flow
+   * control is needed.
+   */
   resume(): void {
     const body = this.#body;
     while (body !== null && this.#body === body && body.leftBytes > 0) {
@@ -321,8 +327,8 @@ export class LocalCall implements ServerCall, ObservedCall {
   }
 
   /**
-   * Aborts the response. On a network connection this resets the stream so that clients retry; the error used here is
-   * also retryable.
+   * Aborts the response with a retryable error. On a network connection, the same method resets the stream so that the
+   * client retries.
    */
   cutOff(): void {
     if (this.#body === null) return this.fail(ERRORS.LeaderChanged.code, ERRORS.LeaderChanged.message);
@@ -375,7 +381,8 @@ export class LocalCall implements ServerCall, ObservedCall {
   }
 
   /**
-   * No-op: the calling service holds the concurrency slot of the client's call until all its inner calls have finished.
+   * No-op. The client's own call already counts against its connection's limit on concurrent calls, until all
+   * in-process calls made for it have finished.
    */
   holdSlot(): void {}
   releaseSlot(): void {}

@@ -60,7 +60,7 @@ interface QueuePosition {
   readonly key: Buffer;
   readonly createRevision: number;
   readonly lease: bigint;
-  /** The response header of the transaction that created or found the key. */
+  /** The response header of the transaction that created the session's key, or found that it already existed. */
   readonly header: ResponseHeader;
 }
 
@@ -69,12 +69,15 @@ interface QueueEntry {
   /** The session's lease ID; 0 to grant a new lease. */
   readonly lease: bigint;
   readonly value: Uint8Array;
-  /** The error to return if the key is deleted before it becomes the oldest. */
+  /** The error to return if the session's key is deleted before it reaches the front of the lock queue. */
   readonly expired: ErrorKind;
 }
 
 interface LockQueueListener {
-  /** Called once, when the key has become the oldest. `header` is from the transaction that established this. */
+  /**
+   * Called once, when the session's key has become the oldest key in the queue. `header` is from the transaction that
+   * found the key to be the oldest.
+   */
   acquired(position: QueuePosition, header: ResponseHeader): void;
   /**
    * Called if the session's key was already in the queue. The wait continues when the listener calls `resume`, once.
@@ -89,11 +92,14 @@ export class LockQueueWait implements CallOwner {
   readonly #owner: LockQueueListener;
   /** Null until the key is in the queue. */
   #position: QueuePosition | null = null;
-  /** True if this call created the key or is waiting on it, and must therefore delete it when it leaves the queue. */
+  /**
+   * True if this call created the session's key or is waiting with it. The call must then delete the key if it leaves
+   * the lock queue.
+   */
   #isOurs = false;
   #isEntering = false;
   #isOver = false;
-  /** The inner call in progress, if it is safe to abandon at any time. */
+  /** The in-process call in progress, if that call is safe to abandon at any time. */
   #inner: LocalCall | null = null;
 
   constructor(methods: LocalMethods, call: ServerCall, entry: QueueEntry, owner: LockQueueListener) {
@@ -114,8 +120,8 @@ export class LockQueueWait implements CallOwner {
   }
 
   /**
-   * Leaves the queue. A transaction that may have created the key is allowed to finish first, so that the key can be
-   * deleted.
+   * Leaves the lock queue because the client has cancelled. A transaction that may have created the session's key is
+   * allowed to finish first, so that the key can be deleted.
    */
   cancelled(): void {
     this.#inner?.abandon();
@@ -151,7 +157,8 @@ export class LockQueueWait implements CallOwner {
       this.#leaveQueue();
       return;
     }
-    // The range follows the put in the transaction, so it finds at least this key.
+    // The transaction reads the oldest key under the name after it has put the session's key, so the result is never
+    // empty.
     const isFirst = response.responses[1]!.responseRange!.kvs[0]?.createRevision === createRevision;
     const resume = (failure: LocalFailure | null): void => {
       if (this.#isOver) return;
@@ -190,7 +197,10 @@ export class LockQueueWait implements CallOwner {
     else this.#watch([before.key, own.key], header!.revision + 1);
   }
 
-  /** Watches until one of the keys is deleted, or until a compaction overtakes the watch, which may have missed a deletion. */
+  /**
+   * Watches until one of the keys is deleted. The watch also ends if the revisions that it needs are compacted, because
+   * it may then have missed a deletion.
+   */
   #watch(keys: readonly Uint8Array[], startRevision: number): void {
     const requests: Init<WatchRequest>[] = keys.map((key) => ({
       createRequest: { key, startRevision, filters: [FilterType.NOPUT] },
@@ -257,7 +267,8 @@ const LEASE_GRANT: LocalMethod<LeaseGrantRequest, LeaseGrantResponse> = {
 
 /**
  * Provides the lease for a lock or campaign: the lease in the request, or a new 60-second lease. The client must keep
- * it alive; the member does not. (etcd starts a keep-alive loop, but stops it before the first renewal is due.)
+ * the lease alive; the member does not. (etcd starts a keep-alive loop, but stops the loop before the first renewal is
+ * due.)
  *
  * Calls `done` synchronously with `lease` unless that is 0, and otherwise with the new lease once it is granted.
  * Returns the LeaseGrant call, or null if none was needed.

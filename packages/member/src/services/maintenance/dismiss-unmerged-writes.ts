@@ -1,6 +1,7 @@
 /**
- * Implements Diagnosis.DismissUnmerged, after which this member stops reporting an old cluster's unmerged writes. The
- * server keeps these records, because they are stored in a file.
+ * Implements Diagnosis.DismissUnmerged. After the call, this member stops reporting writes of an earlier cluster that
+ * were never merged into the current cluster. The server package keeps the records of those writes, because they are
+ * stored in a file.
  */
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";

@@ -92,7 +92,7 @@ function respondStatus(member: MaintenanceServiceMember, call: ServerCall): void
   const { downgradeTarget } = member.state.membership;
   const errors: string[] = member.consensus.leader === NO_NODE ? ["etcdserver: no leader"] : [];
   for (const { memberId, alarm } of member.state.alarms.list(AlarmType.NONE)) {
-    // Matches the protobuf text format, which omits zero values.
+    // Leave out a member ID of 0, to match the protobuf text format, which omits zero values.
     const whose = memberId === 0n ? "" : `memberID:${memberId} `;
     errors.push(`${whose}alarm:${ALARM_NAMES.get(alarm) ?? alarm}`);
   }

@@ -31,7 +31,9 @@ export function memberStatusOf(
   member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits" | "options" | "state" | "upstream">,
   metrics: { render(): string } & Pick<MemberStatus, "checked">,
 ): MemberStatus {
-  /** Cached for one event-loop turn, because an HTTP/2 client can send a thousand requests at once. */
+  /**
+   * The /metrics text, cached for one event-loop turn, because an HTTP/2 client can send a thousand requests at once.
+   */
   let metricsText: string | null = null;
   // A partitioned observer fails its health checks immediately, so that a load balancer does not have to wait.
   const isPartitioned = (): boolean => member.upstream?.sourceId === NO_NODE;

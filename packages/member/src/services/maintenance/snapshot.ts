@@ -121,8 +121,8 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     this.#snapshot.release();
     const { code } = error as { code?: string };
     this.#member.options.log.warn("failed to send a database snapshot to a client", { error });
-    // Storage cancelled the file, because the member is stopping or a snapshot from the leader is replacing the
-    // database.
+    // Writing the snapshot file was cancelled, because the member is stopping or a snapshot from the leader is
+    // replacing the database.
     if (code === "ECANCELED") failWith(this.#call, this.#member.isStopping ? "Stopped" : "LeaderChanged");
     else if (error instanceof SnapshotGivenUp) this.#call.fail(StatusCode.Unavailable, `etcdserver: ${error.message}`);
     else if (error.cause instanceof StorageCorruptError) failCorrupt(this.#call, error.cause);

@@ -27,7 +27,7 @@ export function spaceMethods(member: Deps): [string, Method][] {
     ),
     unary("/quorate.Space/SpaceByPrefix", SpaceByPrefixRequest, (call, request) => {
       const prefix = Buffer.from(request.prefix);
-      // `quorate space free` shows this response as what it would delete, so the read must be linearizable.
+      // `quorate space free` uses this response to show which keys it would delete, so the read must be linearizable.
       afterRead(member, call, () => measurePrefix(member, call, prefix, Math.max(1, request.sinceMs)));
     }),
   ];

@@ -12,7 +12,10 @@ import { type SharedEvents, type Watcher, writeEventsHead } from "@quorate/mvcc"
 import { varintSize, writeVarint } from "@quorate/protobuf";
 import { responseWriter } from "../../responses/respond.ts";
 
-/** Caching the message only pays off from this many consecutive watchers on. */
+/**
+ * The encoded message is cached only once this many consecutive watchers get the same events; for fewer, caching does
+ * not pay off.
+ */
 const REPEATS_MIN = 4;
 
 export class FanOutMessage {
@@ -26,8 +29,8 @@ export class FanOutMessage {
   #idAt = 0;
 
   /**
-   * Returns the complete WatchResponse, valid until the next call; null if the caller should encode the response
-   * itself. `events` is retained until other events are passed, so it must be small.
+   * Returns the encoded WatchResponse for this watcher, valid until the next call; null if the caller should encode the
+   * response itself. `events` is retained until other events are passed, so it must be small.
    */
   of(watcher: Watcher, header: HeaderEncoder, revision: number, term: number, events: SharedEvents): Uint8Array | null {
     const { smallId } = watcher;

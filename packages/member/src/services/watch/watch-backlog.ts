@@ -8,10 +8,11 @@
  * memory use may be lower.
  */
 const BUDGET_BYTES: number = 64 * 1024 * 1024;
-/** A stream may queue at most the unused budget divided by this. */
+/** One stream may queue at most the unused part of the shared send-queue budget, divided by this number. */
 const SHARE = 8;
 /**
- * No progress notification is sent while more bytes than this are queued: it is useless to a client that does not read.
+ * No progress notification is sent while more bytes than this are queued on the stream, because a notification is
+ * useless to a client that does not read.
  */
 const PROGRESS_BYTES_MAX: number = 1024 * 1024;
 
@@ -69,9 +70,15 @@ export class WatchBacklog {
  * one that does not read.
  */
 export class UnreadResponses {
-  /** Number of bytes sent on the stream when the mark was set. */
+  /**
+   * The total bytes sent on the stream at the last mark, a position in the stream that separates older responses from
+   * newer responses.
+   */
   #mark = 0;
-  /** The bytes of responses sent before the mark, and after it. */
+  /**
+   * The bytes of responses sent before the stream position `#mark`. The next field counts the bytes sent after that
+   * position.
+   */
   #olderBytes = 0;
   #newerBytes = 0;
 

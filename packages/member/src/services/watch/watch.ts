@@ -101,7 +101,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * keeps sending requests without reading is paused until it reads.
    */
   readonly #responses: WatchBacklog;
-  /** The cache of the last fanned-out message, shared by all streams. */
+  /** Caches the last WatchResponse that was sent to many watchers. All streams share the cache. */
   readonly #fanOut: FanOutMessage;
   readonly #stream: WatchStream;
   /** Null until a watcher requests progress notifications. */
@@ -180,7 +180,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     return this.#unreadBytes === 0 || this.#unreadBytes <= this.#responses.shareBytes;
   }
 
-  /** Resumes deliveries from the hub if they were blocked and the send queue has drained enough. */
+  /** Resumes event deliveries from the watch hub, if they were blocked and the send queue has drained enough. */
   #resume(): void {
     if (this.#isHeld || !this.#stream.isBlocked || this.#queuedBytes > this.#backlog.shareBytes / 2) return;
     this.#member.state.hub.drained(this.#stream);
@@ -302,7 +302,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         return true;
       }
       if (rejection !== null) this.#cancel(next.value.id, reasonOf(rejection));
-      // Also charge the work of merging the user's permissions.
+      // Charge the work budget for this watcher, and for the work of merging the permissions of the user's roles.
       pace.left -= 1 + auth.takeSteps();
       if (pace.left <= 0) return false;
     }
@@ -319,8 +319,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   /**
-   * Reports the send queue's size to the backlog, and requests a drain notification. Call after a send and after the
-   * client has read.
+   * Reports the size of this stream's send queue to the shared WatchBacklog, and asks to be notified when the queue
+   * drains. Call after a send and after the client has read.
    */
   #account(): void {
     const { queuedBytes } = this.#call;
@@ -422,7 +422,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const tailBytes = events.endOf(to) - events.endOf(from);
     if (writer.position + tailBytes > MESSAGE_SIZE_MAX) {
       failTooLarge(this.#call, writer.position + tailBytes);
-      // Close in the next event-loop turn, because the hub is in the middle of a delivery.
+      // Close the stream in the next event-loop turn, because the watch hub is in the middle of a delivery.
       this.#member.options.timers.nextTurn(() => this.#close());
       return false;
     }

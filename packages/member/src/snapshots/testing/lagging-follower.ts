@@ -26,7 +26,7 @@ export async function withLaggingFollower(): Promise<{
   const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
-  // The in-memory Raft log is trimmed thousands of entries at a time.
+  // Write thousands of entries, because the in-memory Raft log is only trimmed thousands of entries at a time.
   for (let i = 0; i < 2600; i++) {
     put(cluster, `k${i % 10}`);
     if (i % 100 === 0) cluster.advance(200);
