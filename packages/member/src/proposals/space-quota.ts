@@ -54,9 +54,9 @@ export type SpaceQuotaOptions = Pick<
 /** The alarm may be cleared when at most this share of each limit is in use. */
 const DISARM_SHARE = 0.9;
 /**
- * The most bytes of writes that may enter the Raft log during a NOSPACE alarm. Such writes are normally rejected only
- * when applied, because only the log order shows whether the alarm was just cleared. Beyond this limit they are
- * rejected immediately, so that retrying clients do not fill the WAL of a full member.
+ * The size of the slowly refilled budget for writes that enter the Raft log during a NOSPACE alarm. Such writes are
+ * normally rejected only when applied, because only the log order shows whether the alarm was just cleared. Once the
+ * budget is spent they are rejected immediately, so that retrying clients do not fill the WAL of a full member.
  */
 const REJECTED_BYTES_MAX = 256 * 1024;
 const REJECTED_BYTES_PER_CHECK = 8 * 1024;

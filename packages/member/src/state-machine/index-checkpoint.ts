@@ -37,8 +37,8 @@ const QUIET_REVISIONS = 50_000;
 const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
 /**
- * A nearly idle member writes its checkpoint more gently: the amount written per event-loop turn is divided by this
- * number.
+ * When a checkpoint is written early because the member is nearly idle, the amount written per event-loop turn is
+ * divided by this number.
  */
 const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;

@@ -63,7 +63,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         },
       },
     ],
-    // If a Resign request has no lease, etcd grants a new lease but never uses it. Quorate skips that grant.
+    // For a Resign request that has no lease, etcd also grants a lease, but never uses that lease.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");
       const { key, rev } = leader;
