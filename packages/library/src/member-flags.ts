@@ -48,14 +48,14 @@ export interface MemberFlags {
   /** Shorten the first election timeout after startup. Default: `true`. */
   readonly initialElectionTickAdvance?: boolean | undefined;
   /**
-   * URLs to listen on for peers. Default: `["http://127.0.0.1:0"]`, a free port. Members of a cluster of several need
-   * fixed ones, which the others know from `initialCluster`.
+   * URLs to listen on for peers. Default: `["http://127.0.0.1:0"]`, a free port. The members of a larger cluster need
+   * fixed ports, which the other members know from `initialCluster`.
    */
   readonly listenPeerUrls?: readonly string[] | undefined;
   /**
    * URLs to listen on for clients. Default: `["http://127.0.0.1:0"]`, a free port, so that members never clash,
-   * neither with each other nor with an etcd on this machine. `member.clientUrls` tells it; for a fixed one say
-   * `["http://127.0.0.1:2379"]`.
+   * neither with each other nor with an etcd on this machine. `member.clientUrls` has the actual URL; for a fixed
+   * port, pass `["http://127.0.0.1:2379"]`.
    */
   readonly listenClientUrls?: readonly string[] | undefined;
   /** URLs to listen on for HTTP clients, separately from gRPC. */
@@ -108,7 +108,7 @@ export interface MemberFlags {
   readonly raftWriteTimeout?: Duration | undefined;
   /** Features to turn on or off: `A=true,B=false`. */
   readonly featureGates?: string | undefined;
-  /** URLs that other members use. Default: those that the member listens on. */
+  /** URLs that other members use. Default: the URLs that the member listens on. */
   readonly initialAdvertisePeerUrls?: readonly string[] | undefined;
   /** Members of a new cluster: name=url,name2=url2. */
   readonly initialCluster?: string | undefined;
@@ -116,7 +116,7 @@ export interface MemberFlags {
   readonly initialClusterState?: "new" | "existing" | undefined;
   /** Distinguishes clusters that have the same URLs. Default: `"etcd-cluster"`. */
   readonly initialClusterToken?: string | undefined;
-  /** URLs that clients use. Default: those that the member listens on. */
+  /** URLs that clients use. Default: the URLs that the member listens on. */
   readonly advertiseClientUrls?: readonly string[] | undefined;
   /** Names the cluster in v3 discovery. */
   readonly discoveryToken?: string | undefined;

@@ -45,11 +45,11 @@ const CHOICES: Readonly<Record<string, readonly string[]>> = {
 /** The defaults of an embedded member that differ from the flag's own. */
 const OTHER_DEFAULTS: Readonly<Record<string, string>> = {
   "listen-client-urls":
-    'Default: `["http://127.0.0.1:0"]`, a free port, so that members never clash, neither with each other nor with an etcd on this machine. `member.clientUrls` tells it; for a fixed one say `["http://127.0.0.1:2379"]`.',
+    'Default: `["http://127.0.0.1:0"]`, a free port, so that members never clash, neither with each other nor with an etcd on this machine. `member.clientUrls` has the actual URL; for a fixed port, pass `["http://127.0.0.1:2379"]`.',
   "listen-peer-urls":
-    'Default: `["http://127.0.0.1:0"]`, a free port. Members of a cluster of several need fixed ones, which the others know from `initialCluster`.',
-  "advertise-client-urls": "Default: those that the member listens on.",
-  "initial-advertise-peer-urls": "Default: those that the member listens on.",
+    'Default: `["http://127.0.0.1:0"]`, a free port. The members of a larger cluster need fixed ports, which the other members know from `initialCluster`.',
+  "advertise-client-urls": "Default: the URLs that the member listens on.",
+  "initial-advertise-peer-urls": "Default: the URLs that the member listens on.",
   "log-outputs": "Default: none, the member writes nothing.",
 };
 
