@@ -1,7 +1,7 @@
 /**
  * Forwards lease renewals to the leader in batches. etcd's `POST /leases` renews one lease, so a member 50 ms away from
  * the leader could renew only 20 leases per second and connection. Additional lease IDs are sent in a field that etcd
- * and earlier releases ignore, and the leader responds for as many as it can renew without waiting (`renewInTurn`).
+ * and earlier releases ignore, and the leader responds for as many as it can renew without waiting (`renewInOrder`).
  *
  *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ in the response: the caller's callback runs
  *                        ▲───────────────────────────────────── not in the response: back to the front of the queue
