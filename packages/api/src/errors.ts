@@ -13,7 +13,7 @@ export { StatusCode };
 
 /** Every client-visible error: the name of its gRPC code, and its message. */
 const ROWS = {
-  // Keys, values and transactions.
+  // Errors about keys, values and transactions.
   EmptyKey: ["InvalidArgument", "etcdserver: key is not provided"],
   KeyNotFound: ["InvalidArgument", "etcdserver: key not found"],
   ValueProvided: ["InvalidArgument", "etcdserver: value is provided"],
@@ -30,13 +30,13 @@ const ROWS = {
   RequestTooLarge: ["InvalidArgument", "etcdserver: request is too large"],
   WatchCanceled: ["Canceled", "etcdserver: watch canceled"],
 
-  // Leases.
+  // Errors about leases.
   LeaseNotFound: ["NotFound", "etcdserver: requested lease not found"],
   LeaseExists: ["FailedPrecondition", "etcdserver: lease already exists"],
   LeaseTtlTooLarge: ["OutOfRange", "etcdserver: too large lease TTL"],
   NotPrimaryLessor: ["Unknown", "not a primary lessor"],
 
-  // Members.
+  // Errors about cluster membership.
   MemberExists: ["FailedPrecondition", "etcdserver: member ID already exist"],
   PeerUrlExists: ["FailedPrecondition", "etcdserver: Peer URLs already exists"],
   MemberBadUrls: ["InvalidArgument", "etcdserver: given member URLs are invalid"],
@@ -45,11 +45,12 @@ const ROWS = {
   LearnerNotReady: ["FailedPrecondition", "etcdserver: can only promote a learner member which is in sync with leader"],
   TooManyLearners: ["FailedPrecondition", "etcdserver: too many learner members in cluster"],
   ClusterIdMismatch: ["FailedPrecondition", "etcdserver: cluster ID mismatch"],
-  // etcd declares FailedPrecondition, but its handler returns an error without a status: Unknown reaches the wire.
+  // etcd declares this error as FailedPrecondition, but its handler returns the error without a gRPC status, so clients
+  // receive Unknown.
   NotEnoughStartedMembers: ["Unknown", "etcdserver: re-configuration failed due to not enough started members"],
   UnhealthyCluster: ["Unavailable", "etcdserver: unhealthy cluster"],
 
-  // Users, roles and tokens.
+  // Errors about users, roles and auth tokens.
   RootUserNotExist: ["FailedPrecondition", "etcdserver: root user does not exist"],
   RootRoleNotExist: ["FailedPrecondition", "etcdserver: root user does not have root role"],
   UserAlreadyExists: ["FailedPrecondition", "etcdserver: user name already exists"],
@@ -71,7 +72,7 @@ const ROWS = {
   VerifyOnly: ["Unknown", "auth: token signing attempted with verify-only key"],
   PasswordTooLong: ["Unknown", "bcrypt: password length exceeds 72 bytes"],
 
-  // Leadership, time and load.
+  // Errors about leadership, timeouts and overload.
   NoLeader: ["Unavailable", "etcdserver: no leader"],
   NotLeader: ["FailedPrecondition", "etcdserver: not leader"],
   LeaderChanged: ["Unavailable", "etcdserver: leader changed"],
@@ -85,7 +86,8 @@ const ROWS = {
     "etcdserver: request timed out, waiting for the applied index took too long",
   ],
   TimeoutLeaderTransfer: ["Unknown", "etcdserver: request timed out, leader transfer took too long"],
-  // etcd declares ResourceExhausted, but its handler returns an error without a status: Unknown reaches the wire.
+  // etcd declares this error as ResourceExhausted, but its handler returns the error without a gRPC status, so clients
+  // receive Unknown.
   TooManyRequests: ["Unknown", "etcdserver: too many requests"],
   Corrupt: ["DataLoss", "etcdserver: corrupt cluster"],
   NotSupportedForLearner: ["FailedPrecondition", "etcdserver: rpc not supported for learner"],
@@ -96,7 +98,7 @@ const ROWS = {
   ContextCanceled: ["Canceled", "context canceled"],
   ContextDeadlineExceeded: ["DeadlineExceeded", "context deadline exceeded"],
 
-  // Versions.
+  // Errors about versions and downgrades.
   WrongDowngradeVersionFormat: ["InvalidArgument", "etcdserver: wrong downgrade target version format"],
   InvalidDowngradeTargetVersion: ["InvalidArgument", "etcdserver: invalid downgrade target version"],
   ClusterVersionUnavailable: ["FailedPrecondition", "etcdserver: cluster version not found during downgrade"],
@@ -122,7 +124,7 @@ export interface ErrorRow {
   readonly message: string;
 }
 
-/** Code and text of every kind. */
+/** The gRPC code and message for each error kind. */
 export const ERRORS: Readonly<Record<ErrorKind, ErrorRow>> = rows();
 
 function rows(): Record<ErrorKind, ErrorRow> {

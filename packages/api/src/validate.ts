@@ -11,20 +11,21 @@ import type { ErrorKind } from "./errors.ts";
 import type { DeleteRangeView, PutView, RangeView } from "./fast-codecs/kv-requests.ts";
 
 /**
- * The maximum number of compares and operations in a txn, including nested txns, whose sum max-txn-ops does not bound.
- * Decoding and checking this many takes about 50 ms. If three times max-txn-ops is larger, that is the limit.
+ * The maximum total number of compares and operations in a txn and its nested txns; --max-txn-ops does not bound this
+ * total. Decoding and checking this many takes about 50 ms. If three times --max-txn-ops is larger, that value is the
+ * limit instead.
  */
 export const TXN_PARTS_MAX = 32_768;
 
 /**
- * The maximum number of values in any other request. Each list element counts, such as a member's URLs or a watch's
- * filters.
+ * The maximum number of values in any request other than a txn. Each element of a list counts as one value, such as
+ * each of a member's URLs or a watch's filters.
  */
 export const REQUEST_VALUES_MAX = 10_000;
 
 /**
- * The number of keys in RangeStream's first chunk. It is small for low latency; the chunk's byte size then determines
- * the next limit.
+ * The number of keys in the first chunk of a RangeStream response. It is small for low latency. The size of that chunk
+ * in bytes then determines the key limit for the next chunk.
  */
 export const RANGE_STREAM_FIRST_LIMIT = 10;
 
@@ -41,7 +42,7 @@ export function checkPutView(put: PutView): ErrorKind | null {
   );
 }
 
-/** Checks a put that is not a view, such as one in a transaction. */
+/** Validates a put that was not decoded into a PutView, such as a put inside a transaction. */
 export function checkPut(
   keyLength: number,
   valueLength: number,
@@ -63,7 +64,7 @@ export function checkRangeView(range: RangeView): ErrorKind | null {
   return checkRange(range.keyEnd - range.keyStart, range);
 }
 
-/** Checks a range that is not a view, such as one in a transaction. */
+/** Validates a range request that was not decoded into a RangeView, such as a range inside a transaction. */
 export function checkRange(keyLength: number, options: SortFields): ErrorKind | null {
   if (keyLength === 0) return "EmptyKey";
   if (options.sortOrder < SortOrder.NONE || options.sortOrder > SortOrder.DESCEND) return "InvalidSortOption";

@@ -50,7 +50,7 @@ export function alternativeNamesOf(
 /** Whether a certificate with these names is valid for a host, given by name or address. */
 export function isNamed(names: AlternativeNames | null, host: string): boolean {
   if (names === null) return false;
-  // An address with a zone means something on one machine only, and no certificate can name it.
+  // An IPv6 address with a zone (%eth0) is meaningful only on one machine, so no certificate can be valid for it.
   const address = host.includes("%") ? null : addressBytes(host.replace(/^\[(.*)\]$/, "$1"));
   if (address !== null) return names.addresses.some((each) => plain(each).equals(plain(address)));
   const wanted = host.toLowerCase();
@@ -71,12 +71,12 @@ export function mismatchText(names: AlternativeNames | null, host: string): stri
   return `x509: certificate is valid for ${names.hosts.join(", ")}, not ${host}`;
 }
 
-/** The 4 or 16 bytes of an IP address in any notation; null if the text is none. */
+/** Parses an IP address in any notation into 4 or 16 bytes. Returns null if the text is not an IP address. */
 export function addressBytes(text: string): Buffer | null {
   const kind = isIP(text);
   if (kind === 0) return null;
   if (kind === 4) return Buffer.from(text.split(".").map(Number));
-  // Without its zone, URL writes an address in the canonical form: hexadecimal groups, "::" at most once.
+  // Remove the zone and let URL normalize the IPv6 address to hexadecimal groups with at most one "::".
   const canonical = new URL(`http://[${text.split("%")[0]}]`).hostname.slice(1, -1);
   const groups = (part: string | undefined): string[] => (part === undefined || part === "" ? [] : part.split(":"));
   const [before, after] = canonical.split("::");

@@ -56,8 +56,8 @@ export class CaPool {
 }
 
 /**
- * Parses a client's trusted CAs from a `pemText`, skipping corrupt certificates. Throws a descriptive Error if no
- * usable certificate remains.
+ * Parses a client's trusted CAs from PEM text (see `pemText`), skipping corrupt certificates. Throws a descriptive
+ * Error if no usable certificate remains.
  */
 export function caPoolFromPem(pem: string): CaPool {
   const blocks = certificateBlocks(pem).filter((each) => nullOnError(() => isTrustedFor([Purpose.Server], each)));
@@ -69,7 +69,10 @@ export function caPoolFromPem(pem: string): CaPool {
   return CaPool.readable(blocks);
 }
 
-/** Parses a member's trusted certificates from a `pemText`. Throws an Error if there is none, or if one is corrupt. */
+/**
+ * Parses a member's trusted certificates from PEM text (see `pemText`). Throws an Error if the text has no certificate,
+ * or if any certificate is corrupt.
+ */
 export function trustedByMember(pem: string): Certificate[] {
   const certificates = certificatesIn(pem).map(readCertificate);
   const blocks = certificateBlocks(pem);

@@ -17,9 +17,12 @@ export class UnreadableCertificate extends Error {
 
 export interface Certificate extends Extensions {
   readonly x509: X509Certificate;
-  /** null if OpenSSL does not know this kind of key. */
+  /** The certificate's public key, or null if OpenSSL does not support the key's type. */
   readonly publicKey: KeyObject | null;
-  /** The name's bytes as text, so that it can be a map's key. Two names are equal if their bytes are. */
+  /**
+   * The encoded bytes of the subject name as a string, so that the name can be a Map key. Two names are equal if their
+   * bytes are equal.
+   */
   readonly subject: string;
   readonly issuer: string;
   readonly version: number;
@@ -29,7 +32,7 @@ export interface Certificate extends Extensions {
   readonly signatureWeakness: string | null;
 }
 
-/** Throws {@link UnreadableCertificate}. */
+/** Parses a certificate by Go's rules. Throws {@link UnreadableCertificate} if Go would fail to parse it. */
 export function readCertificate(x509: X509Certificate): Certificate {
   try {
     return certificateOf(x509);
@@ -46,7 +49,7 @@ export function subjectIn(bytes: Buffer): string {
 }
 
 interface Body {
-  /** All parts, `version` included, if there is one. */
+  /** All DER elements of the tbsCertificate, including `version` if it is present. */
   readonly parts: readonly Element[];
   readonly version: Element | null;
   readonly serial: Element;
@@ -97,7 +100,7 @@ function publicKeyOf(x509: X509Certificate): KeyObject | null {
   }
 }
 
-/** NaN for a date that cannot be read. */
+/** Parses a certificate's date into milliseconds since 1970. Returns NaN if the date cannot be parsed. */
 function timeOf(text: string): number {
   // biome-ignore lint/style/noRestrictedGlobals: it reads a date, and asks for none.
   return Date.parse(text);

@@ -18,7 +18,7 @@ export const Tag = {
   BmpString: 0x1e,
   Sequence: 0x30,
   Set: 0x31,
-  /** The field [0] of a structure, which holds another element. */
+  /** The tag of a structure's field [0], which wraps another DER element (explicit tagging). */
   Explicit0: 0xa0,
   Explicit3: 0xa3,
 } as const;
@@ -34,7 +34,7 @@ export class MalformedDer extends Error {
 
 export interface Element {
   readonly tag: number;
-  /** Where its contents begin and end. */
+  /** The element's contents are at [start, end) in the parsed bytes. */
   readonly start: number;
   readonly end: number;
 }
@@ -58,7 +58,7 @@ export function elementAt(bytes: Buffer, at: number, limit: number = bytes.lengt
   return { tag: bytes[at]!, start, end: start + length };
 }
 
-/** The elements inside another one. Throws MalformedDer. */
+/** Returns the child elements of the DER element `parent`. Throws MalformedDer. */
 export function elementsOf(bytes: Buffer, parent: Element): Element[] {
   const elements: Element[] = [];
   for (let at = parent.start; at < parent.end; ) {
@@ -82,7 +82,7 @@ export function objectIdIn(bytes: Buffer, { start, end }: Element): string {
     number = number * 0x80 + (byte & 0x7f);
     if (byte >= 0x80) continue;
     if (numbers.length === 0) {
-      // The first two numbers share the first bytes.
+      // DER encodes the first two numbers of an object identifier as a single number: 40 × first + second.
       const first = Math.min(Math.trunc(number / 40), 2);
       numbers.push(first, number - first * 40);
     } else numbers.push(number);
@@ -92,7 +92,7 @@ export function objectIdIn(bytes: Buffer, { start, end }: Element): string {
   return numbers.join(".");
 }
 
-/** The bytes of an element with these contents, one after the other. */
+/** Encodes a DER element with this tag, whose contents are the concatenation of `contents`. */
 export function element(tag: number, ...contents: readonly Uint8Array[]): Buffer {
   const body = Buffer.concat(contents);
   if (body.length < 0x80) return Buffer.concat([Buffer.from([tag, body.length]), body]);

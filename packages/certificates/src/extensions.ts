@@ -10,9 +10,12 @@ import { type NameConstraints, nameConstraintsOf } from "./name-constraints.ts";
 
 export interface Extensions {
   readonly basicConstraints: BasicConstraints | null;
-  /** keyUsage allows the key to sign certificates, or is absent. */
+  /** True if the keyUsage extension allows the key to sign certificates, or if the extension is absent. */
   readonly maySign: boolean;
-  /** What the certificate may be used for, as object identifiers ({@link Purpose}); empty: anything. */
+  /**
+   * The purposes that the certificate may be used for, as object identifiers ({@link Purpose}). An empty list allows
+   * any purpose.
+   */
   readonly purposes: readonly string[];
   readonly names: AlternativeNames | null;
   readonly constraints: NameConstraints | null;
@@ -38,7 +41,9 @@ export interface BasicConstraints {
 export const Purpose = { Any: "2.5.29.37.0", Server: "1.3.6.1.5.5.7.3.1", Client: "1.3.6.1.5.5.7.3.2" } as const;
 export const ANY_POLICY = "2.5.29.32.0";
 
-/** The bit of keyUsage for signing certificates: number 5, counted from the first byte's highest. */
+/**
+ * The keyCertSign bit of the keyUsage extension. It is bit 5, counting from the most significant bit of the first byte.
+ */
 const KEY_CERT_SIGN = 0x04;
 
 interface Value {
@@ -157,7 +162,7 @@ function subjectKeyId({ element, isCritical, malformed }: Value): Partial<Extens
   return {};
 }
 
-/** A keyUsage without any bit set counts as absent. */
+/** Parses the keyUsage extension. A keyUsage with no bit set counts as absent. */
 function keyUsage({ bytes, element }: Value): Partial<Extensions> {
   const [first = 0, second = 0] = bitsOf(bytes, element);
   return { maySign: (first === 0 && second < 0x80) || (first & KEY_CERT_SIGN) !== 0 };
@@ -185,7 +190,10 @@ function nameConstraints({ bytes, element, malformed }: Value): Partial<Extensio
   return { constraints, hasUnhandledCritical: !constraints.isUnderstood };
 }
 
-/** A SEQUENCE of distribution points. Each may begin with [0], which then holds another [0] with names. */
+/**
+ * Parses the CRL distribution points extension, which is a SEQUENCE of distribution points. Each point may begin with a
+ * field [0], which holds a nested field [0] with names.
+ */
 function revocationLists({ bytes, element }: Value): Partial<Extensions> {
   for (const each of partsOf(bytes, element)) {
     const [name] = partsOf(bytes, each);
@@ -214,7 +222,10 @@ function authorityKeyId({ bytes, element, isCritical, malformed }: Value): Parti
   return {};
 }
 
-/** The field [0] is requireExplicitPolicy; [1] is about policy mappings, which do not count here. */
+/**
+ * Parses the policyConstraints extension. Field [0] is requireExplicitPolicy. Field [1] concerns policy mappings, which
+ * are ignored here.
+ */
 function policyConstraints({ bytes, element }: Value): Partial<Extensions> {
   const parts = partsOf(bytes, element).map((each) => ({ tag: each.tag, number: integerOf(bytes, each, each.tag) }));
   return { policyDemandedFrom: parts.find((each) => each.tag === 0x80)?.number ?? null };
@@ -235,7 +246,9 @@ function authorityAccess({ bytes, element, isCritical, malformed }: Value): Part
   return {};
 }
 
-/** The bytes of a BIT STRING, without the first, which says how many bits of the last byte are unused. */
+/**
+ * Returns the bytes of a BIT STRING, without the leading byte that holds the number of unused bits in the last byte.
+ */
 function bitsOf(bytes: Buffer, value: Element): Buffer {
   const { start, end } = tagged(value, Tag.BitString);
   const unused = bytes[start] ?? 8;

@@ -12,13 +12,13 @@ import { type Element, elementAt, elementsOf, MalformedDer, Tag } from "./der.ts
 export interface NameConstraints {
   readonly permitted: Subtrees;
   readonly excluded: Subtrees;
-  /** All constraints are about known kinds of names. */
+  /** True if every constraint is for a known type of name. */
   readonly isUnderstood: boolean;
 }
 
 interface Subtrees {
   readonly hosts: readonly string[];
-  /** Each an address followed by its mask. */
+  /** The IP networks, each as an address followed by its mask. */
   readonly networks: readonly Buffer[];
   readonly mailboxes: readonly string[];
   readonly uriHosts: readonly string[];
@@ -43,7 +43,7 @@ export function nameConstraintsOf(bytes: Buffer, value: Element, malformed: (wha
 
 const KINDS: ReadonlySet<number> = new Set([0x81, 0x82, 0x86, 0x87]);
 
-/** GeneralSubtree  SEQUENCE { name, ... } */
+/** Returns the name in a GeneralSubtree, which is a SEQUENCE { name, ... }. */
 function nameIn(bytes: Buffer, tree: Element): Element {
   if (tree.tag !== Tag.Sequence) throw new MalformedDer();
   return elementAt(bytes, tree.start, tree.end);
@@ -87,7 +87,10 @@ export function forbiddenName(constraints: NameConstraints, names: AlternativeNa
   return null;
 }
 
-/** An IPv4 address written as an IPv6 one is never inside a permitted network, as in Go. It is excluded in either form. */
+/**
+ * Checks an IP address against name constraints. As in Go, an IPv4-mapped IPv6 address (::ffff:1.2.3.4) never matches a
+ * permitted network. An excluded network matches the address in either form.
+ */
 function problemOfAddress(address: Buffer, { permitted, excluded }: NameConstraints): string | null {
   const bare = plain(address);
   const isPermitted = bare === address && permitted.networks.some((each) => isInNetwork(address, each));
@@ -104,12 +107,16 @@ function problemOfName(name: string | null, permitted: readonly string[], exclud
 const NOT_PERMITTED = "is not permitted by any constraint";
 const EXCLUDED = "is excluded by a constraint";
 
-/** "example.com" covers itself and all its subdomains, ".example.com" only the subdomains, and "" every name. */
+/**
+ * True if the DNS name matches the constraint `tree`. "example.com" covers itself and all its subdomains,
+ * ".example.com" covers only the subdomains, and "" covers every name.
+ */
 function isInTree(name: string, tree: string, isExcluded: boolean): boolean {
   if (tree.includes("@")) return name === tree;
   const domain = name.slice(name.lastIndexOf("@") + 1);
   if (tree === "" || domain === tree || domain.endsWith(tree.startsWith(".") ? tree : `.${tree}`)) return true;
-  // "*.example.com" could stand for an excluded "www.example.com".
+  // A wildcard name such as "*.example.com" counts as excluded if it could match an excluded name such as
+  // "www.example.com".
   return (
     isExcluded && domain.startsWith("*.") && tree.includes(".") && tree.slice(tree.indexOf(".")) === domain.slice(1)
   );
@@ -121,14 +128,20 @@ function isInNetwork(address: Buffer, network: Buffer): boolean {
   return address.every((byte, i) => (byte & network[length + i]!) === (network[i]! & network[length + i]!));
 }
 
-/** Whether the length is right and the mask consists of ones followed by zeros. */
+/**
+ * True if the bytes are a valid IP address and mask: the length is correct, and the mask consists of 1-bits followed by
+ * 0-bits.
+ */
 function isNetwork(network: Buffer): boolean {
   if (network.length !== 8 && network.length !== 32) return false;
   const mask = [...network.subarray(network.length / 2)].map((each) => each.toString(2).padStart(8, "0")).join("");
   return /^1*0*$/.test(mask);
 }
 
-/** The mailbox with its domain in lower case; null if the text is none, or would have to be quoted. */
+/**
+ * Returns the email address with its domain in lower case. Returns null if the text is not an email address, or if it
+ * would need quoting.
+ */
 function mailboxOf(text: string): string | null {
   const match = /^([\w!#$%&'*+/=?^`{|}~-]+(?:\.[\w!#$%&'*+/=?^`{|}~-]+)*)@([^@]+)$/.exec(text);
   return match === null || !isDomain(match[2]!) ? null : `${match[1]}@${match[2]!.toLowerCase()}`;

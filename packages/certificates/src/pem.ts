@@ -14,7 +14,10 @@ function decoded(bytes: Uint8Array): string {
   return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : "utf-8").decode(bytes);
 }
 
-/** The certificates in a {@link pemText}, each from its BEGIN line up to the next one's. */
+/**
+ * Splits PEM text (see {@link pemText}) into one block per certificate, from its BEGIN line up to the next
+ * certificate's BEGIN line.
+ */
 export function certificateBlocks(pem: string): string[] {
   const begun = pem.split(/^(?=-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----)/m);
   return begun.filter((each) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE/.test(each));
@@ -42,7 +45,7 @@ export function bytesIn(block: string): Buffer {
   return Buffer.from(block.replace(/-----.*-----/g, ""), "base64");
 }
 
-/** Throws OpenSSL's error if the text is no certificate. */
+/** Parses one PEM certificate. Throws OpenSSL's error if the text is not a certificate. */
 export function certificateOf(pem: string): X509Certificate {
   // biome-ignore lint/style/noRestrictedGlobals: Reading is a computation; only the loading of Node's part is put off.
   const { X509Certificate } = process.getBuiltinModule("node:crypto");

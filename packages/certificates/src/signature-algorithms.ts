@@ -33,7 +33,10 @@ export function weaknessOf(bytes: Buffer, algorithm: Element): string | null {
     : `x509: cannot verify signature: insecure algorithm ${insecure}`;
 }
 
-/** Whether RSA-PSS has the same hash, SHA-256, 384 or 512, for message and mask, and a salt of its length. */
+/**
+ * True if the RSA-PSS parameters use the same hash (SHA-256, SHA-384 or SHA-512) for the message and the mask, and a
+ * salt as long as that hash.
+ */
 function isSoundPss(parameters: Buffer): boolean {
   const hashes = [1, 2, 3];
   return hashes.some((hash) =>
@@ -41,7 +44,10 @@ function isSoundPss(parameters: Buffer): boolean {
   );
 }
 
-/** `hash`: 1, 2, 3 for SHA-256, 384, 512. `nothing`: their own parameters, an empty element or none at all. */
+/**
+ * Encodes RSA-PSS parameters. `hash` is 1, 2 or 3 for SHA-256, SHA-384 or SHA-512. `nothing` holds the hash algorithm's
+ * own parameters: either one empty element or no element.
+ */
 function pssParameters(hash: number, nothing: readonly Buffer[]): Buffer {
   const algorithm = element(Tag.Sequence, objectId(`2.16.840.1.101.3.4.2.${hash}`), ...nothing);
   const mask = element(Tag.Sequence, objectId(`${RSA}.8`), algorithm);

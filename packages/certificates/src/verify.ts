@@ -45,11 +45,14 @@ export type RefusalCode =
   | "ERR_TLS_CERT_ALTNAME_INVALID"
   | "CERT_REJECTED";
 
-/** Go's limit. Otherwise many certificates with the same name would cost a check for every possible chain. */
+/**
+ * The maximum number of signature checks per verification, as in Go. Without a limit, many certificates with the same
+ * name would cost a check for every possible chain.
+ */
 const SIGNATURE_CHECKS_MAX = 100;
 const MIN_RSA_BITS = 1024;
 const RSA_BITS_MAX = 8192;
-/** With a larger exponent each check of a signature takes milliseconds. */
+/** The largest accepted RSA public exponent. With a larger exponent, each signature check would take milliseconds. */
 const RSA_EXPONENT_MAX = 2n ** 31n - 1n;
 const CURVES: ReadonlySet<string | undefined> = new Set(["secp224r1", "prime256v1", "secp384r1", "secp521r1"]);
 
@@ -210,8 +213,8 @@ function chainProblem(chain: readonly Certificate[], purpose: "client" | "server
 }
 
 /**
- * Whether the certificates below the root have a policy in common, or none of them demands
- * that. Policy mappings do not count.
+ * True if the certificates below the root have a policy in common, or if none of them requires a common policy. Policy
+ * mappings are ignored.
  */
 function isWithinPolicies(chain: readonly Certificate[]): boolean {
   const below = chain.slice(0, -1);

@@ -9,7 +9,7 @@
  */
 const TABLES = new Int32Array(16 * 256);
 
-/** From this length on, creating a DataView to read 32-bit words pays off. */
+/** The minimum input length at which it pays to create a DataView and read 32-bit words. */
 const WORDS_BYTES_MIN = 128;
 
 /**
@@ -49,7 +49,10 @@ function ofWord(word: number, first: number): number {
   );
 }
 
-/** Table k, which begins at k * 256, holds the checksum of each byte followed by k zero bytes. */
+/**
+ * Fills the CRC lookup tables. Table k begins at index k * 256, and holds the checksum of each byte value followed by k
+ * zero bytes.
+ */
 function fill(tables: Int32Array): void {
   for (let byte = 0; byte < 256; byte++) {
     let c = byte;

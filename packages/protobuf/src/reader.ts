@@ -43,8 +43,9 @@ export class Reader {
   end = 0;
   isCanonical = true;
   /**
-   * The most calls of {@link countValue} before it throws {@link TooManyValues}; `reset` removes the limit. Without a
-   * limit, a message of two million bytes could hold a million empty values, each of which would become an object.
+   * The maximum number of {@link countValue} calls; one more throws {@link TooManyValues}. `reset` removes the limit.
+   * Without a limit, a message of two million bytes could hold a million empty values, each of which would become an
+   * object.
    */
   valuesMax: number = Number.MAX_SAFE_INTEGER;
   #values = 0;
@@ -65,7 +66,7 @@ export class Reader {
     this.#depth = 1;
   }
 
-  /** Decoders call this for each value they keep. */
+  /** Counts one decoded value against {@link valuesMax}. Decoders call this for each value that they keep. */
   countValue(): void {
     if (++this.#values > this.valuesMax) throw new TooManyValues(this.valuesMax);
   }
@@ -111,7 +112,8 @@ export class Reader {
         this.#load();
         return;
       case WireType.LengthDelimited: {
-        // Not `position += length()`, which would add to the position before the length was read.
+        // Do not write `position += length()`: that would use the value of `position` from before `length()` advanced
+        // it.
         const length = this.length();
         this.position += length;
         return;
@@ -253,7 +255,10 @@ export class Reader {
     return uint64FromHalves(this.#high, this.#low);
   }
 
-  /** Reads a 64-bit ID without allocating a bigint. Returns its low half; {@link upperHalf} returns the other. */
+  /**
+   * Reads a 64-bit ID without allocating a bigint. Returns the low 32 bits; {@link upperHalf} then returns the high 32
+   * bits.
+   */
   lowerHalf(): number {
     this.#load();
     return this.#low;
@@ -303,7 +308,7 @@ export class Reader {
       }
       if (byte < 0x80) break;
     }
-    // The tenth byte may hold only bit 63.
+    // The tenth byte of a varint may hold only bit 63 of the value.
     if (byte >= 0x80 || (at - start === 10 && byte > 1))
       throw new MalformedMessage("number of more than 64 bits", start);
     if (byte === 0 && at - start > 1) this.isCanonical = false;

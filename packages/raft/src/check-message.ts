@@ -40,7 +40,7 @@ export function checkMessage(m: Message): void {
     case MessageType.ReadIndexResp:
     case MessageType.PreVote:
     case MessageType.PreVoteResp:
-      // Without a term, the message would escape the check that ignores messages of earlier terms.
+      // Without a term, the message would bypass the check that ignores messages from earlier terms.
       if (m.term === 0) throw new MalformedMessage("a message that belongs to a term has none");
       return;
     case MessageType.Snap:
@@ -54,13 +54,14 @@ function checkSnapshot({ metadata }: Snapshot, term: number): void {
   if (metadata.term === 0 || metadata.term > term) {
     throw new MalformedMessage("a snapshot ends in no term, or in a later one than its message");
   }
-  // Validated up front, because the snapshot has already replaced the log by the time its configuration is installed.
+  // Validate the snapshot's configuration up front: by the time the configuration is installed, the snapshot has
+  // already replaced the Raft log.
   if (!isConfiguration(metadata.confState)) throw new MalformedMessage("a snapshot's configuration contradicts itself");
 }
 
 /**
- * True if legal changes can produce this configuration, that is, if it satisfies the invariants in tracker.ts. An empty
- * configuration is legal: a node has it before it joins.
+ * True if a sequence of legal changes can produce this membership configuration, that is, if it satisfies the
+ * invariants in tracker.ts. An empty configuration is legal, because a node has one until it joins a group.
  */
 function isConfiguration({ voters, learners, votersOutgoing, learnersNext, autoLeave }: ConfState): boolean {
   const all = [...voters, ...learners, ...votersOutgoing, ...learnersNext];

@@ -69,7 +69,7 @@ export function writeEntry(entry: Entry, into: Uint8Array, at: number): number {
 
 /**
  * Like {@link writeEntry}, but omits the entry's data, which must not be empty. The caller appends the data directly
- * after.
+ * after the written bytes.
  */
 export function writeEntryHead(entry: Entry, into: Uint8Array, at: number): number {
   if (entry.type !== EntryType.Normal) at = putNumber(into, at, 1, entry.type);
@@ -78,7 +78,10 @@ export function writeEntryHead(entry: Entry, into: Uint8Array, at: number): numb
   return putLength(into, at, 4, entry.data.length);
 }
 
-/** The entry in `[start, end)`. Its data is a view, so the buffer must stay unchanged for as long as the entry is used. */
+/**
+ * Decodes the Raft entry in `bytes[start, end)`. The entry's data is not copied, so the buffer must stay unchanged
+ * while the entry is in use.
+ */
 export function decodeEntry(bytes: Uint8Array, start: number = 0, end: number = bytes.length): Entry {
   return decode(readEntry, bytes, start, end);
 }
@@ -157,7 +160,10 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   return into;
 }
 
-/** The snapshot's data is a view, so the buffer must stay unchanged for as long as the snapshot is used. */
+/**
+ * Decodes the Raft snapshot in `bytes[start, end)`. The snapshot's data is not copied, so the buffer must stay
+ * unchanged while the snapshot is in use.
+ */
 export function decodeSnapshot(bytes: Uint8Array, start: number = 0, end: number = bytes.length): Snapshot {
   return decode(readSnapshot, bytes, start, end);
 }
@@ -330,15 +336,16 @@ export function encodeMessage(message: Message): Uint8Array {
 }
 
 /**
- * The message in `[start, end)`. Entry data, context and snapshot data are views, so the buffer must stay unchanged for as
- * long as the message is used: pass a copy if the buffer comes from a pool. Throws MalformedMessage.
+ * Decodes the Raft message in `bytes[start, end)`. Entry data, context and snapshot data are not copied, so the buffer
+ * must stay unchanged while the message is in use: pass a copy if the buffer comes from a pool. Throws
+ * MalformedMessage.
  */
 export function decodeMessage(bytes: Uint8Array, start: number = 0, end: number = bytes.length): Message {
   return decode(readMessage, bytes, start, end);
 }
 
 function readMessage(reader: Reader, depth = 0): Message {
-  // Only `responses` holds messages inside a message, and a response has none of its own.
+  // Messages nest only in the `responses` field, and only one level deep: a nested response has no responses itself.
   if (depth > 1) throw new MalformedMessage("responses are nested");
   const message = new Message(MessageType.Hup, 0n, 0n);
   const entries: Entry[] = [];
@@ -406,14 +413,14 @@ function readMessage(reader: Reader, depth = 0): Message {
   }
   if (entries.length > 0) message.entries = entries;
   if (responses.length > 0) message.responses = responses;
-  // etcd 3.4 and 3.5 attach an empty snapshot to everything.
+  // etcd 3.4 and 3.5 attach an empty snapshot to every message, so treat an empty snapshot as absent.
   if (message.type !== MessageType.Snap && message.snapshot !== null && isEmptySnapshot(message.snapshot)) {
     message.snapshot = null;
   }
   return message;
 }
 
-/** Index 0 marks the absence of a snapshot. */
+/** True if the snapshot has index 0, which means that there is no snapshot. */
 export function isEmptySnapshot(snapshot: Snapshot): boolean {
   return snapshot.metadata.index === 0;
 }
@@ -509,7 +516,7 @@ function readSingle(reader: Reader): ConfChangeSingle {
   return { type, nodeId };
 }
 
-/** The change an entry of either configuration-change type carries. Throws MalformedMessage. */
+/** Decodes the configuration change in a ConfChange or ConfChangeV2 entry. Throws MalformedMessage. */
 export function confChangeOf(entry: Entry): ConfChange | ConfChangeV2 {
   assert(entry.type !== EntryType.Normal, "only configuration entries carry a configuration change");
   return entry.type === EntryType.ConfChange ? decodeConfChange(entry.data) : decodeConfChangeV2(entry.data);
@@ -529,12 +536,12 @@ function decode<T>(read: (reader: Reader) => T, bytes: Uint8Array, start: number
   }
 }
 
-/** Whether the tag is that of the repeated number `field`, packed or not. */
+/** True if `tag` belongs to the repeated integer field with the number `field`, in packed or unpacked encoding. */
 function isListOf(field: number, tag: number): boolean {
   return tag === ((field << 3) | WireType.Varint) || tag === ((field << 3) | WireType.LengthDelimited);
 }
 
-/** Appends the ids of a repeated field, packed or not. */
+/** Reads the node IDs of a repeated field, packed or unpacked, and appends them to `onto`. */
 function readIds(reader: Reader, tag: number, onto: bigint[]): void {
   if ((tag & 7) === WireType.Varint) {
     onto.push(reader.uint64Big());

@@ -35,14 +35,17 @@ export class Changer {
   readonly #lastIndex: Index;
   readonly #newInflights: () => Inflights;
 
-  /** `lastIndex` is where probing of new members starts. */
+  /** `lastIndex` is the Raft log index at which the leader starts probing newly added members. */
   constructor(from: Configuration, lastIndex: Index, newInflights: () => Inflights) {
     this.#from = from;
     this.#lastIndex = lastIndex;
     this.#newInflights = newInflights;
   }
 
-  /** Throws InvalidConfChange with etcd's text if the change is not legal now. */
+  /**
+   * Returns the configuration that results from the change. Throws InvalidConfChange, with etcd's text, if the change
+   * is illegal in the current configuration.
+   */
   change(change: ConfChangeV2): Configuration {
     switch (transitionOf(change)) {
       case "leave joint":
@@ -104,8 +107,8 @@ export function restoreConfiguration(state: ConfState, lastIndex: Index, newInfl
     for (const id of state.learners) step(ConfChangeType.AddLearnerNode, id);
     return at;
   }
-  // Rebuild the configuration before the joint one, whose voters are the outgoing ones, then enter the joint one in a
-  // single change: it removes all those voters, and adds again the ones that stay.
+  // First rebuild the configuration that preceded the joint configuration, from the outgoing voters. Then enter the
+  // joint configuration in a single change, which removes all outgoing voters and adds back the voters that stay.
   for (const id of state.votersOutgoing) step(ConfChangeType.AddNode, id);
   const changes: ConfChangeSingle[] = [];
   for (const nodeId of state.votersOutgoing) changes.push({ type: ConfChangeType.RemoveNode, nodeId });
@@ -139,7 +142,8 @@ class Draft {
 
   apply(changes: readonly ConfChangeSingle[]): void {
     for (const { type, nodeId } of changes) {
-      // etcd rewrites a change that fails its own validation to target node 0, which must be a no-op.
+      // When etcd's own validation rejects a change, etcd sets the change's node ID to 0. Such a change must be a
+      // no-op.
       if (nodeId === 0n) continue;
       switch (type) {
         case ConfChangeType.AddNode:
@@ -152,7 +156,7 @@ class Draft {
           this.#remove(nodeId);
           break;
         case ConfChangeType.UpdateNode:
-          // Changes only what the application stores about a member.
+          // UpdateNode changes only the application's data about a member, not the Raft configuration.
           break;
       }
     }
@@ -214,12 +218,14 @@ class Draft {
     this.voters.delete(id);
     this.#learners.delete(id);
     this.#learnersNext.delete(id);
-    // An outgoing voter is still counted until the joint configuration is left.
+    // Keep the progress of an outgoing voter, which counts toward the quorum until the group leaves the joint
+    // configuration.
     if (!this.votersOutgoing.has(id)) this.#progress.delete(id);
   }
 
   #addProgress(id: NodeId, isLearner: boolean): void {
-    // A new member counts as active until the next quorum check, or a leader could step down for members it just added.
+    // A new member counts as active until the next quorum check. Otherwise the leader could step down because members
+    // that it has just added have not responded yet.
     const initial = { match: 0 as Index, next: Math.max(this.#lastIndex, 1) as Index, isLearner, recentActive: true };
     this.#progress.set(id, new Progress(id, initial, this.#newInflights()));
   }

@@ -23,7 +23,10 @@ export interface RaftConfig {
    * state's commit index.
    */
   readonly applied: Index;
-  /** Encoded entry bytes per MsgApp, at least 1; one entry is always allowed. Infinity: no limit. etcd: 1 MiB. */
+  /**
+   * The maximum encoded size of the entries in one MsgApp; at least 1. A single entry is always allowed, whatever its
+   * size. Infinity means no limit. etcd: 1 MiB.
+   */
   readonly maxSizePerMessageBytes: number;
   /** The limit on committed entries delivered but not yet applied, in encoded bytes. 0 means maxSizePerMessageBytes. */
   readonly maxCommittedSizePerReadyBytes: number;
@@ -57,24 +60,27 @@ export interface RaftConfig {
   /** If true, a follower drops proposals instead of forwarding them to the leader. */
   readonly disableProposalForwarding: boolean;
   /**
-   * If true, a follower tags the normal entries that it proposes with the current term when it forwards them, and a
-   * leader of another term rejects them. Once an entry of a later term is applied, forwarded entries that were not
-   * applied never will be, so they are safe to propose again. etcd members accept such messages, but forward their own
-   * without a term.
+   * If true, a follower that forwards its normal proposals tags them with its current term, and a leader of any other
+   * term rejects them. So once an entry of a later term is applied, a forwarded proposal that has not been applied
+   * never will be, and is safe to propose again. etcd members accept such tagged messages, but forward their own
+   * proposals without a term.
    */
   readonly forwardInTerm: boolean;
   /**
    * True for an observer: a node that is never part of the configuration but still accepts snapshots. Default false.
    */
   readonly isObserver?: boolean;
-  /** A leader appends configuration changes even if they look illegal; the caller must check them when it applies them. */
+  /**
+   * If true, a leader appends configuration changes even if they appear illegal. The caller must then validate each
+   * change when applying it.
+   */
   readonly disableConfChangeValidation: boolean;
-  /** A leader that applies its own removal or demotion steps down. */
+  /** If true, a leader steps down when it applies its own removal or demotion. */
   readonly stepDownOnRemoval: boolean;
   /** If true, storage writes and applies are driven by messages (see raw-node.ts) instead of `advance`. */
   readonly asyncStorageWrites: boolean;
   readonly random: Random;
-  /** Receives log lines with etcd's texts, each one string without fields. */
+  /** The logger. It receives etcd's log messages, each as a single string without structured fields. */
   readonly log: Log;
 }
 

@@ -38,7 +38,7 @@ const ENTRY_TYPE_NAMES = {
   [EntryType.ConfChangeV2]: "EntryConfChangeV2",
 } as const;
 
-/** `1/4 EntryNormal "data"`, `1/5 EntryConfChangeV2 v2 l3`. */
+/** Formats an entry as `1/4 EntryNormal "data"` or `1/5 EntryConfChangeV2 v2 l3`, where 1/4 is term/index. */
 function describeEntry(entry: Entry): string {
   const content = describeContent(entry);
   const text = `${entry.term}/${entry.index} ${ENTRY_TYPE_NAMES[entry.type]}`;
@@ -62,7 +62,7 @@ const CHANGE_LETTERS = {
   [ConfChangeType.UpdateNode]: "u",
 } as const;
 
-/** `v1 l2 r3 u4`: add a voter, add a learner, remove, update. */
+/** Formats configuration changes as `v1 l2 r3 u4`: add voter 1, add learner 2, remove node 3, update node 4. */
 export function describeChanges(changes: readonly ConfChangeSingle[]): string {
   return changes.map(({ type, nodeId }) => `${CHANGE_LETTERS[type]}${nodeId}`).join(" ");
 }

@@ -77,7 +77,10 @@ export class MalformedMessage extends Error {
   }
 }
 
-/** The leader's side of {@link HistoryDiverged}: a follower acknowledges its commit index, which is beyond the leader's log. */
+/**
+ * Thrown on the leader when a follower acknowledges a commit index beyond the end of the leader's log. This is the
+ * leader's counterpart of {@link HistoryDiverged}.
+ */
 export class FollowerAhead extends MalformedMessage {
   constructor() {
     super("");
@@ -114,7 +117,7 @@ export class Compacted extends Error {
   }
 }
 
-/** A snapshot older than the one already held. */
+/** Thrown for a snapshot that is not newer than the snapshot that the log storage already holds. */
 export class SnapshotOutOfDate extends Error {
   readonly kind = "SnapshotOutOfDate";
   readonly index: Index;

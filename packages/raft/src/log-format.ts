@@ -14,7 +14,7 @@ const TRANSITIONS = [
   "ConfChangeTransitionJointExplicit",
 ] as const;
 
-/** The change in protocol-buffer text format. */
+/** Formats a configuration change in protobuf text format. */
 export function describeConfChange(change: ConfChangeV2): string {
   let text = `transition:${TRANSITIONS[change.transition]}`;
   for (const { type, nodeId } of change.changes) {

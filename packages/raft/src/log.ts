@@ -95,7 +95,7 @@ class Unstable {
     if (this.#snapshot !== null) this.#snapshotInProgress = true;
   }
 
-  /** Marks the log as durable up to this entry. Ignored if the entry has been replaced. */
+  /** Marks the Raft log as durable up to the entry `id`. Does nothing if that entry has since been replaced. */
   stableTo(id: EntryId): void {
     const held = this.term(id.index);
     if (held === undefined) {
@@ -113,7 +113,7 @@ class Unstable {
       return;
     }
     const count = id.index + 1 - this.#offset;
-    // A new array, so that the old one does not keep the durable entries in memory.
+    // Create a new array, so that the entries that are now durable are not kept in memory by the old array.
     this.#entries = count === this.#entries.length ? [] : this.#entries.slice(count);
     this.#offset = (id.index + 1) as Index;
     if (this.#offsetInProgress < this.#offset) this.#offsetInProgress = this.#offset;
@@ -135,14 +135,18 @@ class Unstable {
     this.#snapshotInProgress = false;
   }
 
-  /** Appends `entries[start, ...)`, first removing all entries from the first one's index on. */
+  /**
+   * Appends the entries from `entries[start]` on. First removes all existing entries at or after the index of
+   * `entries[start]`.
+   */
   truncateAndAppend(entries: readonly Entry[], start: number): void {
     const first = entries[start]!.index;
     const end = this.#offset + this.#entries.length;
     assert(first <= end, "entries are appended without a gap");
     if (first < end || first < this.#offset) {
       if (first <= this.#offset) {
-        // The new entries replace durable ones as well; writing them will truncate storage.
+        // The new entries also replace entries that are already durable. Writing the new entries will truncate the
+        // storage.
         this.#log.info(`replace the unstable entries from index ${first}`);
         this.#entries = [];
         this.#offset = first;
@@ -156,7 +160,7 @@ class Unstable {
     for (let i = start; i < entries.length; i++) this.#entries.push(entries[i]!);
   }
 
-  /** The entries in [lo, hi), all of them unstable. The array is the caller's. */
+  /** Returns the entries in [lo, hi), which must all be unstable (not yet durable). The caller owns the array. */
   slice(lo: Index, hi: Index): Entry[] {
     assert(lo >= this.#offset && hi <= this.#offset + this.#entries.length, "unstable entries are read within bounds");
     return this.#entries.slice(lo - this.#offset, hi - this.#offset);
@@ -219,7 +223,8 @@ export class RaftLog {
   }
 
   #storedTerm(index: Index): Term | undefined {
-    // While a snapshot waits to be stored, storage still holds the log it replaces, so check the bounds first.
+    // While a snapshot is waiting to be persisted, storage still holds the entries that the snapshot replaces. So check
+    // the log's bounds before reading from storage.
     if (index + 1 < this.firstIndex() || index > this.lastIndex()) return undefined;
     return this.#storage.term(index);
   }
@@ -229,8 +234,8 @@ export class RaftLog {
   }
 
   /**
-   * True if a candidate whose log ends with `last` is at least as up to date as this node. A quorum holds every
-   * committed entry, so a candidate that is up to date for a quorum has them all.
+   * True if a candidate whose log ends with `last` is at least as up to date as this node. Every committed entry is
+   * stored on a quorum, so a candidate that is as up to date as a quorum has all committed entries.
    */
   isUpToDate(last: EntryId): boolean {
     const own = this.lastEntryId();
@@ -251,9 +256,9 @@ export class RaftLog {
   }
 
   /**
-   * Appends a leader's entries, which follow `previous`, and commits up to `leaderCommit`, but not beyond these entries.
-   * Returns the index of the last of them, or undefined, having changed nothing, if our log has a different entry, or none,
-   * at `previous`.
+   * Appends a leader's entries, which follow the entry `previous`. Then commits up to `leaderCommit`, but not beyond
+   * the appended entries. Returns the index of the last of these entries. If this log does not contain `previous`,
+   * changes nothing and returns undefined.
    */
   maybeAppend(previous: EntryId, entries: readonly Entry[], leaderCommit: Index): Index | undefined {
     if (!this.matches(previous)) return undefined;
@@ -268,8 +273,8 @@ export class RaftLog {
   }
 
   /**
-   * Whether a leader's entries, which follow `previous`, differ from committed ones. `isSameData` compares two entries of the same
-   * term and index, which differ if a term has had two leaders.
+   * True if a leader's entries, which follow the entry `previous`, conflict with entries that this node has committed.
+   * `isSameData` compares two entries with the same term and index; they can differ only if a term has had two leaders.
    */
   contradictsCommitted(previous: EntryId, entries: readonly Entry[], isSameData: SameData): boolean {
     if (previous.index > this.#committed) return false;
@@ -283,7 +288,10 @@ export class RaftLog {
     return false;
   }
 
-  /** The term of a compacted entry is unknown, but no later than the terms of the entries after it. */
+  /**
+   * True if this log has a different term at the given index. The term of a compacted entry is unknown, so it counts as
+   * different only if the given term is later than the term at the commit index.
+   */
   #contradicts({ term, index }: EntryId): boolean {
     if (index === 0) return false;
     const own = this.term(index);
@@ -292,7 +300,7 @@ export class RaftLog {
 
   /** Returns the position of the first entry that this log lacks, or `entries.length` if it has them all. */
   #findConflict(entries: readonly Entry[]): number {
-    // Most appends start right after our last entry, and then nothing needs to be compared.
+    // Most appends start right after this log's last entry, in which case no entries need to be compared.
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
       const own = this.term(entry.index);
@@ -307,14 +315,17 @@ export class RaftLog {
     return entries.length;
   }
 
-  /** Appends `entries[start, ...)`, first removing all entries from the first one's index on. */
+  /**
+   * Appends the entries from `entries[start]` on. First removes all existing entries at or after the index of
+   * `entries[start]`.
+   */
   append(entries: readonly Entry[], start: number): void {
     if (start === entries.length) return;
     assert(entries[start]!.index > this.#committed, "nothing at or below the commit index is replaced");
     this.#unstable.truncateAndAppend(entries, start);
   }
 
-  /** Raises the commit index to `index`; does nothing if it is there already. */
+  /** Raises the commit index to `index`. Does nothing if the commit index is already at least that high. */
   commitTo(index: Index): void {
     if (index <= this.#committed) return;
     if (index > this.lastIndex()) throw new LogRollbackDetected();
@@ -322,9 +333,9 @@ export class RaftLog {
   }
 
   /**
-   * Commits up to `id.index`, which a quorum has stored. `id.term` is the leader's term, and an entry of another term
-   * is not committed: a later leader could still replace it, although a quorum has stored it. It is committed with the
-   * next entry of this term. False if nothing was committed.
+   * Commits up to `id.index`, which a quorum has stored, but only if that entry is from the leader's term `id.term`. A
+   * later leader could still replace an entry of an earlier term, even though a quorum has stored it. Such an entry is
+   * committed together with the next entry of the leader's term. Returns false if nothing was committed.
    */
   maybeCommit(id: EntryId): boolean {
     if (id.term === 0 || id.index <= this.#committed || !this.matches(id)) return false;
@@ -360,7 +371,7 @@ export class RaftLog {
     return this.#unstable.snapshot !== null;
   }
 
-  /** Index of the snapshot that was accepted and is not durable yet; 0: none. */
+  /** Returns the index of the snapshot that was accepted but is not yet durable, or 0 if there is none. */
   unstableSnapshotIndex(): Index {
     return this.#unstable.snapshot?.metadata.index ?? (0 as Index);
   }
@@ -406,11 +417,15 @@ export class RaftLog {
     assert(index <= this.#committed, "only committed entries are applied");
     this.#applying = index;
     this.#applyingBytes += sizeBytes;
-    // Pause when the budget is spent, or when the next entry did not fit into it.
+    // Pause the delivery of committed entries if the limit on unapplied bytes is reached, or if the next entry did not
+    // fit within that limit.
     this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
   }
 
-  /** Records that entries up to `index` were applied, and returns `sizeBytes` to the apply budget. */
+  /**
+   * Records that the entries up to `index` were applied, and subtracts `sizeBytes` from the bytes that are delivered
+   * but not yet applied.
+   */
   appliedTo(index: Index, sizeBytes: number): void {
     assert(index >= this.#applied && index <= this.#committed, "applied grows up to the commit index");
     this.#applied = index;
@@ -439,7 +454,8 @@ export class RaftLog {
     const size = entriesSizeBytes(entries);
     if (size >= maxSizeBytes) return entries;
     const rest = shorten(this.#unstable.slice(offset, hi), maxSizeBytes - size);
-    // `shorten` always leaves one entry. Here even that one must fit the limit, since there are entries before it.
+    // `shorten` always keeps at least one entry. Here even that entry must fit the size limit, because the result
+    // already has other entries.
     if (rest.length === 1 && size + entrySizeBytes(rest[0]!) > maxSizeBytes) return entries;
     for (let i = 0; i < rest.length; i++) entries.push(rest[i]!);
     return entries;
@@ -460,7 +476,7 @@ export class RaftLog {
 }
 
 function shorten(entries: Entry[], maxSizeBytes: number): Entry[] {
-  // Without a limit there is nothing to measure.
+  // Without a size limit, skip measuring the entries.
   if (maxSizeBytes === Number.POSITIVE_INFINITY) return entries;
   const count = countWithin(entries, 0, entries.length, maxSizeBytes);
   if (count < entries.length) entries.length = count;

@@ -16,7 +16,7 @@
 import { NO_BYTES } from "@quorate/platform";
 import type { ConfState, Entry, Index, NodeId, Term } from "./types.ts";
 
-/** raftpb.MessageType, with its numbers. */
+/** The Raft message types, with the same numbers as etcd's raftpb.MessageType. */
 export const MessageType = {
   Hup: 0,
   Beat: 1,
@@ -47,7 +47,7 @@ export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
 const TYPE_NAMES: readonly string[] = Object.keys(MessageType).map((name) => `Msg${name}`);
 
-/** "MsgApp" and so on, as raftpb spells them. */
+/** Returns raftpb's name for a message type, such as "MsgApp". */
 export function messageTypeName(type: MessageType): string {
   return TYPE_NAMES[type] ?? String(type);
 }
@@ -62,12 +62,12 @@ export const LOCAL_APPEND_THREAD: NodeId = 0xffff_ffff_ffff_ffffn;
 /** The pseudo node ID of the local state machine, which receives and responds to MsgStorageApply. */
 export const LOCAL_APPLY_THREAD: NodeId = 0xffff_ffff_ffff_fffen;
 
-/** True for the two pseudo nodes that are parts of this process. */
+/** True for the pseudo node IDs of the local log writer and the local state machine. */
 export function isLocalThread(id: NodeId): boolean {
   return id === LOCAL_APPEND_THREAD || id === LOCAL_APPLY_THREAD;
 }
 
-/** True for types that never cross the network; drop one that comes from a peer. */
+/** True for message types that never cross the network. A message of such a type from a peer must be dropped. */
 export function isLocalType(type: MessageType): boolean {
   switch (type) {
     case MessageType.Hup:
@@ -85,7 +85,7 @@ export function isLocalType(type: MessageType): boolean {
   }
 }
 
-/** True for responses, which a node ignores when they come from outside its configuration. */
+/** True for response message types. A node ignores responses from nodes that are not in its configuration. */
 export function isResponseType(type: MessageType): boolean {
   switch (type) {
     case MessageType.AppResp:
@@ -132,7 +132,7 @@ export class Message {
   reject = false;
   rejectHint: Index = 0 as Index;
   context: Uint8Array = NO_BYTES;
-  /** Only in MsgStorageAppend. */
+  /** The hard state's vote to persist. Set only in MsgStorageAppend. */
   vote: NodeId = 0n;
   /** Only in MsgStorageAppend and MsgStorageApply: the messages to deliver once the work is done. */
   responses: readonly Message[] = NO_MESSAGES;

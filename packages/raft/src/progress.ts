@@ -26,7 +26,7 @@ import type { Index, NodeId } from "./types.ts";
  */
 export class Inflights {
   readonly maxCount: number;
-  /** 0: no limit by bytes. */
+  /** The limit on the bytes of unacknowledged MsgApps, or 0 for no limit. */
   readonly maxBytes: number;
   #start = 0;
   #count = 0;
@@ -71,11 +71,14 @@ export class Inflights {
       this.#start = this.#start + 1 === capacity ? 0 : this.#start + 1;
       this.#count--;
     }
-    // An empty ring starts from its beginning again, so that a ring which is mostly empty seldom wraps.
+    // When the ring buffer is empty, restart at index 0, so that a mostly empty buffer rarely wraps around.
     if (this.#count === 0) this.#start = 0;
   }
 
-  /** Clears the queue and its byte count. Leftover bytes would keep the window full forever and starve the follower. */
+  /**
+   * Clears the in-flight messages and their byte count. A leftover byte count would keep the in-flight window full
+   * forever, so the follower would receive no more entries.
+   */
   reset(): void {
     this.#start = 0;
     this.#count = 0;
@@ -97,7 +100,7 @@ export class Inflights {
   }
 }
 
-/** tracker.StateType, with its numbers. */
+/** The replication states of a follower, with the same numbers as etcd's tracker.StateType. */
 export const ProgressState = { Probe: 0, Replicate: 1, Snapshot: 2 } as const;
 export type ProgressState = (typeof ProgressState)[keyof typeof ProgressState];
 
@@ -134,7 +137,10 @@ export class Progress {
     this.inflights = inflights;
   }
 
-  /** A copy whose fields can change independently. Both share the inflights, since only one of the two stays in use. */
+  /**
+   * Returns a copy whose fields can change independently. The copy shares the `inflights` object with the original,
+   * which is safe because only one of the two stays in use.
+   */
   clone(): Progress {
     const copy = new Progress(this.id, this, this.inflights);
     copy.sentCommit = this.sentCommit;
@@ -191,7 +197,10 @@ export class Progress {
     if (count > 0) this.appendPaused = true;
   }
 
-  /** Whether the member could commit more if it were sent this commit index, given what was sent to it already. */
+  /**
+   * True if sending this commit index would let the member commit more entries than the commit index that was already
+   * sent to it.
+   */
   canBumpCommit(committed: Index): boolean {
     return committed > this.sentCommit && this.sentCommit < this.next - 1;
   }

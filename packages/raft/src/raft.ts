@@ -43,7 +43,7 @@ import {
   type Term,
 } from "./types.ts";
 
-/** raft.StateType, with its numbers. */
+/** The Raft roles, with the same numbers as etcd's raft.StateType. */
 export const Role = { Follower: 0, Candidate: 1, Leader: 2, PreCandidate: 3 } as const;
 export type Role = (typeof Role)[keyof typeof Role];
 
@@ -72,12 +72,18 @@ export class Raft {
   readonly tracker: Tracker;
   /** Outgoing messages that may be sent immediately. */
   messages: Message[] = [];
-  /** May be sent, or stepped if addressed to this node, once everything now unstable is durable. */
+  /**
+   * Messages that must wait until all currently unstable state is durable. They are then sent, or passed to `step` if
+   * they are addressed to this node.
+   */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
   /** Incremented when this node enters a term or grants a vote or pre-vote. Each signals a possible leader change. */
   electionsSeen = 0;
-  /** See {@link RawNode.trustLogOf}. */
+  /**
+   * The candidate that this node votes for even if the candidate's log is shorter, or 0. See
+   * {@link RawNode.trustLogOf}.
+   */
   trusted: NodeId = NO_NODE;
 
   readonly #electionTicks: number;
@@ -153,7 +159,7 @@ export class Raft {
     );
   }
 
-  /** Data bytes proposed here and not yet applied: what maxUncommittedSizeBytes bounds. */
+  /** The data bytes that were proposed to this leader and are not yet applied. Limited by `maxUncommittedSizeBytes`. */
   get uncommittedSizeBytes(): number {
     return this.#uncommittedBytes;
   }
@@ -203,7 +209,10 @@ export class Raft {
     this.#log.info(`${hex(this.id)} became follower at term ${this.term}`);
   }
 
-  /** Term, vote and timers stay, so a pre-election that is not won has no effect on the group. */
+  /**
+   * Switches to the pre-candidate role. The term, vote and timers are unchanged, so a lost pre-vote has no effect on
+   * the group.
+   */
   #becomePreCandidate(): void {
     assert(this.role !== Role.Leader, "a leader does not become pre-candidate");
     this.tracker.clearVotes();
@@ -228,12 +237,13 @@ export class Raft {
     const own = this.tracker.progress(this.id);
     assert(own !== undefined, "a leader is in its own configuration when elected");
     own.becomeReplicate();
-    // The leader counts as active in its own quorum check, which clears this flag of the other members only.
+    // The leader counts as active in its own quorum check. The check clears `recentActive` only for the other members.
     own.recentActive = true;
     // The unapplied tail of the log may hold a configuration change. Rather than search for one, the leader accepts no
     // new change until it has applied the whole tail.
     this.#pendingConfIndex = this.raftLog.lastIndex();
-    // Entries of earlier terms are committed only by committing one of this term, so there must be one.
+    // Append an empty entry, because entries of earlier terms are committed only by committing an entry of the current
+    // term.
     const dropped = this.#appendOwn([new Entry(EntryType.Normal, 0 as Term, 0 as Index, NO_BYTES)]);
     assert(dropped === null, "an empty entry is never too much");
     this.#log.info(`${hex(this.id)} became leader at term ${this.term}`);
@@ -282,7 +292,7 @@ export class Raft {
     return own !== undefined && !own.isLearner && !this.raftLog.hasUnstableSnapshot();
   }
 
-  /** Starts an election unless this node cannot or need not. */
+  /** Starts an election, unless this node is already the leader or is not eligible to campaign. */
   campaign(): void {
     this.#hup(this.#preVote ? "pre-election" : "election");
   }
@@ -309,7 +319,8 @@ export class Raft {
 
   #hasUnappliedConfChange(): boolean {
     const end = (this.raftLog.committed + 1) as Index;
-    // The caller reports a batch as applied only when it is complete, and may already have compacted the applied part.
+    // Start no earlier than the log's first index. The caller reports a batch of entries as applied only when the whole
+    // batch is done, and may already have compacted the batch's applied part.
     let at = Math.max(this.raftLog.applied + 1, this.raftLog.firstIndex()) as Index;
     // Read in pages, because the unapplied tail may be long.
     while (at < end) {
@@ -364,11 +375,11 @@ export class Raft {
    */
   #handleVoteRequest(m: Message): void {
     const canVote =
-      // This node has voted for the candidate already,
+      // A vote is allowed if this node has already voted for the same candidate,
       this.vote === m.from ||
-      // or it has not voted in this term and knows of no leader in it,
+      // or if this node has not voted in this term and knows of no leader in this term,
       (this.vote === NO_NODE && this.lead === NO_NODE) ||
-      // or this is a pre-vote for a later term, in which it has not voted.
+      // or if the request is a pre-vote for a later term, in which this node has not voted.
       (m.type === MessageType.PreVote && m.term > this.term);
     const isComplete = m.from === this.trusted || this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });
     const granted = canVote && isComplete;
@@ -387,7 +398,8 @@ export class Raft {
       response.reject = true;
     }
     this.#send(response);
-    // The other candidate's log is at least as complete as ours, so every node that would vote for us can vote for it.
+    // A pre-candidate withdraws after granting a pre-vote to a node with a smaller ID. That node's log is at least as
+    // up to date as this node's, so every node that would vote for this node can vote for that node.
     const givesWay = this.#giveWay && granted && this.role === Role.PreCandidate && m.from < this.id;
     if (givesWay && m.type === MessageType.PreVote) this.#becomeFollower(this.term, NO_NODE);
   }
@@ -491,7 +503,8 @@ export class Raft {
       const isTransfer = isCampaignTransfer(m.context);
       const isLeaderAlive = this.#checkQuorum && this.lead !== NO_NODE && this.#electionElapsed < this.#electionTicks;
       if (!isTransfer && isLeaderAlive) {
-        // The candidate may merely be partitioned from the leader, and must not depose it.
+        // Ignore the vote request. The candidate may merely be partitioned from the live leader, and must not depose
+        // that leader.
         const remaining = this.#electionTicks - this.#electionElapsed;
         this.#logVote(m, "ignored", `: lease is not expired (remaining ticks: ${remaining})`);
         return false;
@@ -512,14 +525,14 @@ export class Raft {
 
   #handleLowerTerm(m: Message): void {
     if ((this.#checkQuorum || this.#preVote) && (m.type === MessageType.Heartbeat || m.type === MessageType.App)) {
-      // This node has a higher term, but with pre-vote or checkQuorum the other nodes deny it their votes while the
-      // leader is alive. This response makes the leader learn the term and step down; otherwise this node would stay
-      // isolated. The response has no index, since nothing was appended.
+      // The sender is a leader of an earlier term. With pre-vote or checkQuorum, the other nodes deny this node their
+      // votes while that leader is alive. This response makes the leader learn the higher term and step down; otherwise
+      // this node would stay isolated. The response has no index, since nothing was appended.
       this.#send(new Message(MessageType.AppResp, m.from, NO_NODE));
       return;
     }
-    // A candidate that joined while this node was lagging receives no vote requests from it, and has no other way to
-    // learn its term.
+    // Also respond to a candidate that this node does not know, because it joined while this node was lagging. This
+    // node sends no vote requests to such a candidate, so the candidate has no other way to learn this node's term.
     const isFromUnknownNode = m.type === MessageType.Vote && this.tracker.progress(m.from) === undefined;
     if (m.type === MessageType.PreVote || isFromUnknownNode) {
       // The rejection carries this node's term to the candidate. Without it, a group in which only some nodes use
@@ -532,7 +545,8 @@ export class Raft {
       return;
     }
     if (m.type === MessageType.StorageAppendResp) {
-      // Entries written for an earlier term may have been replaced since by others of the same index; a snapshot cannot.
+      // Ignore a storage response for entries written in an earlier term, because other entries may since have replaced
+      // them at the same indexes. A persisted snapshot cannot be replaced that way, so it still counts.
       if (m.index !== 0) {
         this.#log.info(
           `${hex(this.id)} [term: ${this.term}] ignored entry appends from a ${messageTypeName(m.type)} message with ` +
@@ -561,8 +575,8 @@ export class Raft {
           );
           return "forwarding is disabled";
         }
-        // The sender addressed this node as the leader of this term, but another node is, and a term has only one
-        // leader.
+        // A proposal that carries a term is meant only for that term's leader. The sender took this node for that
+        // leader, but another node leads the term, so drop the proposal instead of forwarding it.
         if (m.term !== 0) return "meant for another leader";
         this.#forward(m);
         return null;
@@ -604,7 +618,7 @@ export class Raft {
         this.#log.info(
           `${hex(this.id)} [term ${this.term}] received MsgTimeoutNow from ${hex(m.from)} and starts an election to get leadership.`,
         );
-        // A transfer skips the pre-vote: the leader itself asks for the election.
+        // A leadership transfer skips the pre-vote, because the leader itself requested the election.
         this.#hup("transfer");
         return null;
       case MessageType.ReadIndex:
@@ -644,7 +658,7 @@ export class Raft {
   #handleAppend(m: Message): void {
     const response = new Message(MessageType.AppResp, m.from, NO_NODE);
     if (m.index < this.raftLog.committed) {
-      // Everything up to our commit index agrees with the leader's log already.
+      // All entries up to this node's commit index already match the leader's log, so acknowledge that index.
       response.index = this.raftLog.committed;
       this.#send(response);
       return;
@@ -661,8 +675,8 @@ export class Raft {
           `[logterm: ${m.logTerm}, index: ${m.index}] from ${hex(m.from)}`,
       );
     }
-    // With the hint the leader need not probe our entries above it: their terms are later than the term of its own entry
-    // at m.index, so they cannot agree with its log.
+    // Compute a rejection hint, which lets the leader skip probing this node's entries above the hint. Those entries
+    // have later terms than the leader's entry at m.index, so they cannot match the leader's log.
     const highest = Math.min(m.index, this.raftLog.lastIndex()) as Index;
     const hint = this.raftLog.findConflictByTerm(highest, m.logTerm);
     response.index = m.index;
@@ -694,7 +708,10 @@ export class Raft {
     this.#send(response);
   }
 
-  /** Replaces log and configuration by a snapshot's. False if that would not move this node forward. */
+  /**
+   * Replaces the Raft log and the configuration with those of a snapshot. Returns false if the snapshot would not
+   * advance this node.
+   */
   #restore(snapshot: Snapshot): boolean {
     const { index, term, confState } = snapshot.metadata;
     if (index <= this.raftLog.committed) return false;
@@ -704,7 +721,7 @@ export class Raft {
       this.#becomeFollower((this.term + 1) as Term, NO_NODE);
       return false;
     }
-    // Every node in learnersNext is in votersOutgoing too.
+    // `learnersNext` need not be checked, because all its nodes are also in `votersOutgoing`.
     const isMember =
       confState.voters.includes(this.id) ||
       confState.learners.includes(this.id) ||
@@ -872,7 +889,8 @@ export class Raft {
    */
   #appendOwn(entries: readonly Entry[]): DropReason | null {
     const bytes = payloadSizeBytes(entries);
-    // While no bytes are outstanding, one proposal of any size is accepted. Empty entries always are.
+    // Enforce the limit on uncommitted bytes. If there are no uncommitted bytes, one proposal of any size is accepted.
+    // Empty entries are always accepted.
     if (this.#uncommittedBytes > 0 && bytes > 0 && this.#uncommittedBytes + bytes > this.#maxUncommittedBytes) {
       this.#log.warn(
         `${hex(this.id)} appending new entries to log would exceed uncommitted entry size limit; dropping proposal`,
@@ -1001,7 +1019,10 @@ export class Raft {
     this.#send(response);
   }
 
-  /** Commits what a quorum has stored, then serves the reads that waited for it. False if nothing was committed. */
+  /**
+   * Commits the entries that a quorum has stored, then serves the reads that were waiting for the commit. Returns false
+   * if nothing was committed.
+   */
   #maybeCommit(): boolean {
     const index = this.tracker.committedIndex();
     if (!this.raftLog.maybeCommit({ term: this.term, index })) return false;
@@ -1031,8 +1052,8 @@ export class Raft {
         break;
       case MessageType.Prop:
       case MessageType.ReadIndex:
-        // These requests carry no term, so that whichever node leads on arrival accepts them. A proposal bound to one
-        // leader already has its term set.
+        // Proposals and ReadIndex requests carry no term, so that whichever node is the leader when they arrive accepts
+        // them. The exception is a proposal meant for one specific leader, which already has its term set.
         break;
       default:
         m.term = this.term;
@@ -1048,7 +1069,8 @@ export class Raft {
   #applied(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     this.#appliedTo(entries[entries.length - 1]!.index, entriesSizeBytes(entries));
-    // Clamp at 0: the count is reset at each role change, but entries counted before the change are still applied.
+    // Clamp at 0, because the count of uncommitted bytes is reset at each role change, but entries that were counted
+    // before the change are still applied afterwards.
     this.#uncommittedBytes = Math.max(0, this.#uncommittedBytes - payloadSizeBytes(entries));
   }
 
@@ -1061,8 +1083,8 @@ export class Raft {
     const applied = Math.max(index, this.raftLog.applied) as Index;
     this.raftLog.appliedTo(applied, sizeBytes);
     if (!this.tracker.config.autoLeave || applied < this.#pendingConfIndex || this.role !== Role.Leader) return;
-    // This node has applied the joint configuration, so the group can leave it. Accepting this proposal raises
-    // pendingConfIndex above the applied index, which keeps it from being proposed twice.
+    // This node has applied the joint configuration, so propose leaving it. Accepting the proposal raises
+    // pendingConfIndex above the applied index, which prevents a duplicate proposal.
     const dropped = this.#handleProposal([new Entry(EntryType.ConfChangeV2, 0 as Term, 0 as Index, NO_BYTES)]);
     if (dropped === null) {
       this.#log.info(`initiating automatic transition out of joint configuration ${this.tracker.describeConfig()}`);
@@ -1077,8 +1099,9 @@ export class Raft {
    * Applies a committed configuration change. Throws InvalidConfChange, with no state change, if the change is illegal.
    */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
-    // No entries are delivered while a snapshot is waiting to be persisted. So this change was delivered before the
-    // snapshot arrived, and is included in the snapshot's configuration, which is already in effect.
+    // Ignore the change if a snapshot is waiting to be persisted. No entries are delivered during that wait, so this
+    // change was delivered before the snapshot arrived. The snapshot's configuration therefore includes the change, and
+    // is already in effect.
     if (this.raftLog.hasUnstableSnapshot()) return this.tracker.config;
     const progress = new Map<NodeId, Progress>();
     for (const member of this.tracker.members) progress.set(member.id, member);
@@ -1100,15 +1123,16 @@ export class Raft {
 
     const own = this.tracker.progress(this.id);
     if ((own === undefined || own.isLearner) && this.role === Role.Leader) {
-      // Without this option, a removed leader keeps leading until the other members learn of the removal. It does not
-      // count itself in quorums and rejects proposals.
+      // Without `stepDownOnRemoval`, a removed leader keeps leading until the other members learn of the removal.
+      // Meanwhile it does not count itself in quorums, and it rejects proposals.
       if (this.#stepDownOnRemoval) this.#becomeFollower(this.term, NO_NODE);
       return next.config;
     }
     if (this.role !== Role.Leader || next.config.voters.length === 0) return next.config;
 
     if (this.#maybeCommit()) {
-      // Fewer voters may need fewer acknowledgements.
+      // The new configuration may need fewer acknowledgements, and the commit index has advanced, so send it to all
+      // members.
       this.#replication.sendToAll();
     } else {
       // Probe new members now instead of at the next heartbeat.

@@ -86,7 +86,10 @@ export class Ready {
    */
   readonly committedEntries: readonly Entry[];
   readonly messages: readonly Message[];
-  /** Whether the write must be durable before messages are sent; one that changes only the commit index need not be. */
+  /**
+   * True if the write must be fsynced before the messages are sent. A write that changes only the commit index needs no
+   * fsync.
+   */
   readonly mustSync: boolean;
 
   constructor(fields: {
@@ -218,14 +221,15 @@ export class RawNode {
     this.#raft.campaign();
   }
 
-  /** Proposes one normal entry. `data` is transferred. Throws ProposalDropped. */
+  /** Proposes one normal entry, and takes ownership of `data`. Throws ProposalDropped. */
   propose(data: Uint8Array): void {
     this.#proposeEntries([newEntry(EntryType.Normal, data)]);
   }
 
   /**
-   * Proposes one normal entry per element, in order and next to each other: all of them or none. The array is borrowed
-   * until return, its elements are transferred. Throws ProposalDropped. Does nothing for an empty array.
+   * Proposes one normal entry per element, as consecutive entries in order. Either all entries are proposed or none.
+   * Takes ownership of the elements, but does not retain the array. Does nothing for an empty array. Throws
+   * ProposalDropped.
    */
   proposeBatch(datas: readonly Uint8Array[]): void {
     if (datas.length === 0) return;
@@ -272,7 +276,7 @@ export class RawNode {
       return raftLog.contradictsCommitted(message.snapshot.metadata, [], isSameData);
     }
     if (message.type !== MessageType.App || message.index > raftLog.committed) return false;
-    // A malformed message proves nothing.
+    // Validate the message first, because a malformed message is no evidence that the histories have diverged.
     checkMessage(message);
     return raftLog.contradictsCommitted({ term: message.logTerm, index: message.index }, message.entries, isSameData);
   }
@@ -313,9 +317,9 @@ export class RawNode {
   }
 
   /**
-   * Makes this node vote for `id` even if its own log is longer. Call it only when this node's committed removal has
-   * left `id` as the only voter. That voter then has every committed entry, and without this vote it may never learn
-   * that the removal is committed.
+   * Makes this node vote for node `id` even if this node's log is longer. Call this only when this node's own removal
+   * is committed and has left `id` as the only voter. Node `id` then has every committed entry, but without this vote
+   * it may never learn that the removal is committed.
    */
   trustLogOf(id: NodeId): void {
     this.#raft.trusted = id;
@@ -382,7 +386,8 @@ export class RawNode {
     const ready = new Ready({
       softState,
       hardState,
-      // The node keeps and reuses an empty array, so the Ready gets a shared empty array instead.
+      // If there are no read states, the Raft node keeps and reuses its empty array. The Ready must therefore get a
+      // separate, shared empty array.
       readStates: raft.readStates.length === 0 ? NO_READ_STATES : raft.readStates,
       entries,
       snapshot,
@@ -497,9 +502,9 @@ export class RawNode {
   }
 
   /**
-   * Creates the response that marks this node's log as durable up to its current end. It is sent whenever any entry is
-   * unstable, even if this write contains no entries: the response to an earlier write is ignored after a term change,
-   * and this response then replaces it.
+   * Creates the storage response that marks this node's log as durable up to its current end. The response is created
+   * whenever any entry is unstable, even if this write contains no entries. The reason is that the response to an
+   * earlier write is ignored after a term change, and this response then takes its place.
    */
   #appendResponse(snapshot: Ready["snapshot"]): Message | null {
     const raft = this.#raft;
@@ -532,7 +537,7 @@ export class RawNode {
 
 const NO_READ_STATES: readonly ReadState[] = [];
 
-/** The leader that appends the entry sets its term and index. */
+/** Creates an entry with term and index 0. The leader sets both when it appends the entry. */
 function newEntry(type: EntryType, data: Uint8Array): Entry {
   return new Entry(type, 0 as Term, 0 as Index, data);
 }

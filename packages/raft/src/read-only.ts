@@ -66,7 +66,10 @@ export class ReadOnlyQueue implements AckedIndexes {
     return confirmed;
   }
 
-  /** For the quorum arithmetic: the newest read `id` has confirmed. */
+  /**
+   * Returns the number of the newest read that node `id` has confirmed. The quorum calculation treats this number as an
+   * acknowledged index.
+   */
   ackedIndex(id: NodeId): number | undefined {
     return this.#acked.get(id);
   }

@@ -17,7 +17,7 @@ interface ReplicationOptions {
   readonly id: NodeId;
   readonly raftLog: RaftLog;
   readonly tracker: Tracker;
-  /** Encoded entry bytes per MsgApp; one entry is always allowed. */
+  /** The maximum encoded size of the entries in one MsgApp. A single entry is always allowed, whatever its size. */
   readonly maxSizePerMessageBytes: number;
   readonly log: Log;
   /** Sends a message, after setting its sender and term. */
@@ -117,7 +117,8 @@ export class Replication {
   }
 
   #sendHeartbeat(to: Progress, context: Uint8Array): void {
-    // Not above `match`: the member's log may still differ from ours there, and it would commit the wrong entries.
+    // The heartbeat's commit index must not exceed `match`. Above `match`, the member's log may still differ from the
+    // leader's, so the member would commit the wrong entries.
     const message = new Message(MessageType.Heartbeat, to.id, NO_NODE);
     message.commit = Math.min(to.match, this.#raftLog.committed) as Index;
     message.context = context;
@@ -127,8 +128,8 @@ export class Replication {
 
   /** Handles a member's acknowledgement of all entries up to `index`. False if the leader knew of it already. */
   acknowledged(from: Progress, index: Index): boolean {
-    // A response without an index is for a message of an earlier term. Treating it as an acknowledgement would trigger
-    // a needless snapshot.
+    // A response without an index was sent in reply to a message of an earlier term. Treating the response as an
+    // acknowledgement would trigger a needless snapshot.
     if (index === 0) return false;
     // While probing, a duplicate acknowledgement still counts: it shows that the logs agree up to `match`.
     const isUpdated = from.maybeUpdate(index) || (from.match === index && from.state === ProgressState.Probe);
@@ -138,8 +139,9 @@ export class Replication {
     } else if (from.state === ProgressState.Replicate) {
       from.inflights.freeUpTo(index);
     } else if (from.match + 1 >= this.#raftLog.firstIndex()) {
-      // The member's log reaches the first entry we still have, thanks to this snapshot or another, so entries can follow.
-      // becomeProbe comes first because it takes the snapshot's index into account.
+      // The member's log now reaches the leader's first retained entry, through this snapshot or another, so
+      // replication can continue with entries. Call becomeProbe first, because it takes the snapshot's index into
+      // account.
       if (this.#log.isEnabled("debug")) {
         this.#log.debug(
           `${hex(this.#id)} recovered from needing snapshot, resumed sending replication messages to ${hex(from.id)} [${from}]`,
@@ -159,8 +161,9 @@ export class Replication {
           `${hex(m.from)} for index ${m.index}`,
       );
     }
-    // The follower's entries above the hint cannot agree with ours. Nor can our entries at or below the hint whose term is
-    // later than the follower's term there. Skip both at once instead of probing entry by entry.
+    // The follower's entries above the hint cannot match the leader's log. Neither can the leader's entries at or below
+    // the hint that have a later term than the follower's entry at the hint. Skip both ranges at once instead of
+    // probing entry by entry.
     const hint = m.logTerm > 0 ? this.#raftLog.findConflictByTerm(m.rejectHint, m.logTerm).index : m.rejectHint;
     if (!from.maybeDecrease(m.index, hint)) return;
     if (this.#log.isEnabled("debug")) {
@@ -174,8 +177,9 @@ export class Replication {
   heartbeatAcknowledged(from: Progress): void {
     from.recentActive = true;
     from.appendPaused = false;
-    // Send even if the in-flight window is full: all its messages may be lost, and the response to an empty MsgApp
-    // reveals that. A member in the probe state needs a MsgApp even when caught up, to return to the replicate state.
+    // Send a MsgApp even if the in-flight window is full: all in-flight messages may have been lost, which the response
+    // to an empty MsgApp reveals. A member in the probe state needs a MsgApp even if it has caught up, in order to
+    // return to the replicate state.
     if (from.match < this.#raftLog.lastIndex() || from.state === ProgressState.Probe) this.sendNext(from, true);
   }
 
@@ -191,8 +195,8 @@ export class Replication {
           `${hex(from.id)} [${from}]`,
       );
     }
-    // Send nothing before the member's MsgAppResp, which soon follows a snapshot that arrived, or, after one that failed,
-    // before its next heartbeat response.
+    // Pause replication to the member. If the snapshot arrived, wait for the member's MsgAppResp, which follows soon.
+    // If the snapshot failed, wait for the member's next heartbeat response.
     from.appendPaused = true;
   }
 

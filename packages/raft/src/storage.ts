@@ -39,7 +39,10 @@ export const EMPTY_SNAPSHOT: Snapshot = {
   metadata: { confState: EMPTY_CONF_STATE, index: 0 as Index, term: 0 as Term },
 };
 
-/** The number of entries from `start` on that fit `maxSizeBytes`: at least one, unless there is none before `end`. */
+/**
+ * Returns how many entries from `start` on fit in `maxSizeBytes`. The result is at least 1, unless the range [start,
+ * end) is empty.
+ */
 export function countWithin(entries: readonly Entry[], start: number, end: number, maxSizeBytes: number): number {
   let at = start;
   let size = 0;
@@ -51,7 +54,7 @@ export function countWithin(entries: readonly Entry[], start: number, end: numbe
   return at - start;
 }
 
-/** An in-memory Raft log. The member keeps the tail of its log in one, in addition to the WAL on disk. */
+/** An in-memory Raft log storage. A member uses it for the tail of its Raft log, in addition to the WAL on disk. */
 export class MemoryLogStorage implements LogStorage {
   #hardState: HardState = EMPTY_HARD_STATE;
   #snapshot: Snapshot = EMPTY_SNAPSHOT;
@@ -100,8 +103,9 @@ export class MemoryLogStorage implements LogStorage {
   }
 
   /**
-   * Appends entries, first removing all from the first one's index on. The array is borrowed until return; the entries are
-   * kept. Entries that are compacted already are skipped; a gap before the first entry is a bug.
+   * Appends entries, after removing all stored entries at or after the first new entry's index. Retains the entries but
+   * not the array. Entries that are already compacted are skipped. A gap before the first new entry is a bug in the
+   * caller.
    */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
@@ -128,8 +132,8 @@ export class MemoryLogStorage implements LogStorage {
   }
 
   /**
-   * Removes the entries up to and including `index`, which a snapshot should cover first. Throws Compacted if they are gone
-   * already.
+   * Removes the entries up to and including `index`. A snapshot should cover these entries first. Throws Compacted if
+   * they were already removed.
    */
   compact(index: Index): void {
     if (index <= this.#compactedIndex) throw new Compacted(index);
@@ -141,7 +145,10 @@ export class MemoryLogStorage implements LogStorage {
     this.#entries = this.#entries.slice(count);
   }
 
-  /** Replaces the whole log by a snapshot from the leader. Throws SnapshotOutOfDate unless it is newer than the last. */
+  /**
+   * Replaces the whole log with a snapshot from the leader. Throws SnapshotOutOfDate unless the snapshot is newer than
+   * the stored snapshot.
+   */
   applySnapshot(snapshot: Snapshot): void {
     const { index, term } = snapshot.metadata;
     if (index <= this.#snapshot.metadata.index) throw new SnapshotOutOfDate(index);
@@ -153,8 +160,8 @@ export class MemoryLogStorage implements LogStorage {
   }
 
   /**
-   * Records a snapshot that this node took at `index`, which must lie in the log, and keeps the log. `data` is kept too.
-   * Throws SnapshotOutOfDate unless the snapshot is newer than the last.
+   * Records a snapshot that this node took at `index`, which must be in the log. Removes no entries, and retains
+   * `data`. Throws SnapshotOutOfDate unless the snapshot is newer than the stored snapshot.
    */
   createSnapshot(index: Index, confState: ConfState, data: Uint8Array): Snapshot {
     if (index <= this.#snapshot.metadata.index) throw new SnapshotOutOfDate(index);

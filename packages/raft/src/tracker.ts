@@ -26,7 +26,10 @@ export interface AckedIndexes {
   ackedIndex(id: NodeId): number | undefined;
 }
 
-/** The highest index both halves have acknowledged by majority; Infinity if both are empty. */
+/**
+ * Returns the highest index that a majority of each half of a joint configuration has acknowledged. Returns Infinity if
+ * both halves are empty.
+ */
 export function jointCommittedIndex(
   incoming: readonly NodeId[],
   outgoing: readonly NodeId[],
@@ -55,7 +58,8 @@ export function majorityCommittedIndex(voters: readonly NodeId[], acked: AckedIn
     }
     sorted[at] = value;
   }
-  // This voter and all after it, floor(count / 2) + 1 voters, have acknowledged at least this index.
+  // In the sorted list, this voter and all voters after it form a majority (floor(count / 2) + 1), and each has
+  // acknowledged at least this index.
   return sorted[count - (Math.floor(count / 2) + 1)]! as Index;
 }
 
@@ -136,7 +140,7 @@ export class Tracker implements AckedIndexes {
     return this.#config.voters.includes(id) || this.#config.votersOutgoing.includes(id);
   }
 
-  /** The voters of both halves, ascending, each once. */
+  /** Returns the IDs of all voters, including both halves of a joint configuration, sorted and without duplicates. */
   voterIds(): NodeId[] {
     const ids = new Set(this.#config.voters);
     for (const id of this.#config.votersOutgoing) ids.add(id);
@@ -187,13 +191,13 @@ export class Tracker implements AckedIndexes {
     };
   }
 
-  /** `voters=(1 2)&&(3) learners=(4)`, as etcd logs it. */
+  /** Formats the configuration as etcd logs it: `voters=(1 2)&&(3) learners=(4)`. */
   describeConfig(): string {
     return describeConfig(this.#config);
   }
 }
 
-/** Order for ids; `sort` alone would compare them as text. */
+/** Compares node IDs numerically. Without a comparator, `sort` would compare them as text. */
 export function ascending(a: NodeId, b: NodeId): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
@@ -211,7 +215,10 @@ export function describeConfig(config: ConfState): string {
   return text;
 }
 
-/** Throws if the configuration and its progresses contradict each other or the invariants above. */
+/**
+ * Throws if the configuration and the members' Progress objects contradict each other, or violate the invariants at the
+ * top of this file.
+ */
 export function checkConfig(config: ConfState, progress: ReadonlyMap<NodeId, Progress>): void {
   const voters = new Set([...config.voters, ...config.votersOutgoing]);
   const configured = new Set([...voters, ...config.learners, ...config.learnersNext]);

@@ -28,14 +28,14 @@ export function nextIndex(of: Index, by = 1): Index {
   return (of + by) as Index;
 }
 
-/** raftpb.EntryType, with its numbers. */
+/** The Raft entry types, with the same numbers as etcd's raftpb.EntryType. */
 export const EntryType = { Normal: 0, ConfChange: 1, ConfChangeV2: 2 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
 
 /** One entry of the log. It owns `data`, which never changes after construction. */
 export class Entry {
   readonly type: EntryType;
-  /** Set when the leader appends it; 0 until then. */
+  /** The entry's term. It is 0 until the leader appends the entry. */
   term: Term;
   index: Index;
   readonly data: Uint8Array;
@@ -82,15 +82,18 @@ export const EMPTY_CONF_STATE: ConfState = {
   autoLeave: false,
 };
 
-/** raftpb.ConfChangeType, with its numbers. */
+/** The types of configuration change, with the same numbers as etcd's raftpb.ConfChangeType. */
 export const ConfChangeType = { AddNode: 0, RemoveNode: 1, UpdateNode: 2, AddLearnerNode: 3 } as const;
 export type ConfChangeType = (typeof ConfChangeType)[keyof typeof ConfChangeType];
 
-/** raftpb.ConfChangeTransition, with its numbers. */
+/** The ways to transition to a new configuration, with the same numbers as etcd's raftpb.ConfChangeTransition. */
 export const ConfChangeTransition = { Auto: 0, JointImplicit: 1, JointExplicit: 2 } as const;
 export type ConfChangeTransition = (typeof ConfChangeTransition)[keyof typeof ConfChangeTransition];
 
-/** raftpb.ConfChange: one step. `id` and `context` are the proposer's; raft ignores them. */
+/**
+ * raftpb.ConfChange: a configuration change for a single node. `id` and `context` are for the proposer's use; Raft
+ * ignores them.
+ */
 export interface ConfChange {
   readonly id: bigint;
   readonly type: ConfChangeType;
@@ -103,7 +106,7 @@ export interface ConfChangeSingle {
   readonly nodeId: NodeId;
 }
 
-/** raftpb.ConfChangeV2: steps that take effect together. */
+/** raftpb.ConfChangeV2: a list of single-node changes that take effect together. */
 export interface ConfChangeV2 {
   readonly transition: ConfChangeTransition;
   readonly changes: readonly ConfChangeSingle[];

@@ -14,7 +14,8 @@ export interface BackupFile {
   /** True if the member has a record that its own cluster wrote this backup. Earlier releases always send false. */
   readonly isOwn: boolean;
   /**
-   * 8 hexadecimal digits from the backup's owner marker, which distinguish clusters with the same ID. "" if unknown.
+   * Eight hexadecimal digits that identify the cluster that wrote the backup, even among clusters with the same cluster
+   * ID. They come from the backup's owner marker. "" if unknown.
    */
   readonly series: string;
 }

@@ -4,8 +4,8 @@ import { bool, embedded, int64, type MessageType, message, string } from "../mes
 
 export interface ReportRequest {
   /**
-   * Requests a ClusterReport instead, which the member collects from the peer ports of the other members. Earlier
-   * releases ignore it.
+   * If true, requests a report on the whole cluster (ClusterReport) instead of this member's own report. The member
+   * collects it from the other members' peer ports. Earlier releases ignore this field.
    */
   readonly ofCluster: boolean;
 }
@@ -32,11 +32,17 @@ export const ReportResponse: MessageType<ReportResponse> = message("quorate.Repo
 export interface DismissUnmergedRequest {
   /** The hexadecimal ID of the cluster that `cluster rescue` replaced. */
   readonly clusterId: string;
-  /** Members of the old cluster with a higher revision than this are still reported. */
+  /**
+   * The revision up to which the old cluster's unmerged writes are dismissed. Members of the old cluster that have a
+   * higher revision are still reported.
+   */
   readonly revision: number;
-  /** The call dismisses only the record of the member with this peer URL, or the records of all members if it is empty. */
+  /**
+   * If set, only the record of unmerged writes of the old member with this peer URL is dismissed. If empty, the records
+   * of all members are dismissed.
+   */
   readonly peerUrl: string;
-  /** If nonzero, the call dismisses only the record of the split that ended at this time. */
+  /** If nonzero, only the record of unmerged writes from the cluster split that ended at this time is dismissed. */
   readonly leftAtMs: number;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {

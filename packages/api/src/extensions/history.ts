@@ -26,11 +26,14 @@ export const StampsRequest: MessageType<StampsRequest> = message("quorate.Stamps
 export interface Stamp {
   readonly revision: number;
   /**
-   * Unix time in ms, by the clock of the member that received the request; 0 if that member ran etcd or an earlier
-   * release.
+   * When the revision was written, as Unix time in ms, by the clock of the member that received the request. 0 if that
+   * member ran etcd or an earlier Quorate release.
    */
   readonly timeMs: number;
-  /** The user, or "" if unauthenticated. User and address are only shown to root and to that user. */
+  /**
+   * The user who wrote the revision, or "" if unauthenticated. The user and address are shown only to root and to that
+   * same user.
+   */
   readonly user: string;
   /** The client's IP address, or "local" for a Unix socket; "" if it is unknown or there was no client. */
   readonly address: string;
@@ -64,18 +67,21 @@ export const MomentRequest: MessageType<MomentRequest> = message("quorate.Moment
 });
 
 /**
- * Maps a time to revisions. There is no single boundary, because members' clocks differ and some timestamps are
- * unknown.
+ * The revisions around a requested point in time. The response has several boundary revisions rather than one, because
+ * members' clocks differ and some revisions have no timestamp.
  */
 export interface MomentResponse {
   readonly header: ResponseHeader | undefined;
-  /** The last revision known to be older than the time, for reading the keys as they were then. 0 if there is none. */
+  /**
+   * The last revision known to be older than the requested time, for reading the keys as they were at that time. 0 if
+   * there is none.
+   */
   readonly revisionBefore: number;
-  /** Every change since the time has this revision or a higher one. */
+  /** Every change since the requested time has this revision or a higher revision. */
   readonly firstRevisionSince: number;
   /** Revisions below this one cannot be read or watched any more; 0 if nothing was compacted. */
   readonly compactRevision: number;
-  /** The first revision known to be at or after the time. 0 if there is none. */
+  /** The first revision known to be at or after the requested time. 0 if there is none. */
   readonly revisionAfter: number;
 }
 export const MomentResponse: MessageType<MomentResponse> = message("quorate.MomentResponse", {
@@ -105,11 +111,11 @@ export const VersionsRequest: MessageType<VersionsRequest> = message("quorate.Ve
 export interface VersionsResponse {
   readonly header: ResponseHeader | undefined;
   /**
-   * The key's versions, newest first, with only revisions and version set. Version 0 is a deletion. The last one may be
-   * older than the compacted revision.
+   * The key's versions, newest first. Only the revision fields and `version` are set, and version 0 marks a deletion.
+   * The oldest version in the list may be older than the compacted revision.
    */
   readonly versions: readonly KeyValue[];
-  /** True if older versions are also retained. */
+  /** True if the member also retains versions older than those in this response. */
   readonly more: boolean;
 }
 export const VersionsResponse: MessageType<VersionsResponse> = message("quorate.VersionsResponse", {

@@ -6,7 +6,8 @@ export type SpaceUsageRequest = Record<never, never>;
 export const SpaceUsageRequest: MessageType<SpaceUsageRequest> = message("quorate.SpaceUsageRequest", {});
 
 /**
- * Each record counts as its key, its value and about 45 bytes, before compression. A negative limit means unlimited.
+ * A member's database usage and limits. Each stored key version counts as the size of its key and value plus about 45
+ * bytes, before compression. A negative limit means unlimited.
  */
 export interface SpaceUsageResponse {
   readonly header: ResponseHeader | undefined;
@@ -77,7 +78,7 @@ export interface SpaceByPrefixResponse {
   /** The header's revision is the one at which sizes were measured. */
   readonly header: ResponseHeader | undefined;
   readonly usage: SpaceUsageResponse | undefined;
-  /** Everything under the prefix of the request. */
+  /** The total usage of all keys under the requested prefix. */
   readonly total: PrefixSpace | undefined;
   /**
    * The largest prefixes and keys under the requested prefix, at any depth. At most 120, in key order, with parents
@@ -87,8 +88,8 @@ export interface SpaceByPrefixResponse {
   /** Growth is measured from the state at this revision. */
   readonly sinceRevision: number;
   /**
-   * The requested time, or a later one if that part of the history is compacted; 0 if the time of `sinceRevision` is
-   * unknown.
+   * The time from which growth was measured. It is the requested time, or a later time if the history at the requested
+   * time is compacted. 0 if the time of `sinceRevision` is unknown.
    */
   readonly sinceMs: number;
 }

@@ -6,8 +6,8 @@ import { ResponseHeader } from "../messages/cluster.ts";
 import { bound, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
 /**
- * A row's labels (client, method and prefix), as printable text with Go's escapes. Labels that a table aggregates over
- * are "".
+ * The labels of a row in a traffic table (client, method and key prefix), as printable text with Go's escapes. A label
+ * is "" if the table does not group by it.
  */
 export interface UsageNames {
   /** The user, or "" if unauthenticated. */
@@ -72,8 +72,8 @@ export type UsageTables = Readonly<Record<UsageTable, readonly Usage[]>>;
 export interface TopResponse extends UsageTables {
   readonly header: ResponseHeader | undefined;
   /**
-   * The window that the tables cover: slightly longer than requested, because time buckets are not split, but at most
-   * `knownMs`.
+   * The time span that the traffic tables cover. It is slightly longer than requested, because time buckets are not
+   * split, but at most `knownMs`.
    */
   readonly coveredMs: number;
   /** The length of the traffic history that the member has. */
@@ -101,9 +101,10 @@ export function usageIdOf(row: UsageNames, table: UsageTable): string {
 }
 
 /**
- * Groups `rows` by the labels of `table`. Returns new rows: the `limit` heaviest in descending order, then
- * {@link OTHERS} for any remainder. A row's weight is the sum of its shares of all figures, so that an outlier in any
- * figure is kept. `by` ranks by a single figure instead.
+ * Groups `rows` by the labels of `table`. Returns new rows: the `limit` heaviest in descending order, then one
+ * {@link OTHERS} row for any remainder. A row's weight is the sum of its fractions of each metric's total (calls, bytes
+ * and so on), so that a row that stands out in any metric is kept. If `by` is given, rows are ranked by that metric
+ * alone.
  */
 export function summedUsage(rows: Iterable<Usage>, table: UsageTable, limit: number, by?: keyof UsageFigures): Usage[] {
   const others = emptyRow(ALL_OTHERS, table);
@@ -157,8 +158,8 @@ function add(sum: UsageFigures, row: UsageFigures): void {
 }
 
 /**
- * Returns the sum of a row's shares. Each denominator has a floor, so that the only put in a quiet minute does not
- * outweigh a gigabyte of reads.
+ * Returns a traffic row's weight: the sum of its fractions of each metric's total. Each total has a lower bound, so
+ * that the only put in a quiet minute does not outweigh a gigabyte of reads.
  */
 function weightOf(row: UsageFigures, total: UsageFigures): number {
   return (

@@ -90,7 +90,10 @@ export class KeyValueView {
   lease = 0n;
   readonly #reader = new Reader();
 
-  /** Reads `buffer[start, end)`, borrowed. Throws MalformedMessage, or InexactInteger for a revision beyond 2^53 - 1. */
+  /**
+   * Decodes `buffer[start, end)` without copying it. Throws MalformedMessage, or InexactInteger for a revision beyond
+   * 2^53 - 1.
+   */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);

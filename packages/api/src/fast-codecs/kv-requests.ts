@@ -18,7 +18,7 @@ export class PutView {
   keyEnd = 0;
   valueStart = 0;
   valueEnd = 0;
-  /** 0n: no lease. */
+  /** The lease ID, or 0n for no lease. */
   lease = 0n;
   prevKv = false;
   ignoreValue = false;
@@ -90,7 +90,7 @@ export type PutFields = Pick<
   "buffer" | "keyStart" | "keyEnd" | "valueStart" | "valueEnd" | "lease" | "prevKv" | "ignoreValue" | "ignoreLease"
 >;
 
-/** The canonical encoding, in a new buffer. */
+/** Returns the canonical encoding of a PutRequest, in a new buffer. */
 export function encodePutRequest(put: PutFields): Uint8Array {
   const keyLength = put.keyEnd - put.keyStart;
   const valueLength = put.valueEnd - put.valueStart;
@@ -221,7 +221,7 @@ export class DeleteRangeView {
   rangeEndStart = 0;
   rangeEndEnd = 0;
   prevKv = false;
-  /** See {@link PutView.isCanonical}. */
+  /** True if the bytes are exactly the canonical encoding of this request. See {@link PutView.isCanonical}. */
   isCanonical = true;
   readonly #reader = new Reader();
 
@@ -271,7 +271,7 @@ export type DeleteRangeFields = Pick<
   "buffer" | "keyStart" | "keyEnd" | "rangeEndStart" | "rangeEndEnd" | "prevKv"
 >;
 
-/** The canonical encoding, in a new buffer. */
+/** Returns the canonical encoding of a DeleteRangeRequest, in a new buffer. */
 export function encodeDeleteRangeRequest(request: DeleteRangeFields): Uint8Array {
   const keyLength = request.keyEnd - request.keyStart;
   const rangeEndLength = request.rangeEndEnd - request.rangeEndStart;

@@ -73,8 +73,8 @@ const TIME_BYTES = 6;
 /** The maximum length of a client address. Enough for an IPv6 address with a zone. */
 export const ADDRESS_BYTES_MAX = 64;
 /**
- * The most bytes that revision metadata adds to an entry, including its tag, its length and one more byte for the
- * header's length.
+ * The maximum number of bytes that revision metadata adds to a Raft entry. This includes the field's tag and length,
+ * and one byte by which the request header's length prefix may grow.
  */
 export const STAMP_BYTES_MAX: number = 4 + TIME_BYTES + ADDRESS_BYTES_MAX;
 
@@ -156,26 +156,35 @@ export function encodeRaftRequest(
 /** A log entry's data as offsets into its buffer; reused from entry to entry, and valid as long as the buffer is unchanged. */
 export class RaftRequestView {
   buffer: Uint8Array = NO_BYTES;
-  /** RaftOp.None: the entry has no operation that this program knows. A member must not skip such an entry. */
+  /**
+   * The entry's operation. RaftOp.None means that the entry has no operation that this release knows. A member must not
+   * skip such an entry.
+   */
   op: RaftOp = RaftOp.None;
-  /** The operation's bytes. */
+  /** The operation's encoded bytes are at [start, end) in the entry's buffer. */
   start = 0;
   end = 0;
-  /** The request's id: the legacy field ID, or header.ID if that is 0, as in etcd. Both numbers are 0 if there is none. */
+  /**
+   * The request ID, split into `idHigh` and `idLow`. As in etcd, it is the legacy ID field, or header.ID if the legacy
+   * field is 0. Both numbers are 0 if the entry has no ID.
+   */
   idHigh = 0;
   idLow = 0;
-  /** UTF-8 bytes of header.username. */
+  /** The UTF-8 bytes of header.username are at [usernameStart, usernameEnd) in the entry's buffer. */
   usernameStart = 0;
   usernameEnd = 0;
   authRevision = 0;
   /** The proposal's time from the revision metadata; 0 if the entry has none. */
   timeMs = 0;
-  /** The client's address from the revision metadata. */
+  /** The client's address from the revision metadata is at [addressStart, addressEnd) in the entry's buffer. */
   addressStart = 0;
   addressEnd = 0;
   readonly #reader = new Reader();
 
-  /** Reads `buffer[start, end)`, borrowed. Throws MalformedMessage, also for an entry of two operations. */
+  /**
+   * Decodes `buffer[start, end)` without copying it. Throws MalformedMessage for invalid bytes, and for an entry that
+   * has two operations.
+   */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);
@@ -238,8 +247,8 @@ export class RaftRequestView {
   }
 
   /**
-   * Reads the revision metadata. Members that do not know the field accept any bytes in it, so a value that is too
-   * short is ignored here too.
+   * Reads the revision metadata. A value that is too short is ignored rather than rejected, because members that do not
+   * know this field accept any bytes in it.
    */
   #stamp(reader: Reader): void {
     const length = reader.length();
@@ -278,7 +287,7 @@ function writeStamp(out: Uint8Array, at: number, timeMs: number, address: Uint8A
   return copyBytes(address, 0, address.length, out, addressAt);
 }
 
-/** Writes the low 24 bits of the whole part of `value`, big-endian. */
+/** Writes the low 24 bits of the integer part of `value`, big-endian. */
 function writeUint24(out: Uint8Array, at: number, value: number): number {
   out[at] = value >>> 16;
   out[at + 1] = value >>> 8;
@@ -290,7 +299,7 @@ function uint24At(buffer: Uint8Array, at: number): number {
   return (buffer[at]! << 16) | (buffer[at + 1]! << 8) | buffer[at + 2]!;
 }
 
-/** Bits 32 to 63 of the id. */
+/** Returns bits 32 to 63 of the request ID. */
 function upperHalf(idHigh: number, idLow: number): number {
   return idHigh * TWO_16 + Math.floor(idLow / TWO_32);
 }

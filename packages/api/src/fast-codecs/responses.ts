@@ -78,7 +78,8 @@ export function beginResponseOp(writer: Writer, tag: ResponseOpTag): number {
 
 export function finishResponseOp(writer: Writer, start: number): void {
   writer.finish(start);
-  // The ResponseOp began one tag and one length byte before its only field did.
+  // Close the enclosing ResponseOp too. Its contents begin two bytes earlier, at the tag and length byte of its only
+  // field.
   writer.finish(start - 2);
 }
 
@@ -92,7 +93,10 @@ export function writeSucceeded(writer: Writer, succeeded: boolean): void {
 /** The header is field 1 of every response that has one. */
 const HEADER_TAG = 0x0a;
 
-/** Two ids of at most 10 bytes, two numbers of at most 8 and four tags, so the header's length always fits one byte. */
+/**
+ * The maximum size of a response header: two IDs of at most 10 bytes, revision and term of at most 8 bytes each, and
+ * four tags. So the header's length prefix always fits in one byte.
+ */
 const HEADER_SIZE_MAX = 42;
 
 /**
@@ -177,7 +181,7 @@ export class LeaseKeepAliveView {
   id = 0n;
   readonly #reader = new Reader();
 
-  /** Reads `buffer[start, end)`; keeps nothing of it. Throws MalformedMessage. */
+  /** Decodes `buffer[start, end)` and does not retain the buffer. Throws MalformedMessage. */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);

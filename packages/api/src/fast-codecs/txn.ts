@@ -41,9 +41,9 @@ export type CompareUnion = (typeof CompareUnion)[keyof typeof CompareUnion];
  * target's field is unset, the comparison is against 0 or empty bytes, as in etcd.
  */
 export class Compare {
-  /** CompareResult; unknown numbers pass through. */
+  /** A CompareResult value. Unknown enum numbers are kept unchanged. */
   result = 0;
-  /** CompareTarget; unknown numbers pass through. */
+  /** A CompareTarget value. Unknown enum numbers are kept unchanged. */
   target = 0;
   key: Uint8Array = NO_BYTES;
   rangeEnd: Uint8Array = NO_BYTES;
@@ -63,10 +63,13 @@ export type RequestOp =
   | { readonly kind: "txn"; readonly request: TxnRequest }
   | { readonly kind: "none"; readonly request: null };
 
-/** Shared by all empty operations, so that a message with a million of them allocates only the list. */
+/**
+ * One object shared by all txn operations that have no request, so that decoding a million empty operations allocates
+ * only the list.
+ */
 const NO_REQUEST: RequestOp = { kind: "none", request: null };
 
-/** As RangeView, with byte arrays instead of offsets. */
+/** A range request inside a txn. Like RangeView, but with byte arrays instead of offsets. */
 export class RangeRequest {
   key: Uint8Array = NO_BYTES;
   rangeEnd: Uint8Array = NO_BYTES;
@@ -83,7 +86,7 @@ export class RangeRequest {
   maxCreateRevision = 0;
 }
 
-/** As PutView, with byte arrays instead of offsets. */
+/** A put request inside a txn. Like PutView, but with byte arrays instead of offsets. */
 export class PutRequest {
   key: Uint8Array = NO_BYTES;
   value: Uint8Array = NO_BYTES;
@@ -93,7 +96,7 @@ export class PutRequest {
   ignoreLease = false;
 }
 
-/** As DeleteRangeView, with byte arrays instead of offsets. */
+/** A delete request inside a txn. Like DeleteRangeView, but with byte arrays instead of offsets. */
 export class DeleteRangeRequest {
   key: Uint8Array = NO_BYTES;
   rangeEnd: Uint8Array = NO_BYTES;
@@ -109,8 +112,9 @@ interface NestedTxn {
 }
 
 /**
- * The `depth` to pass to {@link decodeTxnRequest} for a txn that will be proposed. Go's decoder also counts the
- * enclosing entry, and an etcd member crashes on every start if its log has an entry that is nested too deeply.
+ * The `depth` to pass to {@link decodeTxnRequest} for a txn that will be proposed to Raft. Go's decoder counts the
+ * enclosing Raft request as a nesting level too. An etcd member crashes on every start if its log has an entry that is
+ * nested too deeply.
  */
 export const DEPTH_IN_ENTRY = 2;
 
@@ -133,8 +137,8 @@ export function decodeTxnRequest(
   const txn = new TxnRequest();
   const nested: NestedTxn[] = [];
   readTxn(reader, txn, nested);
-  // The list grows during iteration. A txn that occurs twice is listed twice, in order, so that the second occurrence
-  // is merged.
+  // The list of nested txns grows during this loop. If a nested txn's field occurs twice, the txn is listed twice, in
+  // order, so that the second occurrence is merged into the first.
   for (const each of nested) {
     reader.moveTo(each.start, each.end, each.depth);
     readTxn(reader, each.request, nested);
@@ -153,7 +157,8 @@ function readTxn(reader: Reader, txn: TxnRequest, nested: NestedTxn[]): void {
   let lastTag = 0;
   while (reader.position < reader.end) {
     const tag = reader.tag();
-    // All fields are repeated, so the same tag may come again.
+    // All fields of TxnRequest are repeated, so the same tag may recur. Only a lower tag makes the encoding
+    // non-canonical.
     if (tag < lastTag) reader.isCanonical = false;
     lastTag = tag;
     if (tag === 0x0a) {
@@ -406,7 +411,10 @@ function isTrue(reader: Reader, value: boolean): boolean {
 interface OuterTxn {
   readonly txn: TxnRequest;
   readonly at: number;
-  /** What `writer.begin` returned for the operation that holds the nested txn, and for that txn itself. */
+  /**
+   * The positions that `writer.begin` returned for the operation that holds the nested txn, and for the nested txn
+   * itself.
+   */
   readonly operation: number;
   readonly request: number;
 }

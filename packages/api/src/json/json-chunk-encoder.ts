@@ -23,7 +23,7 @@ interface OpenMessage {
   readonly type: JsonType;
   /** The message's end offset within the outermost message. */
   readonly end: number;
-  /** The repeated field whose array is open. */
+  /** The repeated field whose JSON array has been opened and not yet closed, or null. */
   open: JsonField | null;
 }
 
@@ -37,12 +37,12 @@ export class JsonChunkEncoder {
   readonly #messages: OpenMessage[] = [];
   /** The buffered start of an incomplete field. */
   #rest: Uint8Array = NO_BYTES;
-  /** How many bytes before `#rest` have been written. */
+  /** The number of protobuf input bytes that have been converted to JSON so far. The bytes in `#rest` come next. */
   #written = 0;
   /** The remaining bytes of a value that continues in a later chunk. */
   #valueLeft = 0;
 
-  /** `options`: as for JsonWriter. */
+  /** `totalBytes` is the size of the whole protobuf message. `options` are the same as for JsonWriter. */
   constructor(type: MessageType<object>, totalBytes: number, options: { readonly escapesHtml: boolean }) {
     this.#writer = new JsonWriter(options);
     this.#type = jsonTypeOf(type);
@@ -102,7 +102,7 @@ export class JsonChunkEncoder {
     reader.reset(bytes, at, at + available);
     const tag = reader.tag();
     const { position: valueStart } = reader;
-    // The value may end beyond what has arrived, but not beyond its message.
+    // The field's value may extend beyond the bytes that have arrived, but not beyond the end of the enclosing message.
     reader.end = at + left;
     const length = (tag & 7) === WireType.LengthDelimited ? reader.length() : 0;
     const { position: contentStart } = reader;

@@ -30,7 +30,7 @@ import { integerOf, readBase64 } from "./json-values.ts";
 /** The maximum message nesting, bounded by the call stack. Each nested transaction uses two levels. */
 const DEPTH_MAX = 1000;
 
-/** A buffer that has grown beyond this for a large message is not kept. */
+/** The output buffer is released, instead of being reused, if a large message has grown it beyond this size. */
 const KEPT_BYTES_MAX = 64 * 1024;
 
 const QUOTE = 0x22;
@@ -68,8 +68,9 @@ export class JsonReader {
   #out = new Writer();
 
   /**
-   * The bytes of the message in `text`, whose first JSON value must be an object. Text after it is ignored, and text without a
-   * value is the empty message. The bytes belong to the caller. Throws {@link MalformedJson}.
+   * Converts the JSON in `text` to an encoded protobuf message, which the caller owns. The first JSON value must be an
+   * object, and any text after that value is ignored. Text without a value yields the empty message. Throws
+   * {@link MalformedJson}.
    */
   read(type: MessageType<object>, text: Uint8Array): Uint8Array {
     this.#text = Buffer.isBuffer(text) ? text : Buffer.from(text.buffer, text.byteOffset, text.length);
@@ -118,7 +119,7 @@ export class JsonReader {
         if (first === NULL) this.#word(NULL_WORD);
         else {
           if (field.oneof !== undefined) {
-            // A message of etcd's API has at most one oneof.
+            // Each message in etcd's API has at most one oneof, so any two oneof fields of a message conflict.
             if (union !== undefined) {
               const name = `${type.type.name}.${union}`;
               throw this.#errorAt(
@@ -221,7 +222,8 @@ export class JsonReader {
       this.#at = close + 1;
       return;
     }
-    // Escapes are rare in base64, but some programs write \/ for each slash. Line breaks are ignored, as in Go.
+    // Start over on the slow path, which handles JSON escapes. Escapes are rare in base64, but some programs write \/
+    // for each slash. Line breaks are ignored, as in Go.
     this.#out.position = before;
     const valueAt = this.#at;
     const written = this.#string();
@@ -231,14 +233,18 @@ export class JsonReader {
     if (!this.#base64(field, content, 0, content.length)) throw this.#invalidAt(valueAt, field, "bytes");
   }
 
-  /** Writes the bytes in base64 as a field; false if they are not base64. */
+  /**
+   * Decodes the base64 text and writes the result as a protobuf bytes field. Returns false if the text is not valid
+   * base64.
+   */
   #base64(field: JsonField, text: Buffer, start: number, end: number): boolean {
     const out = this.#out;
     const sizeMax = Math.ceil((end - start) / 4) * 3;
     out.ensure(sizeMax + 2 * VARINT_SIZE_MAX);
     const { buffer } = out;
     const lengthAt = writeVarint(buffer, out.position, field.tag);
-    // Only the padding makes the length uncertain, and that rarely changes the size of the length varint.
+    // Guess the size of the length prefix before decoding. Only base64 padding makes the decoded length uncertain, and
+    // the difference rarely changes the size of the prefix.
     const guess = varintSize(sizeMax);
     const from = lengthAt + guess;
     const to = readBase64(text, start, end, buffer, from);
@@ -467,7 +473,7 @@ class EmbeddedLengths {
     this.#sizeBytes += varintSize(length);
   }
 
-  /** Discards the most recent unfinished `begin`. */
+  /** Discards the most recently begun embedded message or packed list that is not finished yet. */
   dropLast(): void {
     this.#starts.pop();
     this.#lengths.pop();

@@ -194,7 +194,7 @@ export class JsonScanner {
     throw unexpected(byte, closing === CLOSE_BRACE ? "after object key:value pair" : "after array element");
   }
 
-  /** Whether a number that may end here does end before `byte`. */
+  /** True if the number being scanned ends before `byte`. Called only in states in which a number may end. */
   #isNumberOver(byte: number): boolean {
     switch (this.#state) {
       case State.Zero:
@@ -241,7 +241,7 @@ function isHexDigit(byte: number): boolean {
   return isDigit(byte) || (lower >= 0x61 && lower <= 0x66);
 }
 
-/** "e" or "E". */
+/** True for "e" or "E", which start a number's exponent. */
 function isExponentSign(byte: number): boolean {
   return (byte | 0x20) === 0x65;
 }
@@ -264,7 +264,7 @@ const SHORT_ESCAPES: Readonly<Record<string, string>> = {
   "\v": "v",
 };
 
-/** The text in quotes, with the escapes of Go. */
+/** Returns the text in quotes, escaped as Go does. */
 export function quoted(text: string): string {
   let shown = "";
   for (const character of text) {
@@ -284,7 +284,9 @@ const SHOWN_BYTES_MAX = 1000;
 /** The length of an escape such as \ud800. */
 const ESCAPE_BYTES = 6;
 
-/** "(line 1:12)"; columns count characters. */
+/**
+ * Formats a position in the JSON text for an error message, such as "(line 1:12)". Columns count characters, not bytes.
+ */
 export function positionOf(text: Buffer, start: number, at: number): string {
   let line = 1;
   let column = 1;
@@ -333,7 +335,7 @@ export function loneSurrogate(text: Buffer, start: number, at: number): Malforme
   }
 }
 
-/** The number in the escape \\ud800 at `at`; 0 if there is none. */
+/** Returns the UTF-16 code unit of an escape such as \ud800 at `at`, or 0 if there is no such escape. */
 function codeUnitOf(text: Buffer, at: number): number {
   const digits = /^\\u(....)/.exec(text.toString("latin1", at, at + ESCAPE_BYTES))?.[1];
   return Number.parseInt(digits ?? "0", 16);

@@ -10,7 +10,10 @@ export class JsonField {
   readonly kind: Field["kind"];
   readonly isRepeated: boolean;
   readonly oneof: string | undefined;
-  /** The name in the .proto file with what surrounds it in JSON, as bytes: `"create_revision":`. */
+  /**
+   * The field's JSON key as bytes, including the quotes and the colon: `"create_revision":`. It uses the name from the
+   * .proto file.
+   */
   readonly member: Uint8Array;
   /** The name in lowerCamelCase, which errors mention. */
   readonly jsonName: string;
@@ -33,7 +36,7 @@ export class JsonField {
     this.#field = field;
   }
 
-  /** The messages in a field of kind message. */
+  /** The type of this field's embedded messages. Only for fields of kind "message". */
   get message(): JsonType {
     this.#message ??= jsonTypeOf(messageOf(this.#field));
     return this.#message;
@@ -77,7 +80,10 @@ export class JsonType {
     this.type = type;
   }
 
-  /** The field with this tag; undefined if the message has none, or one of another wire type. */
+  /**
+   * Returns the field with this protobuf tag. Returns undefined if the message has no field with that number, or if the
+   * wire type does not match.
+   */
   fieldOf(tag: number): JsonField | undefined {
     const number = tag >>> 3;
     const field = number < this.#byNumber.length ? this.#byNumber[number] : undefined;

@@ -9,7 +9,10 @@ const numberPattern = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?
  */
 const DIGITS_MAX = 20;
 
-/** The value of a JSON number; undefined if the text is none, or not an integer, or far beyond 64 bits. */
+/**
+ * Parses a JSON number as an integer. Returns undefined if the text is not a number, is not an integer, or is far
+ * beyond 64 bits.
+ */
 export function integerOf(text: string): bigint | undefined {
   const parts = numberPattern.exec(text);
   if (parts === null) return undefined;
@@ -34,15 +37,18 @@ function withoutTrailingZeros(digits: string): string {
 }
 
 /**
- * The weight of the high half of a 64-bit integer. The writers below take two unsigned halves, write decimal digits,
- * and return the end offset.
+ * 2^32, the multiplier of a 64-bit integer's high half. The write functions below take an integer as two unsigned
+ * 32-bit halves, write its decimal digits, and return the end offset.
  */
 const TWO_32 = 0x1_0000_0000;
-/** The low digits are split off in groups of six: (10^6 - 1) * 2^32 is still an exact number. */
+/**
+ * A 64-bit integer's low decimal digits are split off in groups of six, because (10^6 - 1) * 2^32 is still exact as a
+ * JavaScript number.
+ */
 const GROUP = 1_000_000;
 const GROUP_DIGITS = 6;
 
-// Holds nothing between calls.
+// Temporary buffer for a number's decimal digits. It carries no state between calls.
 const scratch = Buffer.alloc(24);
 
 export function writeInt64(high: number, low: number, into: Uint8Array, at: number): number {
@@ -80,10 +86,10 @@ export function writeUint64(high: number, low: number, into: Uint8Array, at: num
   return position;
 }
 
-/** Up to this many bytes a loop is faster than Node's function. */
+/** For up to this many bytes, a JavaScript loop encodes base64 faster than Node's built-in encoder. */
 const LOOP_BYTES_MAX = 192;
 
-/** Up to this many characters a loop reads faster than Node's function. */
+/** For up to this many characters, a JavaScript loop decodes base64 faster than Node's built-in decoder. */
 const LOOP_CHARACTERS_MAX = 64;
 
 const ALPHABET = Buffer.from("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/");
@@ -111,7 +117,10 @@ export function writeBase64(from: Buffer, start: number, end: number, into: Buff
   return position + 4;
 }
 
-/** The value of each character in either alphabet; {@link INVALID} for others. */
+/**
+ * The 6-bit value of each character in the standard and URL-safe base64 alphabets; {@link INVALID} for other
+ * characters.
+ */
 const VALUES = new Uint8Array(256).fill(0xff);
 const INVALID = 0xff;
 for (const [value, character] of ALPHABET.entries()) VALUES[character] = value;
@@ -134,7 +143,7 @@ export function readBase64(from: Buffer, start: number, end: number, into: Buffe
   if (length > LOOP_CHARACTERS_MAX) {
     const text = from.toString("latin1", start, last);
     if (/[-_]/.test(text) && /[+/]/.test(text)) return -1;
-    // Node skips invalid characters, which shows as a short result.
+    // Node's base64 decoder skips invalid characters, so a result that is shorter than expected means invalid input.
     return into.write(text, at, size, "base64") === size ? at + size : -1;
   }
   return decodeShort(from, start, last, into, at);
@@ -199,7 +208,7 @@ export function writeEscaped(
     } else if (escapesHtml && HTML.has(byte)) {
       position = writeCodeUnit(byte, into, position);
     } else if (escapesHtml && byte === 0xe2 && from[i + 1] === 0x80 && (from[i + 2]! & 0xfe) === 0xa8 && i + 2 < end) {
-      // U+2028 and U+2029 end a line in old JavaScript.
+      // Escape U+2028 and U+2029, because old JavaScript treats them as line terminators.
       position = writeCodeUnit(0x2000 + (from[i + 2]! & 0x3f), into, position);
       i += 2;
     } else into[position++] = byte;

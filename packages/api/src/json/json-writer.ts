@@ -18,11 +18,11 @@ import type { Init, MessageType } from "../messages/message-type.ts";
 import { type JsonField, type JsonType, jsonTypeOf } from "./json-type.ts";
 import { ESCAPED_BYTES_MAX, writeBase64, writeEscaped, writeInt64, writeUint64 } from "./json-values.ts";
 
-/** A buffer that has grown beyond this for a large message is not kept. */
+/** The output buffer is released, instead of being reused, if a large message has grown it beyond this size. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 const INITIAL_BYTES = 4096;
 
-/** Digits of a 64-bit number with its sign and quotes. */
+/** The maximum length of a 64-bit integer in JSON, including its sign and quotes. */
 const NUMBER_BYTES_MAX = 24;
 
 const COMMA = 0x2c;
@@ -37,7 +37,7 @@ export class JsonWriter {
   /** True if `<`, `>`, `&`, U+2028 and U+2029 are escaped. etcd escapes them in streams, but not in unary responses. */
   readonly #escapesHtml: boolean;
   #out = new Writer(INITIAL_BYTES);
-  /** The last byte written before the buffer was cleared, which `#separate` needs. */
+  /** The last byte written before the buffer was cleared. `#separate` needs it to decide whether to write a comma. */
   #before = COLON;
   readonly #reader = new Reader();
 
@@ -96,7 +96,7 @@ export class JsonWriter {
     this.#members(jsonTypeOf(type), this.#reader);
   }
 
-  /** Writes members that another writer has made; `json` may be empty. */
+  /** Appends JSON object members ("name":value pairs) that another JsonWriter produced. `json` may be empty. */
   copyMembers(json: Uint8Array): void {
     if (json.length === 0) return;
     this.#separate();
@@ -114,8 +114,8 @@ export class JsonWriter {
   }
 
   /**
-   * Writes the field whose tag `reader` has just read, unless it is zero. `open` is the repeated field whose array is open in this
-   * object; returns the one that is open then.
+   * Writes the field whose tag `reader` has just read, unless the field's value is zero. `open` is the repeated field
+   * whose JSON array is currently open in this object, or null. Returns the new value for `open`.
    */
   field(field: JsonField, tag: number, reader: Reader, open: JsonField | null): JsonField | null {
     if ((tag & 7) === 0) {
@@ -137,7 +137,10 @@ export class JsonWriter {
     return opened;
   }
 
-  /** Begins a value of `field`, and with the first value of a repeated field its array. `open`, and what is returned: as above. */
+  /**
+   * Begins a JSON value of `field`. For the first value of a repeated field, also opens the JSON array. `open` is the
+   * repeated field whose array is currently open, or null. Returns the new value for `open`.
+   */
   begin(field: JsonField, open: JsonField | null): JsonField | null {
     if (open !== null && open !== field) this.#out.byte(CLOSE_BRACKET);
     this.#separate();
@@ -288,7 +291,7 @@ export class SharedJson {
   readonly #writer: JsonWriter;
   readonly #known = new WeakMap<Uint8Array | readonly Uint8Array[], Uint8Array>();
 
-  /** `options`: as for JsonWriter. */
+  /** `options` are the same as for JsonWriter. */
   constructor(options: { readonly escapesHtml: boolean }) {
     this.#writer = new JsonWriter(options);
   }

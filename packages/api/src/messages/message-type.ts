@@ -28,11 +28,14 @@ export type FieldKind = ScalarKind | "message";
 /** Names of an enum's numbers. */
 export type EnumNames = Readonly<Record<string, number>>;
 
-/** One field as a table states it; `Value` is the type of the property. */
+/**
+ * The declaration of one field in a message's field table. `Value` is the type of the field's property in decoded
+ * messages.
+ */
 interface FieldSpec<Value> {
   readonly number: number;
   readonly kind: FieldKind;
-  /** The name in the .proto file; undefined if the property has the same. */
+  /** The field's name in the .proto file, or undefined if it is the same as the property name. */
   readonly protoName: string | undefined;
   readonly isRepeated: boolean;
   /** The name of the oneof that the field belongs to. */
@@ -45,9 +48,9 @@ interface FieldSpec<Value> {
   readonly phantom?: (value: Value) => Value;
 }
 
-/** One field as the codec uses it. */
+/** A field of a message type, in the form that the encoder and decoder use at run time. */
 export interface Field {
-  /** The property; also the field's name in JSON. */
+  /** The field's property name in decoded messages. It is also the field's name in JSON. */
   readonly property: string;
   readonly protoName: string;
   readonly number: number;
@@ -81,7 +84,7 @@ function wireTypeOf(kind: FieldKind): number {
 export class MessageType<T extends object> {
   /** The full name, such as "etcdserverpb.PutRequest". */
   readonly name: string;
-  /** Ascending by number. */
+  /** The message's fields, sorted by field number. */
   readonly fields: readonly Field[];
   readonly #byTag: ReadonlyMap<number, Field>;
   /**
@@ -117,7 +120,7 @@ export class MessageType<T extends object> {
     this.#repeated = fields.filter((field) => field.isRepeated);
   }
 
-  /** A message with every field at its zero. */
+  /** Returns a new message in which every field has its zero value. */
   zero(): T {
     this.#zero ??= Object.fromEntries(this.fields.map((field) => [field.property, zeroOf(field)]));
     const message = { ...this.#zero };
@@ -126,8 +129,9 @@ export class MessageType<T extends object> {
   }
 
   /**
-   * Reads `buffer[start, end)` and copies what it keeps. Throws MalformedMessage, InexactInteger (see above), or TooManyValues
-   * for more than `valuesMax` values, those in embedded messages included.
+   * Decodes `buffer[start, end)` into a message that does not reference the buffer. Throws MalformedMessage,
+   * InexactInteger (see the top of this file), or TooManyValues if there are more than `valuesMax` values, counting
+   * those in embedded messages.
    */
   decode(buffer: Uint8Array, start = 0, end: number = buffer.length, valuesMax: number = Number.MAX_SAFE_INTEGER): T {
     reader.reset(buffer, start, end);
@@ -342,13 +346,16 @@ function writeScalar(writer: Writer, kind: FieldKind, value: unknown): void {
   else writer.varint(value as number);
 }
 
-/** The type of the messages in a field of kind message. */
+/** Returns the type of a field's embedded messages. The field must be of kind "message". */
 export function messageOf(field: Field): MessageType<object> {
   assert(field.message !== undefined, "a field of kind message names its message");
   return field.message();
 }
 
-/** A message's table; the compiler checks it against the interface. */
+/**
+ * Defines a message type from its field table. The compiler checks the table against the message's TypeScript
+ * interface.
+ */
 export function message<T extends object>(
   name: string,
   fields: { readonly [K in keyof T]: FieldSpec<T[K]> },
@@ -359,7 +366,7 @@ export function message<T extends object>(
 export const bytes = (number: number, protoName?: string): FieldSpec<Uint8Array> => scalar(number, "bytes", protoName);
 export const string = (number: number, protoName?: string): FieldSpec<string> => scalar(number, "string", protoName);
 export const bool = (number: number, protoName?: string): FieldSpec<boolean> => scalar(number, "bool", protoName);
-/** See the top of this file for how the 64-bit kinds differ. */
+/** Declares an int64 field. See the top of this file for how the kinds of 64-bit field differ. */
 export const int64 = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "int64", protoName);
 export const uint64 = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "uint64", protoName);
 export const bound = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "bound", protoName);
@@ -384,7 +391,7 @@ export function embedded<T extends object>(
   };
 }
 
-/** `repeated(string(3))`, `repeated(embedded(2, () => KeyValue))`. */
+/** Declares a repeated field, as in `repeated(string(3))` or `repeated(embedded(2, () => KeyValue))`. */
 export function repeated<Value>(spec: FieldSpec<Value>): FieldSpec<readonly NonNullable<Value>[]> {
   return { ...(spec as FieldSpec<unknown>), isRepeated: true } as FieldSpec<readonly NonNullable<Value>[]>;
 }

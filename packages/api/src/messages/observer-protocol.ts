@@ -21,12 +21,12 @@ export interface LogPosition {
   /** The index of the observer's last entry; 0 if its log is empty. */
   readonly index: number;
   readonly term: number;
-  /** The first bytes of the last entry; empty if a snapshot has replaced it. */
+  /** The first bytes of the observer's last Raft entry. Empty if a snapshot has replaced that entry. */
   readonly head: Uint8Array;
   /** The observer's last applied revision, and that revision's timestamp (0 if unknown). */
   readonly revision: number;
   readonly revisionTimeMs: number;
-  /** The observer's applied index at that revision; 0 if none. */
+  /** The observer's applied Raft index at `revision`, or 0 if there is none. */
   readonly appliedIndex: number;
 }
 export const LogPosition: MessageType<LogPosition> = message("quorate.LogPosition", {
@@ -62,8 +62,8 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
 });
 
 /**
- * The observer's status. It is sent to every member several times per election timeout, and to the upstream member
- * whenever the observer has persisted a large amount.
+ * The observer's status message. The observer sends it to every member several times per election timeout. It also
+ * sends the message to its upstream member whenever it has persisted a large amount of entry data.
  */
 export interface ObserverProgress {
   /** The upstream member that the observer replicates from, or 0. Any other member stops sending entries. */
@@ -76,7 +76,10 @@ export interface ObserverProgress {
    */
   readonly fetchedIndex: number;
   readonly appliedIndex: number;
-  /** This and the next three fields are for diagnostics; see `ObserverState` in packages/health. */
+  /**
+   * `entriesBehind`, `behindMs`, `isFetching` and `unreached` report the observer's replication state for diagnostics.
+   * See `ObserverState` in packages/health.
+   */
   readonly entriesBehind: number;
   readonly behindMs: number;
   readonly isFetching: boolean;
@@ -103,7 +106,7 @@ export interface ObserverRead {
   /** The observer's last index, and the term of the newest leader that it knows of. */
   readonly index: number;
   readonly term: number;
-  /** As in {@link ObserverProgress}. */
+  /** The upstream member that the observer replicates from, or 0, as in {@link ObserverProgress}. */
   readonly source: bigint;
 }
 export const ObserverRead: MessageType<ObserverRead> = message("quorate.ObserverRead", {

@@ -7,10 +7,15 @@ import type { Field, MessageType } from "../messages/index.ts";
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 
-/** Shared by all property tests of this package: fixed, so that a failure is the same everywhere. */
+/**
+ * The settings of all property tests in this package. The seed is fixed, so that a failure reproduces on every machine.
+ */
 export const parameters: { seed: number; numRuns: number } = { seed: 20_240_131, numRuns: 300 };
 
-/** Keys and values: empty, short, and around the lengths where a varint grows. */
+/**
+ * Generates keys and values: empty, short, and with lengths near the points where the length's varint needs another
+ * byte.
+ */
 export const someBytes: fc.Arbitrary<Buffer> = fc
   .oneof(
     { weight: 6, arbitrary: fc.uint8Array({ maxLength: 12 }) },
@@ -20,7 +25,7 @@ export const someBytes: fc.Arbitrary<Buffer> = fc
 
 export const someString: fc.Arbitrary<string> = fc.string({ unit: "grapheme", maxLength: 12 });
 
-/** A number from zero to 2^53 - 1, often one around which a varint grows. */
+/** Generates a number from 0 to 2^53 - 1, often near a point where its varint needs another byte. */
 export const someNumber: fc.Arbitrary<number> = fc.oneof(
   fc.constantFrom(0, 1, 127, 128, 16383, 16384, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 49, SAFE_MAX - 1),
   fc.maxSafeNat(),

@@ -40,7 +40,7 @@ import { EXTENSION_MESSAGE_TYPES, type Field, MESSAGE_TYPES, type MessageType } 
 const INT64_MAX = 2n ** 63n - 1n;
 const MIN_INT64 = -(2n ** 63n);
 
-/** proto/, compiled when the tests start, so that it is never out of date. */
+/** The schemas in proto/. They are compiled when the tests start, so that they are never out of date. */
 export const registry: FileRegistry = compile();
 
 /** The field tables of etcd's messages and of Quorate's extensions, by full name. */

@@ -27,8 +27,8 @@ export const SECURITY_LEVEL = "@SECLEVEL=1";
  */
 const MIN_DH_BITS = 2048;
 /**
- * Limits the chain walk, because a root's legacy certificate object links to itself. Verification never examines more
- * certificates.
+ * The maximum number of certificates collected from a chain. A limit is needed because in Node's legacy certificate
+ * objects, a root links to itself as its issuer. Verification never examines more certificates than this.
  */
 const CHAIN_LENGTH_MAX = 100;
 
@@ -46,7 +46,7 @@ export interface DialTarget {
 export interface ClientTrust {
   /** Returns the trusted CAs. Called only if a certificate must be verified. */
   authorities(): CaPool;
-  /** False: any server is accepted. */
+  /** True if the server's certificate is verified. If false, any server is accepted. */
   readonly checksServer: boolean;
   /** The time now, in milliseconds since 1970. */
   readonly wallMs: () => number;
@@ -77,7 +77,8 @@ export function clientContext(
   try {
     return createSecureContext({ ...given, ciphers: `${DEFAULT_CIPHERS}:${SECURITY_LEVEL}` });
   } catch {
-    // BoringSSL, used by Bun and Electron, has no security levels. Invalid options still throw on this second attempt.
+    // Retry without the security level, because BoringSSL (used by Bun and Electron) has no security levels. Invalid
+    // options still throw on this second attempt.
     return createSecureContext(given);
   }
 }

@@ -4,7 +4,10 @@ import type { Socket } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "./dial.ts";
 
-/** Limits the chain walk, because a root's legacy certificate object links to itself. */
+/**
+ * The maximum number of certificates collected from a chain. A limit is needed because in Node's legacy certificate
+ * objects, a root links to itself as its issuer.
+ */
 const CHAIN_LENGTH_MAX = 100;
 
 /**
@@ -20,7 +23,8 @@ export function inspectCertificates(socket: Socket, host: string): Promise<reado
       return { text: "only looked at", code: "CERT_REJECTED" };
     });
     // In TLS 1.2, a server that requires a client certificate aborts the handshake, and Node then discards the server's
-    // certificates. The "keylog" event fires in between, so capture them there.
+    // certificates. The "keylog" event fires after the certificates arrive and before the abort, so capture them in
+    // that event.
     secure.once("keylog", () => {
       early = certificatesSoFar(secure);
     });

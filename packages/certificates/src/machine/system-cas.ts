@@ -72,8 +72,8 @@ function platformCertificates(): readonly string[] {
 }
 
 /**
- * Returns the offset after a certificate's END line. Cutting there makes the same certificate from several files
- * compare equal.
+ * Returns the offset after a PEM certificate's END line. Truncating the text at this offset makes copies of the same
+ * certificate from different files compare equal.
  */
 function endOf(block: string): number {
   const end = block.indexOf("-----END ");

@@ -9,7 +9,7 @@ export interface BuiltCertificate {
   readonly name: string;
   readonly key: KeyObject;
   readonly pem: string;
-  /** PKCS #8. */
+  /** The private key as PKCS #8 PEM. */
   readonly keyPem: string;
 }
 
@@ -20,13 +20,13 @@ export interface CertificateParts {
   readonly by?: BuiltCertificate;
   /** The private key. Default: a new P-256 key. */
   readonly key?: KeyObject;
-  /** Default: the usual one for the signing key, with SHA-256. */
+  /** The signature algorithm. Default: the usual algorithm for the signing key, with SHA-256. */
   readonly signature?: "sha1" | "md5" | "pss";
   readonly notBefore?: Date;
   readonly notAfter?: Date;
   readonly serial?: Buffer;
   readonly extensions?: readonly Buffer[];
-  /** Default 3. One without extensions can be of version 1. */
+  /** The X.509 version. Default: 3. A certificate without extensions may be version 1. */
   readonly version?: 1 | 3;
 }
 
@@ -64,7 +64,7 @@ export function rsaKey(modulusLength: number): KeyObject {
   return generateKeyPairSync("rsa", { modulusLength }).privateKey;
 }
 
-/** `value`: the DER element that the extension holds. */
+/** Encodes a certificate extension. `value` is the DER element that the extension holds. */
 export function extension(id: string, value: Buffer, isCritical = false): Buffer {
   const critical = isCritical ? [element(Tag.Boolean, Buffer.from([0xff]))] : [];
   return element(Tag.Sequence, objectId(id), ...critical, element(Tag.OctetString, value));
@@ -100,12 +100,18 @@ export function extendedKeyUsage(...purposes: readonly (keyof typeof PURPOSES)[]
   return extension("2.5.29.37", element(Tag.Sequence, ...purposes.map((each) => objectId(PURPOSES[each]))));
 }
 
-/** "DNS:a.test", "IP:7f000001" (hexadecimal), "email:…", "URI:…". */
+/**
+ * Encodes a subjectAltName extension from names such as "DNS:a.test", "IP:7f000001" (hexadecimal), "email:…" or
+ * "URI:…".
+ */
 export function alternativeNames(...names: readonly string[]): Buffer {
   return extension("2.5.29.17", element(Tag.Sequence, ...names.map(generalName)));
 }
 
-/** Names as {@link alternativeNames} has them; addresses are followed by their mask. */
+/**
+ * Encodes a name constraints extension. Names have the same format as for {@link alternativeNames}, except that each IP
+ * address is followed by its mask.
+ */
 export function nameConstraints(
   { permitted = [], excluded = [] }: { permitted?: readonly string[]; excluded?: readonly string[] },
   isCritical = true,
@@ -194,7 +200,7 @@ function signing(key: KeyObject, wanted: CertificateParts["signature"]): Signing
   }
 }
 
-/** With SHA-256 for both hashes, and a salt of the same length. */
+/** Signs with RSA-PSS, using SHA-256 for both the message and the mask, and a salt as long as the hash. */
 function pss(key: KeyObject): Signing {
   const { constants } = process.getBuiltinModule("node:crypto");
   const sha256 = element(Tag.Sequence, objectId("2.16.840.1.101.3.4.2.1"), element(0x05));

@@ -136,7 +136,7 @@ const names = (...all: string[]): Partial<CertificateParts> => ({
 });
 const policies = (id: string): Buffer =>
   extension("2.5.29.32", element(Tag.Sequence, element(Tag.Sequence, objectId(id))));
-/** requireExplicitPolicy 2, and 0. */
+/** Intermediate CAs with a policy constraint: requireExplicitPolicy is 2 for `lenient`, and 0 for `strict`. */
 const lenient = middle({
   extensions: [...AUTHORITY, extension("2.5.29.36", Buffer.from("3003800102", "hex"), true)],
 });

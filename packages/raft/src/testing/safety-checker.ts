@@ -31,7 +31,10 @@ export class SafetyChecker {
     return this.#highestCommitted;
   }
 
-  /** Election safety: at most one leader per term. Leader completeness: it has everything committed before. */
+  /**
+   * Checks election safety (at most one leader per term) and leader completeness (a leader has all entries that were
+   * committed before its term).
+   */
   observe(node: RawNode, storage: LogStorage): void {
     if (node.committed > this.#highestCommitted) this.#highestCommitted = node.committed;
     if (node.role !== Role.Leader) return;
@@ -41,7 +44,8 @@ export class SafetyChecker {
     this.#leaders.set(node.term, node.id);
     this.counts.elections++;
     for (const [index, term] of this.#committed) {
-      // At its election the leader's whole log is durable, so storage has it.
+      // A leader's whole log is durable at the time of its election, so the entries can be read from its storage.
+      // Compacted entries are skipped.
       if (index < storage.firstIndex()) continue;
       if (storage.term(index as Index) !== term) {
         throw new Violation("leader completeness", `${node.id} leads term ${node.term} without entry ${term}/${index}`);
@@ -59,7 +63,10 @@ export class SafetyChecker {
     this.#votes.set(key, candidate);
   }
 
-  /** Log matching, by induction: index and term decide an entry's content and its predecessor's term. */
+  /**
+   * Checks log matching by induction: an entry's index and term must determine its content and the term of the
+   * preceding entry.
+   */
   entryStored(entry: Entry, previousTerm: Term | undefined): void {
     if (previousTerm === undefined) throw new Violation("contiguous log", `entry ${entry.index} follows nothing`);
     const key = `${entry.term}/${entry.index}`;
@@ -71,7 +78,10 @@ export class SafetyChecker {
     this.#entries.set(key, content);
   }
 
-  /** Reports that a normal entry, whose data begins with this number (u32), is proposed to a node that is in this term. */
+  /**
+   * Records that a normal entry was proposed to a node in term `term`. `proposal` is the number (u32) at the start of
+   * the entry's data.
+   */
   proposed(proposal: number, term: Term): void {
     this.#proposed.set(proposal, term);
   }

@@ -92,7 +92,7 @@ export class SimulatedGroup {
       const leader = this.#leader();
       if (leader !== undefined && this.#isSettled(leader)) return;
       const members = leader === undefined ? [...this.#nodes.values()] : this.#membersOf(leader);
-      // A leader that has applied its own removal gets no ticks, because a real member would have shut down.
+      // Do not tick a leader that has applied its own removal, because a real member would have shut down.
       for (const node of members) if (node.raw.role !== Role.Leader || node === leader) node.raw.tick();
       if (leader !== undefined && round % 20 === 10) this.#nudge(leader);
     }
@@ -104,10 +104,10 @@ export class SimulatedGroup {
   }
 
   /**
-   * True if the group is deadlocked although all its nodes run. This is possible because a configuration takes effect
-   * when it is applied: a node has applied its own removal but the remaining voters have not, so they need its vote,
-   * which it denies because its log is longer. It happens when a group shrinks from two voters to one and the remaining
-   * voter misses the commit.
+   * True if the group is deadlocked although all its nodes are running. This is possible because a configuration takes
+   * effect only when it is applied. One node has applied its own removal, but the remaining voters have not, so they
+   * still need the removed node's vote. The removed node denies its vote because its log is longer. This happens when a
+   * group shrinks from two voters to one and the remaining voter misses the commit.
    */
   #isStranded(): boolean {
     const last = (node: SimulatedNode): { index: Index; term: Term } => {
@@ -162,7 +162,10 @@ export class SimulatedGroup {
     return leaders.length === 0 ? undefined : this.#random.pick(leaders);
   }
 
-  /** The leader of the highest term, unless it was removed: such a member would have been shut down. */
+  /**
+   * Returns the leader of the highest term. A removed leader does not count, because a real member would have shut
+   * down.
+   */
   #leader(): SimulatedNode | undefined {
     let found: SimulatedNode | undefined;
     for (const node of this.#nodes.values()) {
@@ -235,7 +238,7 @@ export class SimulatedGroup {
     if (this.#network.length === 0) return;
     const at = this.#random.oneIn(3) ? this.#random.below(this.#network.length) : 0;
     const bytes = this.#network[at]!;
-    // A message left in the queue will arrive again.
+    // Occasionally leave the message in the network queue, so that it is delivered again as a duplicate.
     if (!this.#random.oneIn(30)) this.#network.splice(at, 1);
     if (!this.#random.oneIn(20)) this.#receive(bytes);
   }
@@ -307,7 +310,7 @@ export class SimulatedGroup {
 
   #repartition(): void {
     const farSide = new Set<NodeId>();
-    // As often healed as not; often it is the leader that ends up alone.
+    // Half of the time, heal the network. Otherwise partition it, in half of those cases by isolating the leader.
     if (this.#random.oneIn(2)) {
       const leader = this.#leader();
       if (leader !== undefined && this.#random.oneIn(2)) farSide.add(leader.id);
@@ -352,7 +355,7 @@ export class SimulatedGroup {
     return { random: this.#random, history: this.history, send: (message) => this.#send(message) };
   }
 
-  /** Random settings. The members of one group may differ in all of them but the quorum check. */
+  /** Returns random Raft settings. The members of one group may differ in every setting except `checkQuorum`. */
   #settings(checkQuorum: boolean): SimulatedSettings {
     const maxSizePerMessageBytes = this.#random.pick([1, 100, 1 << 20]);
     return {

@@ -35,7 +35,7 @@ export type SimulatedSettings = Pick<
   | "maxInflightMessages"
 >;
 
-/** The state machine at one index. */
+/** The state of the simulated state machine at one applied index. */
 interface Applied {
   readonly index: Index;
   readonly hash: number;
@@ -63,7 +63,10 @@ export class SimulatedNode {
   readonly #history: SafetyChecker;
   readonly #sendToPeer: (message: Message) => void;
   readonly #storage: SimulatedStorage;
-  /** The hard state as of the last synced write; a later one, which can differ in the commit index only, may be lost. */
+  /**
+   * The hard state as of the last synced write. A later hard state can differ only in the commit index, and may be lost
+   * in a crash.
+   */
   #syncedState: HardState = EMPTY_HARD_STATE;
   #applied: Applied;
   /** The stored state machine, from which the node starts again after a crash. */
@@ -98,7 +101,7 @@ export class SimulatedNode {
     return this.#storage;
   }
 
-  /** Loses everything that was not synced, and starts again from the rest. */
+  /** Simulates a crash: discards all unsynced state, and restarts the node from its durable state. */
   crash(): void {
     this.#appendWork.length = 0;
     this.#applyWork.length = 0;
@@ -162,7 +165,8 @@ export class SimulatedNode {
       for (const message of ready.messages) this.#route(message);
       return;
     }
-    // No crash between these steps needs testing: it has the same effect as one before this Ready, or before a checkpoint.
+    // A crash between the following steps need not be simulated. It would have the same effect as a crash before this
+    // Ready, or before a checkpoint of the state machine.
     this.#persist(ready.hardState, ready.entries, ready.snapshot, ready.mustSync);
     for (const message of ready.messages) this.#route(message);
     this.#applyAll(ready.committedEntries);
@@ -218,7 +222,7 @@ export class SimulatedNode {
 
   #applyAll(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      // Skip an entry that was delivered before a snapshot that covers it.
+      // Skip an entry that is already covered by a snapshot that was applied after the entry was delivered.
       if (entry.index <= this.#applied.index) continue;
       let confState = this.#applied.confState;
       if (entry.type !== EntryType.Normal) confState = this.#applyConfChange(entry, confState);
@@ -229,7 +233,10 @@ export class SimulatedNode {
     }
   }
 
-  /** Every node rejects an illegal change by keeping its configuration, and not by applying an empty change. */
+  /**
+   * Applies a configuration change. For an illegal change, every node keeps its current configuration rather than
+   * applying an empty change.
+   */
   #applyConfChange(entry: Entry, before: ConfState): ConfState {
     try {
       return this.raw.applyConfChange(confChangeOf(entry));
