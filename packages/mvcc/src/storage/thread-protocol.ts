@@ -53,12 +53,15 @@ export interface WriterThread {
 export interface WriterSetup {
   readonly directory: string;
   readonly manifestBytes: number;
-  /** The size at which a file is sealed. The thresholds for space reclamation are derived from it. */
+  /**
+   * The size at which a revision file is full and the next file is started. The thresholds for space reclamation are
+   * derived from this size.
+   */
   readonly fileBytes: number;
   /**
-   * True if the caller understands that a commit's report with an `obstacle` means that nothing was committed. A member
-   * of an earlier release does not, and may start this writer after an in-place upgrade. If unset, a commit that runs
-   * out of space fails permanently.
+   * True if the caller retries a commit that ran out of disk space, which the writer reports with `obstacle` set and
+   * nothing committed. A member of an earlier release would not understand that report, and may start this writer after
+   * an in-place upgrade. So if this field is unset, a commit that runs out of space fails permanently.
    */
   readonly retriesCommits?: boolean;
 }
@@ -66,11 +69,14 @@ export interface WriterSetup {
 export type WriterRequest =
   | { readonly kind: "commit"; readonly batch: StorageBatch }
   /**
-   * Runs one step of space reclamation. It may delete files and replace the manifest, so no snapshot task may be
-   * running.
+   * Runs one step of disk space reclamation. The step may delete files and replace the manifest, so no snapshot may be
+   * in progress.
    */
   | { readonly kind: "tidy" }
-  /** Starts a defragmentation: the following steps reclaim all dropped space, even below the usual thresholds. */
+  /**
+   * Starts a defragmentation: the "tidy" requests that follow reclaim the space of all compacted records, even in files
+   * that normal reclamation would skip.
+   */
   | { readonly kind: "defragment" };
 
 export type WriterResponse = WriterReport | { readonly kind: "failed"; readonly problem: SerializedError };
@@ -160,7 +166,10 @@ export function checkSpace(
   throw Object.assign(new Error(message), { code: "ENOSPC" });
 }
 
-/** A write failed because the volume is full. No fsync has failed, and the pending edit is not in the manifest. */
+/**
+ * A write failed because the volume is full. The error is recoverable: no fsync has failed, and the change being
+ * written has not been recorded in the manifest.
+ */
 export class OutOfSpace extends Error {
   readonly code: string;
 

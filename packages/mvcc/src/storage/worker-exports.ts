@@ -1,6 +1,6 @@
 /** The exports for the storage's worker threads, which start faster by importing this instead of the whole package. */
 
-// These are used by the conversion from storage format 1.
+// The migration from storage format 1 uses the following exports.
 export { isRevisionKey, readRevisionKey } from "../backend/revision-key.ts";
 export type { SnapshotTarget } from "../backend/snapshot-file.ts";
 export { StorageCorruptError, TABLES } from "../backend/storage.ts";

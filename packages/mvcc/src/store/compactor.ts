@@ -48,7 +48,7 @@ export class Compactor {
   /** The revisions of the last accepted and the last finished compaction; NEVER_COMPACTED if there was none. */
   #scheduled: number = NEVER_COMPACTED;
   #finished: number = NEVER_COMPACTED;
-  /** Number of pins for each pinned revision. */
+  /** For each revision that readers have pinned against compaction, the number of pins. */
   readonly #pins = new Map<number, number>();
 
   constructor(state: StoreState, hashes: CompactionHashes) {
@@ -97,14 +97,14 @@ export class Compactor {
   }
 
   /**
-   * True if the pending compaction must keep unreadable records. It has not changed the index, and nothing runs until
-   * the next compaction is accepted.
+   * True if the pending compaction is stuck, because it would have to keep records that are unreadable. A stuck
+   * compaction has not changed the key index, and no compaction work runs until the next compaction is accepted.
    */
   get isStuck(): boolean {
     return this.#jobs[0]?.isStuck === true;
   }
 
-  /** Replaces all queued jobs with a single job at the newest compact revision. */
+  /** Replaces all queued compactions with a single compaction at the newest compact revision. */
   #joinJobs(): void {
     const job = new Job(this.#state.compactRevision, null);
     for (const { waiters } of this.#jobs.splice(0, Infinity, job)) job.waiters.push(...waiters);
@@ -117,7 +117,7 @@ export class Compactor {
     else last.waiters.push(waiter);
   }
 
-  /** The total number of pins, over all revisions. */
+  /** The total number of pins that readers hold to protect revisions from compaction. */
   get pinCount(): number {
     let count = 0;
     for (const each of this.#pins.values()) count += each;
@@ -129,7 +129,10 @@ export class Compactor {
     this.#pins.set(revision, (this.#pins.get(revision) ?? 0) + 1);
   }
 
-  /** True if a pin at `revision` or an older revision protects the data visible at `revision`. */
+  /**
+   * True if the data visible at `revision` is protected from compaction, because a reader has pinned that revision or
+   * an older one.
+   */
   isPinned(revision: number): boolean {
     for (const pinned of this.#pins.keys()) if (pinned <= revision) return true;
     return false;
@@ -142,8 +145,8 @@ export class Compactor {
   }
 
   /**
-   * True if the next job must wait for a reader's pin. A running job never has to, because later pins are at newer
-   * revisions.
+   * True if the next queued compaction must wait, because a reader has pinned a revision that the compaction would
+   * remove. A compaction that has started never waits, because readers can then pin only newer revisions.
    */
   get isBlockedByPin(): boolean {
     const job = this.#jobs[0];
@@ -153,9 +156,10 @@ export class Compactor {
   }
 
   /**
-   * Does about `budget` records' worth of compaction. Returns true if more work can be done now. Returns false if the
-   * queue is empty or a pin blocks it, in which case the caller retries after an unpin. Throws StorageCorruptError once
-   * when the compaction gets stuck.
+   * Continues compacting, for about as long as processing `budget` records takes. Returns true if more work can be done
+   * now. Returns false if no compaction is queued, or if a reader's pinned revision blocks the next compaction, in
+   * which case the caller retries after an unpin. Throws StorageCorruptError once when a compaction gets stuck on
+   * unreadable records.
    */
   step(budget: number): boolean {
     const job = this.#jobs[0];
@@ -210,11 +214,14 @@ export function storedCompactions(storage: Pick<Storage, "get">): { scheduled: n
 
 class Job {
   readonly revision: number;
-  /** The previous compact revision, or null if no hash may be computed, as when that compaction had not finished. */
+  /**
+   * The revision of the previous compaction. Null if this compaction must not compute a hash, for example because the
+   * previous compaction had not finished.
+   */
   readonly previous: number | null;
   readonly waiters: CompactionWaiter[] = [];
   sweep: RecordSweep | null = null;
-  /** The cursor into the key index: 0 before the first slice, -1 after the last. */
+  /** Where compaction of the key index resumes: 0 before the first time slice, -1 after the last. */
   cursor = 0;
   isStuck = false;
 
@@ -239,7 +246,10 @@ function decodeRevision(bytes: Uint8Array): number {
   return revision.main;
 }
 
-/** Cost model: processing a small record takes as long as this many index nodes, or this many bytes. */
+/**
+ * Cost model: processing one small record takes as long as traversing this many index nodes, or processing this many
+ * bytes.
+ */
 const NODES_PER_RECORD = 4;
 const BYTES_PER_RECORD = 4096;
 
@@ -253,10 +263,11 @@ const BYTES_PER_RECORD = 4096;
 class RecordSweep implements RecordVisitor {
   /** The compaction hash in progress. Null if no hash is computed, or if unreadable records had to be skipped. */
   hashing: KvHashing | null;
-  /** The corruption that blocks the sweep, or null. */
+  /** The corruption error that prevents this compaction from continuing, or null. */
   blockingError: StorageCorruptError | null = null;
   /**
-   * Set when the scan has hit unreadable records and is waiting for the search that decides whether they are needed.
+   * Set when the compaction has hit unreadable records. `search` checks the key index for whether the compaction must
+   * keep any of those records.
    */
   #corrupt: { readonly error: StorageCorruptError; readonly search: NeededRecordSearch } | null = null;
   readonly #state: StoreState;
@@ -264,7 +275,10 @@ class RecordSweep implements RecordVisitor {
   readonly #kept: CompactionFilter;
   readonly #metadataSweep: MetadataSweep;
   readonly #view = new RecordView();
-  /** The records to drop after this step's scan, as flat triples: main, sub, and 1 for a tombstone. */
+  /**
+   * The records to drop once the current time slice has finished scanning, as flat triples: main, sub, and 1 for a
+   * tombstone.
+   */
   readonly #toDelete: number[] = [];
   #nextMain = 0;
   #nextSub = 0;
@@ -286,14 +300,15 @@ class RecordSweep implements RecordVisitor {
     if (this.hashing?.prepare(budget)) return true;
     const { backend, counts } = this.#state;
     const kept = this.#kept;
-    // `walked` is cumulative over the whole sweep, so offset the budget to charge only this step's nodes.
+    // `walked` counts the index nodes traversed since the compaction began. Add their cost to the work budget, so that
+    // this call pays only for the nodes that it traverses itself.
     this.#left = budget + kept.walked / NODES_PER_RECORD;
     this.#scan();
     const toDelete = this.#toDelete;
     for (let i = 0; i < toDelete.length; i += 3) backend.drop(toDelete[i]!, toDelete[i + 1]!, toDelete[i + 2] === 1);
     counts.compactedRecords += toDelete.length / 3;
     toDelete.length = 0;
-    // If budget remains, the scan has reached the last record or passed the compact revision.
+    // If the scan stopped with work budget left, it has reached the last record or passed the compact revision.
     this.#isDone = this.#hasTime() && this.#corrupt === null && this.blockingError === null;
     if (this.#isDone) this.#metadataSweep.finish();
     return !this.#isDone;
@@ -352,13 +367,15 @@ class RecordSweep implements RecordVisitor {
   }
 
   #keeps(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    // An empty record is a revision bump. Those are dropped when the compaction finishes (RevisionBumps in state.ts).
+    // An empty record only marks a revision bump by a snapshot restore. Such records are dropped when the compaction
+    // finishes (RevisionBumps in state.ts).
     if (start === end && !isTombstone) return true;
     const view = this.#view;
     view.parse(bytes, start, end, main, sub);
     const slot = this.#state.index.find(view.buffer, view.keyStart, view.keyEnd);
-    // A database restored from a snapshot may contain a record that another member's compaction left behind. An index
-    // loaded from a checkpoint may not have its key. The record is invisible to readers.
+    // Skip a record whose key is not in the index, and which readers therefore cannot see. This can happen if the
+    // database came from a snapshot with a record that another member's compaction left behind, and the index was
+    // loaded from a checkpoint.
     if (slot === NONE) return true;
     return this.#kept.keeps(slot, main, sub);
   }

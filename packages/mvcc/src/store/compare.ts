@@ -11,7 +11,9 @@ import type { CompareInput } from "./requests.ts";
 import { compareKeys } from "./requests.ts";
 import type { StoreState } from "./state.ts";
 
-/** An incremental evaluation of one compare: call `step` until it returns false, then read `holds`. */
+/**
+ * Evaluates one compare of a txn incrementally: call `step` until it returns false, then read the result from `holds`.
+ */
 export class CompareScan extends RangeWalk {
   readonly #state: StoreState;
   readonly #revision: number;
@@ -22,8 +24,8 @@ export class CompareScan extends RangeWalk {
   readBytes = 0;
 
   /**
-   * `revision` must be readable, and must be pinned if the scan pauses. The request is borrowed until the last step
-   * returns.
+   * `revision` must be readable. If the scan spans several event-loop turns, the caller must pin `revision` against
+   * compaction. `compare` is borrowed until the last call to `step` returns.
    */
   constructor(state: StoreState, revision: number, compare: CompareInput) {
     super(state.index, compare.key, compare.rangeEnd);
@@ -32,7 +34,7 @@ export class CompareScan extends RangeWalk {
     this.#compare = compare;
   }
 
-  /** Visits about `budget` keys. Returns false once `holds` is known. */
+  /** Evaluates the compare for about `budget` more keys. Returns false once the result is available in `holds`. */
   step(budget: number): boolean {
     this.allow(budget);
     return this.walk();
@@ -91,7 +93,7 @@ export class CompareScan extends RangeWalk {
 const KEYS_PER_RECORD = 64;
 const BYTES_PER_KEY = 256;
 
-/** Returns the cost of reading a record of this size, in key visits. */
+/** Returns the work budget to charge for reading a record of this size, where visiting one index key costs 1. */
 export function readingCost(sizeBytes: number): number {
   return KEYS_PER_RECORD + Math.floor(sizeBytes / BYTES_PER_KEY);
 }

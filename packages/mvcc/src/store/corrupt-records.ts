@@ -1,6 +1,6 @@
 /**
- * Lets a compaction proceed past unreadable records. The key index knows which keys and revisions they hold. If the
- * compaction keeps none of them, they are dropped without being read, which removes the corruption.
+ * Lets a compaction proceed past unreadable records. The key index shows which keys and revisions the records hold. If
+ * the compaction needs none of the records, they are dropped without being read, which removes the corruption.
  */
 import { isInRange, type RecordRange } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
@@ -16,11 +16,11 @@ const NAMED_KEYS_MAX = 100;
  */
 export class NeededRecordSearch {
   readonly range: RecordRange;
-  /** True if the compaction must keep any record in the range. */
+  /** True if the compaction must keep any record in the corrupt range. */
   isNeeded: boolean;
   /**
-   * The number of keys whose current value is in the range, and the first few of them. No compaction can drop these
-   * records until the keys are written again.
+   * The number of keys whose current value is in the corrupt range, and the first few of those keys. No compaction can
+   * drop the corrupt records until those keys are written again.
    */
   keyCount = 0;
   readonly keys: Uint8Array[] = [];

@@ -16,18 +16,21 @@ import { ROWS_PER_KEY, RowSort, Rows } from "./incremental-merge-sort.ts";
 import { RangeWalk } from "./range-walk.ts";
 import type { RangeInput } from "./requests.ts";
 
-/** An order is built once an uncached request has visited at least this many keys. */
+/**
+ * A prefix's keys are cached in create-revision order once a request for that prefix has had to scan at least this many
+ * keys.
+ */
 export const BUILD_KEYS_MIN = 256;
 /**
- * The maximum number of entries over all cached orders, at about 40 bytes each. Beyond it, the least recently used
- * orders are evicted.
+ * The maximum number of entries in the cache over all prefixes, at about 40 bytes each. Beyond this limit, the least
+ * recently used prefixes are evicted.
  */
 const ENTRIES_MAX = 100_000;
-/** The fixed overhead of an order, expressed in entries. */
+/** The fixed memory overhead of caching one prefix, expressed as a number of cache entries. */
 const ENTRIES_PER_ORDER = 16;
 /**
- * The maximum number of keys for which an order is built, so that several orders fit in the cache. An order may grow
- * larger later.
+ * A prefix with more keys than this is not added to the cache, so that several prefixes fit. A prefix that is already
+ * cached may grow beyond this limit.
  */
 const BUILD_KEYS_MAX: number = ENTRIES_MAX / 4;
 /** Prefixes that are longer or have more slashes are not cached, which bounds the cost of a write. */
@@ -42,7 +45,8 @@ const HASH_FACTOR = 0x01000193;
 export class CreateRevisionCache {
   readonly #index: KeyIndex;
   /**
-   * The cached orders by prefix hash, most recently used last. On a hash collision, the newer order replaces the older.
+   * For each cached prefix, its keys in create-revision order. Keyed by the prefix's hash, most recently used last. On
+   * a hash collision, the newer prefix replaces the older.
    */
   readonly #orders = new Map<number, CreationOrder>();
   #entryCount = 0;
@@ -51,7 +55,7 @@ export class CreateRevisionCache {
     this.#index = index;
   }
 
-  /** True if no order is cached, in which case key changes need not be reported. */
+  /** True if no prefix is cached, in which case the store need not report key creations and deletions to this cache. */
   get isEmpty(): boolean {
     return this.#orders.size === 0;
   }
@@ -71,8 +75,8 @@ export class CreateRevisionCache {
   }
 
   /**
-   * Continues building the prefix's order, if a build has started, for about `budget` key visits. Returns the budget
-   * used.
+   * If the cache entry for `prefix` is still being built, continues building it for about as long as visiting `budget`
+   * keys takes. Returns the part of `budget` that was used.
    */
   build(prefix: Uint8Array, budget: number): number {
     const order = this.#orders.get(hashOf(prefix));
@@ -84,8 +88,9 @@ export class CreateRevisionCache {
   }
 
   /**
-   * Starts building the order of the `count` keys under `prefix`, unless there are too many or it is already cached.
-   * `prefix` is retained. `revision` is that of the newest change in the index, committed or not.
+   * Starts caching the `count` keys under `prefix` in create-revision order, unless there are too many keys or the
+   * prefix is already cached. `prefix` is retained. `revision` is the revision of the newest change in the key index,
+   * committed or not.
    */
   begin(prefix: Uint8Array, count: number, revision: number): void {
     const hash = hashOf(prefix);
@@ -106,7 +111,7 @@ export class CreateRevisionCache {
     this.#changed(key, NONE, created, revision);
   }
 
-  /** Updates the cached orders of all the key's prefixes. `slot` is NONE for a deletion. */
+  /** Applies a key's creation or deletion to every cached prefix of the key. `slot` is NONE for a deletion. */
   #changed(key: Uint8Array, slot: number, created: number, revision: number): void {
     const length = Math.min(key.length, PREFIX_BYTES_MAX);
     let hash = HASH_START;
@@ -197,7 +202,7 @@ interface FoundByCreation {
   readonly count: number;
 }
 
-/** Empty entries are pruned only from orders with at least this many entries. */
+/** A prefix's cache entries for deleted keys are pruned only if the prefix has at least this many entries. */
 const PRUNED_MIN = 64;
 
 /**
@@ -217,25 +222,33 @@ const PRUNED_MIN = 64;
  */
 class CreationOrder {
   readonly prefix: Uint8Array;
-  /** The order is valid for reads at this revision or later, because no key has been created or deleted since. */
+  /**
+   * The oldest revision at which this cached key list can serve reads: no key under the prefix has been created or
+   * deleted since.
+   */
   #validFrom: number;
-  /** The incremental build in progress; null once the order is built. */
+  /** The incremental scan and sort that fills this key list; null once the list is complete. */
   #builder: OrderBuilder | null;
 
-  // Parallel arrays, indexed by entry.
+  // Parallel arrays with one entry for each revision at which keys under the prefix were created.
   #created: number[] = [];
-  /** The key's slot; NONE if several keys were created at that revision. */
+  /**
+   * For each entry, the index slot of the key created at the entry's revision; NONE if that revision created several
+   * keys.
+   */
   #slots: number[] = [];
   #keyCounts: number[] = [];
   #nearest: number[] = [];
-  /** The first entry that has keys, or the number of entries if none has. */
+  /**
+   * The index of the first entry whose keys are not all deleted, or the number of entries if there is no such entry.
+   */
   #first = 0;
   #count = 0;
   #emptyEntries = 0;
 
   /**
-   * The order covers the keys in [prefix, end), and retains both arrays. `revision` is that of the newest change in the
-   * index.
+   * Covers the keys in [prefix, end), and retains `prefix` and `end` without copying. `revision` is the revision of the
+   * newest change in the key index.
    */
   constructor(index: KeyIndex, prefix: Uint8Array, end: Uint8Array, revision: number) {
     this.prefix = prefix;
@@ -243,17 +256,23 @@ class CreationOrder {
     this.#builder = new OrderBuilder(index, prefix, end);
   }
 
-  /** The memory used, as a number of entries: those of the order, or the builder's while it is being built. */
+  /**
+   * The memory used by this key list, as a number of entries. While the list is being built, this is the builder's
+   * entry count.
+   */
   get entryCount(): number {
     return this.#builder?.entryCount ?? this.#created.length;
   }
 
-  /** True if the order is built and valid for a read at `revision`. */
+  /** True if this key list is completely built and can serve a read at `revision`. */
   isValidAt(revision: number): boolean {
     return this.#builder === null && revision >= this.#validFrom;
   }
 
-  /** Continues the build for about `budget` key visits. Returns the budget used. */
+  /**
+   * Continues building the sorted key list, for about as long as visiting `budget` keys takes. Returns the part of
+   * `budget` that was used.
+   */
   build(budget: number): number {
     const builder = this.#builder;
     if (builder === null || budget <= 0) return 0;
@@ -338,7 +357,10 @@ class CreationOrder {
     return low - 1;
   }
 
-  /** Returns the last non-empty entry at or before `entry`, or -1. Compresses the path for later searches. */
+  /**
+   * Returns the last entry at or before `entry` whose keys are not all deleted, or -1. Uses path compression, so that
+   * later searches skip the deleted entries faster.
+   */
   #nearestTo(entry: number): number {
     const nearest = this.#nearest;
     let found = entry;
@@ -375,14 +397,17 @@ class OrderBuilder extends RangeWalk {
   readonly rows: Rows = new Rows();
   /** The create revisions of keys that were deleted after the scan had visited them. */
   readonly deleted: number[] = [];
-  /** Null during the scan phase. */
+  /** The sort of the scanned keys by create revision; null while the keys are still being scanned. */
   #sort: RowSort | null = null;
 
   get entryCount(): number {
     return this.rows.length + this.deleted.length;
   }
 
-  /** Works for about `budget` key visits. Returns false when the order is built. */
+  /**
+   * Continues scanning or sorting, for about as long as visiting `budget` keys takes. Returns false when all keys are
+   * sorted.
+   */
   step(budget: number): boolean {
     this.allow(budget);
     if (this.#sort === null) {

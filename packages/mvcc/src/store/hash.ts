@@ -51,13 +51,15 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   readonly revision: number;
   readonly compactRevision: number;
   readonly #state: StoreState;
-  /** The search for any key that is kept at R; null once it has finished. */
+  /** The preliminary search for any key that exists at the hashed revision; null once the search has finished. */
   #search: KeptSearch | null;
   #isFiltering = false;
   readonly #view = new RecordView();
   readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #hash: number;
-  /** The remaining budget for traversing revision chains, in key visits ({@link ChainWalk}). */
+  /**
+   * The remaining work budget for traversing keys' older revisions, where visiting one key costs 1 ({@link ChainWalk}).
+   */
   left = 0;
   reached: number = NONE;
   #nextMain = 0;
@@ -82,8 +84,9 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * True if this hash may be stored as the compaction hash at R. If no key exists at R, etcd's compaction hash differs
-   * from its own HashKV just before, which would make a slightly lagging member appear corrupt.
+   * True if this hash may be stored as the compaction hash, for comparison with other members. It may not if no key
+   * exists at the hashed revision: etcd's compaction hash then differs from etcd's own HashKV just before the
+   * compaction, which would make a slightly lagging member appear corrupt.
    */
   get isComparable(): boolean {
     return this.#isFiltering || this.compactRevision < 0;
@@ -95,7 +98,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     if (this.prepare(budget)) return true;
     this.#budget = budget;
     this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
-    // If budget remains, the scan has reached the last record or passed R.
+    // If the scan stopped with work budget left, it has reached the last record or passed the hashed revision.
     if (this.#budget > 0) this.#isDone = true;
     return !this.#isDone;
   }
@@ -103,8 +106,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   /** Hashes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.revision) return false;
-    // A step that ran out of budget resumes at the same record, unless a compaction has removed it. In that case,
-    // discard the saved chain position.
+    // Hashing may have paused partway through looking up a record in its key's revisions. If a compaction has since
+    // removed that record, the scan resumes at a different record, so discard the saved lookup position.
     if (main !== this.#nextMain || sub !== this.#nextSub) this.reached = NONE;
     this.left = this.#budget * KEYS_PER_RECORD;
     const isTaken = this.#take(main, sub, isTombstone, bytes, start, end);
@@ -115,8 +118,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Runs the preliminary search for a kept key, for about `budget` records' worth of time. Returns true if there is
-   * more to do.
+   * Continues the search that precedes hashing, for any key that exists at the hashed revision. Runs for about as long
+   * as hashing `budget` records takes. Returns true if the search is not finished.
    */
   prepare(budget: number): boolean {
     if (this.#search === null) return false;
@@ -127,8 +130,9 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Hashes the next record up to R, for a caller that runs its own scan instead of calling `step`. `prepare` must have
-   * returned false. Returns the cost of traversing the key's revision chain, in records.
+   * Hashes the next record, for a caller that runs its own record scan up to the hashed revision instead of calling
+   * `step`. `prepare` must have returned false. Returns the cost of looking the record up in its key's revisions, where
+   * hashing one record costs 1.
    */
   take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): number {
     this.left = Number.MAX_SAFE_INTEGER;
@@ -136,7 +140,10 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     return (Number.MAX_SAFE_INTEGER - this.left) / KEYS_PER_RECORD;
   }
 
-  /** Hashes the record if it is included. Returns false if the budget ran out before that was decided. */
+  /**
+   * Adds the record to the hash, unless HashKV excludes the record. Returns false if the work budget ran out before
+   * that was decided.
+   */
   #take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const counts = this.#counts(main, sub, isTombstone, bytes, start, end);
     if (this.reached !== NONE) return false;
@@ -164,7 +171,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
 /** Cost model: hashing this many bytes takes as long as the fixed work per record. */
 const BYTES_PER_RECORD = 512;
 
-/** Returns the cost of hashing a record of this size, in small records. */
+/** Returns the work budget to charge for hashing a record of this size, where a small record costs 1. */
 function hashingCost(sizeBytes: number): number {
   return 1 + Math.floor(sizeBytes / BYTES_PER_RECORD);
 }
@@ -182,7 +189,7 @@ class KeptSearch extends RangeWalk {
     this.#revision = revision;
   }
 
-  /** Visits `budget` keys. Returns false once `found` holds the result. */
+  /** Searches `budget` more keys. Returns false once the result is available in `found`. */
   step(budget: number): boolean {
     this.allow(budget);
     return this.walk();
@@ -222,7 +229,10 @@ export class CompactionHashes {
   }
 }
 
-/** The same limit as etcd's. With one comparison per minute and one compaction every five, ten are more than enough. */
+/**
+ * The number of compaction hashes kept, the same as in etcd. Ten are more than enough if members compare hashes every
+ * minute and compact every five minutes.
+ */
 const COMPACTION_HASHES_MAX = 10;
 
 const RECORDS = "key";
@@ -293,7 +303,8 @@ export class TablesHashing implements RecordVisitor {
     this.#storage.scan(table, (key, value) => {
       if (table === "meta" && EXCLUDED_META_KEYS.includes(Buffer.from(key).toString())) return;
       this.#hash = crc32c(key, this.#hash);
-      // Skip an alarm's value: Quorate stores the alarm's origin there, and other members may not have it.
+      // Hash only the keys of the table "alarm". Quorate stores an alarm's origin in the value, and other members may
+      // not have that value.
       if (table !== "alarm") this.#hash = crc32c(value, this.#hash);
     });
   }

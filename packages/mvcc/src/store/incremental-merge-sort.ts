@@ -59,13 +59,13 @@ export class RowSort {
   #from = 0;
   #to = 0;
   #stage: "looking" | "reversing" | "blocks" | "merging" | "done" = "done";
-  /** The next row to process in the current stage. */
+  /** The index of the next row that the sort's current stage processes. */
   #at = 0;
   /** The length of the runs being merged. */
   #width = 0;
   /**
-   * The state of the current merge: how many left rows have been copied, whether all have, the next row on each side,
-   * and the next output index.
+   * The state of the merge of two sorted runs: how many rows of the left run have been copied to scratch space, whether
+   * that copy is complete, the next row of each run, and the next output index.
    */
   #leftCount = 0;
   #isLeftCopied = false;

@@ -19,7 +19,7 @@ import { type Compactor, storedCompactions } from "./compactor.ts";
 import { RecordView } from "./key-value.ts";
 import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 
-/** The default number of records indexed per slice, the same as etcd's restore chunk size. */
+/** The default number of records added to the key index per time slice, the same as etcd's restore chunk size. */
 export const RESTORE_CHUNK_RECORDS = 10_000;
 
 const ON_DISK = -1;
@@ -83,8 +83,8 @@ export class IndexRestore implements RecordVisitor {
 }
 
 /**
- * Reattaches keys to the leases named in their newest records. The leases must have been restored first. A missing
- * lease is logged and ignored, since revoking it deletes its keys.
+ * Reattaches keys to the leases named in their newest records. The leases must have been restored first. A record that
+ * names a missing lease is logged and ignored; that should not happen, because revoking a lease deletes its keys.
  */
 export class LeaseAttachment {
   readonly #state: StoreState;
@@ -94,7 +94,10 @@ export class LeaseAttachment {
     this.#state = state;
   }
 
-  /** Visits `budget` keys. Returns false when there are no more. Hot path: see "join" in bench/observers.ts. */
+  /**
+   * Visits `budget` more keys and attaches them to their leases. Returns false when no keys are left. Hot path: see
+   * "join" in bench/observers.ts.
+   */
   step(budget: number): boolean {
     const { index } = this.#state;
     this.#cursor = index.visitSlice(this.#cursor, budget, (slot) => {
@@ -117,10 +120,12 @@ export class LeaseAttachment {
   }
 }
 
-/** Returns the next `length` bytes, fewer only at the end; borrowed until the next call. */
+/**
+ * Reads a checkpoint: returns its next `length` bytes, or fewer at its end. The bytes are borrowed until the next call.
+ */
 export type CheckpointReader = (length: number) => Uint8Array;
 
-/** Writes the next bytes, borrowed until return. */
+/** Writes the next bytes of a checkpoint. `chunk` is borrowed until the call returns. */
 export type CheckpointWriter = (chunk: Uint8Array) => void;
 
 /**
@@ -159,7 +164,7 @@ interface CheckpointHeader {
   readonly lastMain: number;
   readonly lastSub: number;
   readonly isTombstone: boolean;
-  /** The CRC-32C of that record. */
+  /** The CRC-32C of the newest record in the checkpoint. */
   readonly recordChecksum: number;
   /** The revision of the last compaction fully applied to the index: Compactor.finishedRevision. */
   readonly compacted: number;
@@ -177,7 +182,8 @@ export interface Checkpoint {
 export function checkpointHeader(state: StoreState, compacted: number): CheckpointHeader | null {
   const { revision, lastSub } = state;
   const newest = newestRecordFrom(state, revision, lastSub, compacted);
-  // Compaction may have removed the last changes of a revision but kept earlier ones, so retry from sub revision 0.
+  // If no record was found at `lastSub`, search the revision again from sub revision 0. Compaction may have removed the
+  // revision's last changes but kept earlier ones.
   return newest !== null || lastSub === 0 ? newest : newestRecordFrom(state, revision, 0, compacted);
 }
 
@@ -190,7 +196,7 @@ function newestRecordFrom(
   let header: CheckpointHeader | null = null;
   state.backend.scanRecords(revision, sub, {
     visit: (main, sub, isTombstone, bytes, start, end) => {
-      // Later records belong to an open transaction.
+      // Stop after the store's current revision: later records belong to a transaction that has not committed.
       if (main > revision) return false;
       const recordChecksum = crc32c(bytes, 0, start, end);
       header = { lastMain: main, lastSub: sub, isTombstone, recordChecksum, compacted };
@@ -279,7 +285,10 @@ export function readCheckpointAlone(reader: CheckpointReader): Checkpoint {
   return { index: KeyIndex.load(read), lastMain, lastSub };
 }
 
-/** Converts read errors into CheckpointMismatchError, because a disk error in a cache must not prevent startup. */
+/**
+ * Wraps a checkpoint reader so that read errors become CheckpointMismatchError. A checkpoint is only a cache, so
+ * failing to read it must not prevent startup.
+ */
 function orMismatch(read: CheckpointReader): CheckpointReader {
   return (length) => {
     try {

@@ -36,7 +36,7 @@ export class RangeSorter {
   constructor(state: StoreState, target: number, order: number, limit: number) {
     this.#state = state;
     this.#target = target;
-    // Ties stay in key order in both directions, as in etcd for results of ordinary size.
+    // In both sort directions, keys that tie stay in ascending key order, as in etcd for results of ordinary size.
     this.#direction = order === SortOrder.DESCEND ? -1 : 1;
     this.#limit = limit;
     this.#bufferedRowsMax = Math.max(limit * 2, BUFFERED_ROWS_MIN);
@@ -53,7 +53,7 @@ export class RangeSorter {
     return this.rows.length * SORTED_ROW_BYTES;
   }
 
-  /** Returns the cost of adding a node, in key visits. */
+  /** Returns the work budget to charge for adding this revision node to the sorter, where visiting one key costs 1. */
   costOf(node: number): number {
     return this.#values === null ? 1 : readingCost(this.#state.index.sizeBytes(node));
   }
@@ -62,13 +62,15 @@ export class RangeSorter {
   add(node: number, slot: number): void {
     const order = this.#direction * this.#orderOf(node);
     this.#added++;
-    // When sorting by value, equal sort keys may still differ in later bytes, so ties are kept.
+    // Skip a row that sorts after the last row within the limit. When sorting by value, a row that ties with that last
+    // row is kept, because the numeric sort key covers only the first bytes of the value.
     if (order > this.#last || (order === this.#last && this.#values === null)) return;
     this.rows.add(order, node, slot);
   }
 
   /**
-   * Sorts the rows and discards those beyond the limit, working for about `budget` key visits. Returns false when done.
+   * Sorts the rows and discards those beyond the limit. Runs for about as long as visiting `budget` keys takes. Returns
+   * false when the sort is complete.
    */
   sortAndTruncate(budget: number): boolean {
     const rowBudget = budget * ROWS_PER_KEY;
@@ -116,13 +118,16 @@ export class RangeSorter {
 const BYTES_PER_ROW = 64;
 
 const HEAD_BYTES = 6;
-/** A value's sort key is its next six bytes times LENGTHS, plus its remaining length, capped at 7 (IS_LONGER). */
+/**
+ * A value's numeric sort key is (its next six bytes as a number) × LENGTHS + (its remaining length). The remaining
+ * length is capped at 7 (IS_LONGER).
+ */
 const LENGTHS = 8;
 const IS_LONGER = 7;
 
 /**
- * Returns a value's numeric sort key from byte `skip` on. It orders values that are equal before that byte. Values with
- * equal sort keys may still differ in later bytes.
+ * Returns a numeric sort key built from a value's bytes at offset `skip`. The sort key orders values whose first `skip`
+ * bytes are equal. Values with equal sort keys may still differ in later bytes.
  */
 function orderOfValue({ buffer, valueStart, valueEnd }: RecordView, skip: number): number {
   const start = valueStart + skip;
@@ -130,17 +135,17 @@ function orderOfValue({ buffer, valueStart, valueEnd }: RecordView, skip: number
 }
 
 /**
- * One recursion level of the value sort: rows [from, to), whose values share their first `skip` bytes. They are sorted,
- * then searched for remaining ties.
+ * One recursion level of sorting by value: the rows [from, to), whose values share their first `skip` bytes. The rows
+ * are sorted by their next bytes, then searched for remaining ties.
  */
 class Level {
   readonly from: number;
   readonly to: number;
   readonly skip: number;
-  /** The sort key that all these rows have in the parent level. */
+  /** The sort key on which all rows of this recursion level tied in the parent level. */
   readonly order: number;
   stage: "sharing" | "ordering" | "sorting" | "searching" = "sharing";
-  /** The next row to process in the current stage. */
+  /** The index of the next row that this recursion level processes. */
   at: number;
   /** The length of the common prefix of the values examined so far. */
   shared = 0;
@@ -191,8 +196,8 @@ class ValueOrder {
   }
 
   /**
-   * Works for about `budget` row moves. Returns false when the sort is done, with the rows' original sort keys
-   * restored.
+   * Continues the sort, for about as long as moving `budget` rows takes. Returns false when the sort is complete, at
+   * which point the rows have their original sort keys again.
    */
   step(budget: number): boolean {
     let left = budget;
@@ -220,8 +225,8 @@ class ValueOrder {
   }
 
   /**
-   * Computes the common prefix length of the level's values, so that the next sort key distinguishes at least some of
-   * them.
+   * Computes the length of the prefix common to all values in this group of tied rows. The next sort key starts after
+   * that prefix, so that it distinguishes at least some of the values.
    */
   #share(level: Level, budget: number): number {
     const { nodes } = this.#rows;
@@ -258,12 +263,15 @@ class ValueOrder {
     return cost;
   }
 
-  /** Returns the cost of reading a record, in row moves. */
+  /** Returns the work budget to charge for reading a node's record, where moving one row costs 1. */
   #costOf(node: number): number {
     return readingCost(this.#state.index.sizeBytes(node)) * ROWS_PER_KEY;
   }
 
-  /** Finds the next run of tied rows and pushes a level for it. After the last run, returns to the parent level. */
+  /**
+   * Finds the next run of rows with equal sort keys, and pushes a recursion level to sort that run. If no run is left,
+   * returns to the parent level.
+   */
   #search(level: Level): number {
     const { orders } = this.#rows;
     const from = level.at;

@@ -9,7 +9,7 @@ import { NONE } from "../key-index/limits.ts";
 import type { ChainWalk } from "../key-index/old-revision-cache.ts";
 import { compareKeys, isSingleKey, upperBound } from "./requests.ts";
 
-/** An effectively unlimited budget. It is a small integer (Smi), which V8 decrements fastest. */
+/** An effectively unlimited work budget. The value fits V8's small integer type (Smi), which V8 decrements fastest. */
 export const UNLIMITED_BUDGET: number = 2 ** 30;
 
 /** The default key and range end, which together cover all keys. */
@@ -17,13 +17,19 @@ const FIRST_KEY = NO_BYTES;
 const NO_END = Uint8Array.of(0);
 
 /**
- * The base class for incremental range scans. A subclass's `visit` is called for each key, decrements `left`, and
- * pauses when it reaches 0.
+ * The base class for incremental range scans. A subclass implements `visit`, which is called for each key. `visit`
+ * subtracts its cost from the work budget `left`, and pauses the scan when `left` reaches 0.
  */
 export abstract class RangeWalk implements SlotVisitor, ChainWalk {
-  /** The remaining budget of this step, in key visits; negative if the step overran it. */
+  /**
+   * The work budget left in the current time slice, where visiting one key costs 1. Negative if the time slice overran
+   * its budget.
+   */
   left = 0;
-  /** The node at which the budget ran out within the next key's revision chain, or NONE ({@link ChainWalk}). */
+  /**
+   * If the scan paused partway through a key's revisions, the revision node at which it resumes; otherwise NONE
+   * ({@link ChainWalk}).
+   */
   reached: number = NONE;
   protected readonly index: KeyIndex;
   /** The next key to visit; null when the iteration is complete. */
@@ -32,8 +38,8 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   #isPaused = false;
 
   /**
-   * `key` and `rangeEnd` have the same meaning as in a request, and are borrowed until the first pause. Default: all
-   * keys.
+   * `key` and `rangeEnd` have the same meaning as in a range request, and are borrowed until the scan first pauses.
+   * Default: all keys.
    */
   constructor(index: KeyIndex, key: Uint8Array = FIRST_KEY, rangeEnd: Uint8Array = NO_END) {
     this.index = index;
@@ -41,14 +47,17 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
     this.#rangeEnd = rangeEnd;
   }
 
-  /** Sets the budget for a step to about `budget` keys. The unused part remains in `left` afterwards. */
+  /**
+   * Sets the work budget of the next time slice to about `budget` keys. After the time slice, `left` holds the unused
+   * budget.
+   */
   protected allow(budget: number): void {
     this.left = budget >= UNLIMITED_BUDGET ? UNLIMITED_BUDGET : Math.ceil(budget) | 0;
   }
 
   /**
-   * Processes one key, without modifying the index. Returning false ends the iteration, unless the value comes from
-   * {@link pause}.
+   * Processes one key, without modifying the index. Return false to end the iteration, or return the result of
+   * {@link pause} to resume at this key later.
    */
   abstract visit(slot: number): boolean;
 
@@ -66,7 +75,8 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   }
 
   /**
-   * Pauses the iteration so that it resumes at this key. `visit` returns the result when it has not processed the key.
+   * Pauses the iteration so that it later resumes at this key. A `visit` that has not processed the key calls `return
+   * this.pause(slot)`.
    */
   protected pause(slot: number): false {
     this.#next = new Uint8Array(this.index.keyLength(slot));

@@ -30,7 +30,7 @@ export class RangeResult {
   readonly readRevision: number;
   readonly records: RecordList;
   readonly more: boolean;
-  /** The number of keys in the range at that revision, before limit and filters. */
+  /** The number of keys in the range at the read revision, before limit and filters. */
   readonly count: number;
 
   constructor(revision: number, readRevision: number, records: RecordList, more: boolean, count: number) {
@@ -49,7 +49,8 @@ export class RangeResult {
 export function evaluateRange(state: StoreState, current: number, range: RangeInput): RangeResult {
   const scan = new RangeScan(state, current, readRevision(state, current, range.revision), range);
   while (scan.step(UNLIMITED_BUDGET)) {
-    // Even with an unlimited budget, the scan pauses to sort.
+    // Even with an unlimited work budget, `step` returns early when it is time to sort, so call it until the scan is
+    // complete.
   }
   return scan.result;
 }
@@ -68,8 +69,9 @@ export function checkRevision(revision: number, current: number, compactRevision
 }
 
 /**
- * An incremental range evaluation: call `step` until it returns false, then read `result`. If the scan pauses,
- * `readRevision` must be pinned. The request's bytes are borrowed until the first step returns.
+ * Evaluates a range request incrementally: call `step` until it returns false, then read `result`. If the scan spans
+ * several event-loop turns, the caller must pin `readRevision` against compaction. The request's bytes are borrowed
+ * until the first call to `step` returns.
  */
 export class RangeScan extends RangeWalk {
   /** The revision at which the range is read. */
@@ -95,12 +97,13 @@ export class RangeScan extends RangeWalk {
   #count = 0;
   /** The number of keys that passed the filters. */
   #passed = 0;
-  /** The work done in all steps so far, in key visits. */
+  /** The work that this scan has done so far, where visiting one key counts as 1. */
   #workDone = 0;
 
   /**
-   * Reads at `revision`, which {@link readRevision} has validated. `current` is for the response header. If `isCounted`
-   * is false, the scan may stop once it exceeds the limit, so `count` is exact only if `more` is false.
+   * Reads the range at `revision`, which {@link readRevision} has validated. `current` is the revision for the response
+   * header. If `isCounted` is false, the scan may stop as soon as it has found more keys than the limit, so the
+   * result's `count` is exact only if its `more` is false.
    */
   constructor(state: StoreState, current: number, revision: number, range: RangeInput, isCounted = true) {
     super(state.index, range.key, range.rangeEnd);
@@ -121,7 +124,9 @@ export class RangeScan extends RangeWalk {
     this.#slots = range.keysOnly && !isSorted ? new NodeList(capacity) : null;
   }
 
-  /** Works for about `budget` key visits. Returns false when the result is complete. */
+  /**
+   * Continues the scan, for about as long as visiting `budget` keys takes. Returns false when the result is complete.
+   */
   step(budget: number): boolean {
     this.allow(budget);
     if (this.#prefix === null) return this.#scan();
@@ -148,8 +153,8 @@ export class RangeScan extends RangeWalk {
   }
 
   /**
-   * Builds the prefix's create-revision order, so that the next such request needs no scan. Spends at most `work`, the
-   * amount that this step spent on the scan itself.
+   * Does part of the work of caching the prefix's keys in create-revision order, so that later requests of this kind
+   * need no scan. Spends at most `work`, which is the work that the current time slice spent on the scan itself.
    */
   #buildOrder(prefix: Uint8Array, work: number, hasMore: boolean): void {
     const { backend, createRevisionCache: creations, revision } = this.#state;
@@ -227,8 +232,8 @@ export class RangeScan extends RangeWalk {
   }
 
   /**
-   * Caches the node's lease ID now, while the budget accounts for the record read, so that a keys_only response can be
-   * encoded from the index alone.
+   * Reads the node's lease ID into the key index during the scan, where the record read is charged to the work budget.
+   * A keys_only response can then be encoded from the index alone.
    */
   #cacheLease(node: number): void {
     if (this.index.cachedLease(node) !== 0n) return;
@@ -300,13 +305,16 @@ export interface VersionsInput {
 
 export interface KeyVersion {
   readonly modRevision: number;
-  /** 0 for a deletion, as is `version`. */
+  /** The key's create revision at this version. For a deletion, both this field and `version` are 0. */
   readonly createRevision: number;
   readonly version: number;
 }
 
 export interface KeyVersions {
-  /** Newest first. The last may be older than the compact revision, if it was the key's value at that revision. */
+  /**
+   * The key's versions, newest first. The oldest version may predate the compact revision, if it was still the key's
+   * value at that revision.
+   */
   readonly versions: readonly KeyVersion[];
   /** True if older uncompacted versions exist. */
   readonly more: boolean;

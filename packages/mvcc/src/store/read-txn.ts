@@ -15,7 +15,10 @@ import type { StoreState } from "./state.ts";
 import type { OpResult, TxnResult } from "./txn.ts";
 import { walkOps } from "./txn-check.ts";
 
-/** Call `step` until it returns false, then read `result`. If the transaction pauses, `readRevision` must be pinned. */
+/**
+ * Evaluates a read-only txn incrementally: call `step` until it returns false, then read `result`. If the txn spans
+ * several event-loop turns, the caller must pin `readRevision` against compaction.
+ */
 export class ReadTxn {
   readonly #state: StoreState;
   readonly #txn: TxnInput;
@@ -30,7 +33,7 @@ export class ReadTxn {
   #succeeded = true;
   #readRevision: number | null = null;
 
-  /** The request is borrowed until the last step returns. */
+  /** `txn` is borrowed until the last call to `step` returns. */
   constructor(state: StoreState, txn: TxnInput) {
     state.counts.txns++;
     this.#state = state;
@@ -46,8 +49,8 @@ export class ReadTxn {
   }
 
   /**
-   * Works for about `budget` key visits. Returns false when the result is complete. Throws CompactedError or
-   * FutureRevisionError, which aborts the transaction.
+   * Continues the txn, for about as long as visiting `budget` keys takes. Returns false when the result is complete.
+   * Throws CompactedError or FutureRevisionError, which aborts the txn.
    */
   step(budget: number): boolean {
     let left = budget;
@@ -74,8 +77,8 @@ export class ReadTxn {
   }
 
   /**
-   * Subtracts this transaction from the operation counters, because its request is being restarted as a new
-   * transaction.
+   * Removes this transaction's operations from the metrics counters, because its request is being restarted as a new
+   * transaction and would otherwise be counted twice.
    */
   supersede(): void {
     const { counts } = this.#state;

@@ -86,7 +86,10 @@ export class RecordList {
     return this.#framedBytes;
   }
 
-  /** Measures `budget` more records for {@link framedBytes}. Returns false when all are measured. */
+  /**
+   * Adds the encoded sizes of `budget` more records to the total that {@link framedBytes} returns. Returns false when
+   * all records are measured.
+   */
   measure(budget: number): boolean {
     const stop = Math.min(this.length, this.#measured + budget);
     let total = this.#framedBytes;

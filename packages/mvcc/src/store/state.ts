@@ -30,7 +30,10 @@ export class OperationCounts {
   deletes = 0;
   ranges = 0;
   txns = 0;
-  /** The number of compaction slices that scanned records, and the number that scanned the index. */
+  /**
+   * The number of time slices that compactions have spent scanning records, and the number spent scanning the key
+   * index.
+   */
   recordSlices = 0;
   indexSlices = 0;
   /** The number of records removed by compactions. */
@@ -80,8 +83,8 @@ export class StoreState {
   }
 
   /**
-   * Returns a parsed view of a node's record. The view is reused, and is valid until the next call here or to the
-   * backend.
+   * Returns a parsed view of a revision node's record. The view is reused, and is valid until the next call to this
+   * object or to the backend.
    */
   view(node: number): RecordView {
     const span = this.#span;
@@ -91,8 +94,8 @@ export class StoreState {
   }
 
   /**
-   * Returns the lease ID of a put's node, or 0n if it has none. Reads the record only for an old revision loaded from
-   * an index checkpoint, and only the first time.
+   * Returns the lease ID of a put's revision node, or 0n if the put has no lease. The ID is normally cached in the key
+   * index. Only for an old revision loaded from an index checkpoint is the record read, and only the first time.
    */
   leaseAt(node: number): bigint {
     const { index } = this;
@@ -143,7 +146,7 @@ export const noLeases: LeaseRegistry = {
  * But etcd compacts and hashes it as a change to the empty key, and members must agree on hashes.
  */
 class RevisionBumps {
-  /** The bumped revisions, in ascending order. */
+  /** The revisions to which snapshot restores have bumped the store's revision, in ascending order. */
   readonly #mains: number[] = [];
 
   get isEmpty(): boolean {
@@ -156,7 +159,8 @@ class RevisionBumps {
   }
 
   /**
-   * Returns the bump that a compaction at `revision` keeps (the newest up to it, as for a key), or -1 if there is none.
+   * Returns the newest revision bump up to `revision`, which is the bump that a compaction at `revision` keeps. Returns
+   * -1 if there is none.
    */
   keptAt(revision: number): number {
     return this.#mains.findLast((main) => main <= revision) ?? -1;

@@ -101,7 +101,7 @@ export class Store {
   static open(options: StoreOptions): Store {
     const opening = Store.startOpening(options);
     while (opening.step(options.restoreChunkRecords ?? RESTORE_CHUNK_RECORDS)) {
-      // Step until the store is open.
+      // Call `step` until the store is open.
     }
     return opening.store;
   }
@@ -171,8 +171,8 @@ export class Store {
   }
 
   /**
-   * A time-sliced {@link put}, for values longer than LONG_VALUE_BYTES. The rules of {@link deleteRangeIncrementally}
-   * apply.
+   * A {@link put} that runs in time slices, for values longer than LONG_VALUE_BYTES. The caller must follow the same
+   * rules as for {@link deleteRangeIncrementally}.
    */
   putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     return this.#executor.putIncrementally(put, respond, budget);
@@ -184,8 +184,9 @@ export class Store {
   }
 
   /**
-   * A time-sliced {@link deleteRange}. Between steps, reads see the previous revision, and nothing else may be written,
-   * sealed or compacted. The caller must run it to completion, or discard the whole store.
+   * A {@link deleteRange} that runs in time slices. Between time slices, reads see the previous revision, and the
+   * caller must not write, compact or call `Backend.applied`. The caller must run the delete to completion, or discard
+   * the whole store.
    */
   deleteRangeIncrementally(
     deleteRange: DeleteRangeInput,
@@ -205,14 +206,14 @@ export class Store {
   }
 
   /**
-   * A time-sliced {@link txn}, for any txn that is not `isShortTxn`. The rules of {@link deleteRangeIncrementally}
-   * apply. Throws before its first change.
+   * A {@link txn} that runs in time slices, for any txn for which `isShortTxn` is false. The caller must follow the
+   * same rules as for {@link deleteRangeIncrementally}. Any rejection is thrown before the first change.
    */
   txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
     return this.#executor.txnIncrementally(txn, respond, budget);
   }
 
-  /** See {@link WriteTxn.takeCopied}. */
+  /** Returns and resets the cost of the bytes that writes have read and copied. See {@link WriteTxn.takeCopied}. */
   takeCopied(): number {
     return this.#write.takeCopied();
   }
@@ -222,7 +223,8 @@ export class Store {
     return this.#write.isOpen;
   }
 
-  // Reading. Records are valid until the next compaction step unless their revision is pinned.
+  // Read methods. The records that they return are valid only until compaction next runs, unless the caller pins their
+  // revision.
 
   /**
    * Looks up one key at `revision` (0 or less means the current one) and points `span` at its record, borrowed until
@@ -263,9 +265,10 @@ export class Store {
   }
 
   /**
-   * An incremental {@link range}: call `step` on the result until it returns false. If the first step does not finish,
-   * pin the scan's `readRevision` in the same event-loop turn. If `isCounted` is false, the scan may stop once it
-   * exceeds the limit, so `count` is exact only if `more` is false. Throws CompactedError or FutureRevisionError.
+   * An incremental {@link range}: call `step` on the returned scan until it returns false. If the first call does not
+   * finish the scan, pin the scan's `readRevision` in the same event-loop turn. If `isCounted` is false, the scan may
+   * stop as soon as it has found more keys than the limit, so the result's `count` is exact only if its `more` is
+   * false. Throws CompactedError or FutureRevisionError.
    */
   startRange(range: RangeInput, isCounted = true): RangeScan {
     const { revision } = this.#state;
@@ -301,7 +304,10 @@ export class Store {
     this.#compactor.unpin(revision);
   }
 
-  /** The number of pins held by reads and responses in progress. */
+  /**
+   * The number of revision pins, which reads and responses in progress hold to keep compaction from removing their
+   * data.
+   */
   get pinCount(): number {
     return this.#compactor.pinCount;
   }
@@ -368,9 +374,10 @@ export class Store {
   }
 
   /**
-   * Continues the pending compaction for about `budget` small records. It seals its work by repeating the applied index
-   * to the backend, so it may only be called between Raft entries. Returns true if more work can be done now, and false
-   * if the compaction is finished or blocked by a pin.
+   * Continues the pending compaction, for about as long as processing `budget` small records takes. Call this only
+   * between Raft entries, because it marks all changes so far as ready to flush, under the current applied index.
+   * Returns true if more work can be done now, and false if the compaction is finished or is blocked by a reader's
+   * pinned revision.
    */
   compactionStep(budget: number): boolean {
     assert(!this.#write.isOpen, "compaction steps come between transactions");
@@ -388,8 +395,8 @@ export class Store {
   }
 
   /**
-   * Calls the waiter once all pending compactions have finished, or immediately if there are none. Their removals are
-   * not yet flushed at that point.
+   * Calls the waiter once all pending compactions have finished, or immediately if there are none. At that point the
+   * removal of the compacted records has not yet been flushed to storage.
    */
   whenCompacted(waiter: CompactionWaiter): void {
     this.#compactor.whenDone(waiter);
@@ -447,7 +454,7 @@ export class StoreOpening {
   readonly #store: Store;
   readonly #state: StoreState;
   readonly #leases: LeaseAttachment;
-  /** Null when all records are indexed. */
+  /** The rebuild of the key index from the stored records; null once all records are indexed. */
   #restore: IndexRestore | null;
   #isDone = false;
 
@@ -491,7 +498,10 @@ export class StoreOpening {
 export class HashTask {
   readonly #result: KvHash;
   readonly #hashing: KvHashing | null;
-  /** The compactor that holds this task's pin; null once the pin is released. */
+  /**
+   * The compactor in which this task has pinned a revision, to hold off later compactions; null once the revision is
+   * unpinned.
+   */
   #pinned: Compactor | null;
 
   constructor(result: KvHash, hashing: KvHashing | null, pins: Compactor | null) {
@@ -508,7 +518,7 @@ export class HashTask {
     return false;
   }
 
-  /** Abandons the hash and releases its pin. Not needed after completion. */
+  /** Abandons the hash and unpins its revision, so that compactions can proceed. Not needed after completion. */
   cancel(): void {
     this.#pinned?.unpin(this.#result.compactRevision);
     this.#pinned = null;

@@ -153,8 +153,9 @@ function branchCost(branch: readonly OpInput[], costs: Costs): number {
 }
 
 /**
- * Rejects a txn that has too many operations or a malformed one. Each nesting level may use what remains of
- * `maxOperations` after subtracting the longest list of every outer level, which also bounds the depth.
+ * Rejects a txn that has too many operations or a malformed operation. The limit for a nested txn is `maxOperations`
+ * minus the length of the longest list (compares, success or failure) of each enclosing txn. This also bounds the
+ * nesting depth.
  */
 function checkShape(root: TxnInput, maxOperations: number): void {
   const outer: (WalkPosition & { readonly budget: number })[] = [];
@@ -226,7 +227,10 @@ type Write = Extract<OpInput, { readonly kind: "put" | "deleteRange" }>;
 export function writesTwice(branch: readonly OpInput[]): boolean {
   if (isTrivial(branch)) return false;
   const { writes, swappedPositions } = inOrder(branch);
-  /** The swapped positions of each key's last put and first delete. */
+  /**
+   * The position of each key's last put and first delete, in the traversal order that visits failure branches before
+   * success branches (the "swapped" position).
+   */
   const puts = new Map<string, number>();
   const deletes = new Map<string, number>();
   let rangeCount = 0;
@@ -243,7 +247,8 @@ export function writesTwice(branch: readonly OpInput[]): boolean {
       if (deleted === undefined || swapped < deleted) deletes.set(key, swapped);
       continue;
     }
-    // Non-conflicting puts of the same key have descending swapped positions.
+    // Two puts of the same key are allowed only in opposite branches of a txn. In that case the later put has the
+    // smaller position in the failure-first traversal order (`swapped`).
     const put = puts.get(key);
     if ((put !== undefined && put < swapped) || (deleted !== undefined && deleted < swapped)) return true;
     puts.set(key, swapped);
@@ -324,7 +329,8 @@ function addAll(writes: Write[], branch: readonly OpInput[], kind: Write["kind"]
 
 /** Returns the positions of `count` writes after swapping the success and failure branches of every txn. */
 function swapped(count: number, txns: readonly Branches[]): Int32Array {
-  // Build a difference array of the shifts, then turn it into positions with a prefix sum.
+  // Swapping a txn's branches shifts the positions of the writes in each branch. Record the shifts in a difference
+  // array, then compute the new positions with a prefix sum.
   const positions = new Int32Array(count + 1);
   for (const { start, middle, end } of txns) {
     positions[start]! += end - middle;
@@ -340,9 +346,9 @@ function swapped(count: number, txns: readonly Branches[]): Int32Array {
 }
 
 /**
- * True if a put writes a key in a range that was deleted before it. `keys` are the sorted keys of all puts. They are
- * the leaves of a segment tree (`firstDelete`), whose nodes hold the smallest swapped position of a delete that covers
- * their whole subtree.
+ * True if a put writes a key in a range that the txn deleted before that put. `keys` are the sorted keys of all puts,
+ * and form the leaves of a segment tree (`firstDelete`). Each tree node holds the earliest position, in failure-first
+ * traversal order, of a delete that covers all keys below the node.
  */
 function putsIntoRanges(writes: readonly Write[], swappedPositions: Int32Array, keys: readonly string[]): boolean {
   const count = keys.length;

@@ -80,7 +80,10 @@ export class Executor {
     return result;
   }
 
-  /** A time-sliced put, for values longer than LONG_VALUE_BYTES. Throws like {@link txn}, before its first change. */
+  /**
+   * A put that runs in time slices, for values longer than LONG_VALUE_BYTES. Throws like {@link txn}, before its first
+   * change.
+   */
   *putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     this.#checkPut(put);
     this.#write.open();
@@ -165,7 +168,7 @@ export class Executor {
   #holdsNow(compare: CompareInput): boolean {
     const scan = new CompareScan(this.#state, this.#state.revision, compare);
     while (scan.step(UNLIMITED_BUDGET)) {
-      // A single-key compare finishes in one step.
+      // The compare reads a single key, so one call to `step` completes it.
     }
     this.#write.copied(scan.readBytes);
     return scan.holds;
@@ -233,7 +236,10 @@ export class Executor {
     return { ...NO_RESULT, responseDeleteRange: yield* this.#executeDeleteRange(op.request, respond, budget) };
   }
 
-  /** Nothing is compacted while the transaction is open, so the revision needs no pin. */
+  /**
+   * Executes a range inside the write transaction. The read revision need not be pinned, because no compaction runs
+   * while the transaction is open.
+   */
   *#executeRange(range: RangeInput, budget: WorkBudget): SlicedWork<RangeResult> {
     const { revision } = this.#write;
     const scan = new RangeScan(this.#state, revision, readRevision(this.#state, revision, range.revision), range);
@@ -296,7 +302,10 @@ export class Executor {
     return result;
   }
 
-  /** Charges the cost of reading these records and copying them into the response in this event-loop turn. */
+  /**
+   * Adds the cost of reading these records and copying them into the response to the work counted for the current
+   * event-loop turn.
+   */
   #chargeRecords(records: RecordList): RecordList {
     records.measure(INLINE_RESPONSE_RECORDS_MAX);
     this.#write.copied(2 * records.measuredBytes);
@@ -337,8 +346,8 @@ export function isShortTxn({ compare, success, failure }: TxnInput): boolean {
 }
 
 /**
- * The maximum number of stored values that a short txn may read. A small request can refer to values that are each as
- * large as the maximum request size.
+ * The maximum number of stored values that a txn may read and still run without time slicing. The limit is low because
+ * even a small request can refer to values that are each as large as the maximum request size.
  */
 const SHORT_READS_MAX = 4;
 
@@ -349,8 +358,8 @@ const INLINE_RESPONSE_RECORDS_MAX = 1000;
 const VISITS_PER_KEY = 8;
 
 /**
- * The maximum number of operations in a short txn's branch. A request of the default maximum size can hold about 50,000
- * puts.
+ * The maximum number of operations in a branch of a txn that runs without time slicing. A limit is needed because a
+ * request of the default maximum size can hold about 50,000 puts.
  */
 const SHORT_OPS_MAX = 1024;
 
@@ -366,7 +375,7 @@ function areShort(ops: readonly OpInput[]): boolean {
       if (request.ignoreValue) valuesKept++;
     }
     if ((kind === "deleteRange" || kind === "range") && !isSingleKey(request.rangeEnd)) return false;
-    // Finding a key's value at an old revision may take long.
+    // A range at an explicit revision needs time slicing, because finding a key's value at an old revision can be slow.
     if (kind === "range" && request.revision > 0) return false;
   }
   return valueBytes <= LONG_VALUE_BYTES && valuesKept <= SHORT_READS_MAX;
@@ -401,9 +410,10 @@ function keepsOld(put: PutInput): boolean {
 }
 
 /**
- * The keys deleted by the operations checked so far. Validation rejects a put after a delete of its key, except if the
- * delete's range_end is `\0`. Such a put may use ignore_value on a key that is already deleted. etcd panics on that in
- * the middle of the txn; here the txn is rejected before it starts.
+ * Tracks the keys that a txn's earlier operations delete, while the txn is checked before execution. Request validation
+ * rejects a put after a delete of the same key, unless the delete's range_end is `\0`. So a put with ignore_value can
+ * still refer to a key that the txn has already deleted. etcd panics on that in the middle of the txn; Quorate rejects
+ * the txn before it starts.
  */
 interface EarlierWrites {
   /** All keys from this one on are deleted; null if no keys are. */

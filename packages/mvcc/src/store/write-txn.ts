@@ -122,14 +122,17 @@ export class WriteTxn {
     return this.#changeCount === 0 ? this.#state.revision : this.#state.revision + 1;
   }
 
-  /** Accounts for bytes read or copied in addition to those that {@link put} writes, such as a previous value. */
+  /**
+   * Adds to the transaction's cost the bytes that were read or copied besides those that {@link put} writes, such as a
+   * key's previous value.
+   */
   copied(sizeBytes: number): void {
     this.#copiedBytes += sizeBytes;
   }
 
   /**
-   * Returns and resets the cost of all copying, in key changes. It cannot be derived from request sizes, because a
-   * small request may refer to long values.
+   * Returns and resets the cost of the bytes that writes have read and copied, where changing one key costs 1. The cost
+   * cannot be derived from request sizes, because a small request may refer to long values.
    */
   takeCopied(): number {
     const cost = Math.floor(this.#copiedBytes / COPIED_PER_KEY_BYTES);
@@ -152,7 +155,7 @@ export class WriteTxn {
     this.#listener = listener;
   }
 
-  /** For `Store.compact` only. */
+  /** Notifies the commit listener of an imminent compaction at `revision`. Only `Store.compact` calls this. */
   compacting(revision: number): void {
     this.#listener?.compacting?.(revision);
   }
@@ -174,8 +177,9 @@ export class WriteTxn {
   }
 
   /**
-   * A time-sliced {@link put}, for a value that may be very long. Key and value are borrowed until it finishes. The
-   * partial record is never visible, because its revision is neither committed nor sealed meanwhile.
+   * A {@link put} that runs in time slices, for a value that may be very long. Key and value are borrowed until the put
+   * finishes. The partly written record is never visible, because its revision is neither committed nor flushed
+   * meanwhile.
    */
   *putIncrementally(key: Uint8Array, value: Uint8Array, lease: bigint, budget: WorkBudget): SlicedWork<void> {
     if (value.length <= LONG_VALUE_BYTES) return this.put(key, 0, key.length, value, 0, value.length, lease);
@@ -217,7 +221,8 @@ export class WriteTxn {
     const span = backend.reserve(main, sub, false, size);
     const { position, buffer, start } = span;
     if (valueTarget === null) {
-      // Charge the copy, because one request or event-loop turn may contain many values just below LONG_VALUE_BYTES.
+      // Count the copied bytes as work, because one request or event-loop turn may contain many values just below
+      // LONG_VALUE_BYTES.
       this.#copiedBytes += size;
       const end = writeRecord(
         buffer,
@@ -272,8 +277,8 @@ export class WriteTxn {
   }
 
   /**
-   * Deletes the keys of a range in ascending order and returns their count. Their previous nodes are appended to
-   * `previous`, if given. `key` and `rangeEnd` are borrowed until it finishes.
+   * Deletes the keys of a range in ascending order and returns their count. If `previous` is given, each deleted key's
+   * previous revision node is appended to it. `key` and `rangeEnd` are borrowed until the delete finishes.
    */
   *deleteRange(
     key: Uint8Array,
@@ -379,16 +384,16 @@ const DELETED_KEY = 8;
 const KEY_BYTES_PER_STEP = 128;
 
 /**
- * Finds the live keys of a range delete, one slice at a time. Each slice's keys are deleted before the next slice is
- * scanned.
+ * Finds the live keys of a range delete, one batch per time slice. Each batch of keys is deleted before the scan
+ * continues.
  */
 class DeleteRangeScan extends RangeWalk {
-  /** The slots of the live keys found by the last step, in ascending key order. */
+  /** The index slots of the live keys that the last call to `step` found, in ascending key order. */
   readonly slots: NodeList = new NodeList();
 
   /**
-   * Finds as many keys as the budget allows to delete, and charges the budget for them. Returns false at the end of the
-   * range.
+   * Finds the next keys to delete, as many as the work budget allows, and charges the cost of deleting them to the
+   * budget. Returns false at the end of the range.
    */
   step(budget: WorkBudget): boolean {
     this.slots.clear();

@@ -1,6 +1,7 @@
 /**
- * The events that one delivery pass has found for the watchers of one key or range. They are encoded once per variant
- * (shared-events.ts), so ten thousand watchers cost one encoding and ten thousand calls.
+ * The events that one delivery pass has found for the watchers of one key or range. The events are encoded once per
+ * variant, meaning a combination of watch filters and prev_kv (shared-events.ts). So ten thousand watchers cost one
+ * encoding and ten thousand calls.
  */
 
 import { copyBytes, NO_BYTES } from "@quorate/platform";
@@ -26,8 +27,8 @@ import {
 import type { WatchSource } from "./store-interface.ts";
 
 /**
- * A single event or a batch. The common single event is shared by all matching ranges, without allocating a batch for
- * each.
+ * The events found for one watched key or range: a single event or a batch. The single event, which is the common case,
+ * is shared by all matching ranges, so no batch is allocated per range.
  */
 export type FoundEvents = ChangeEvent | EventBatch;
 
@@ -41,17 +42,21 @@ export function withEvent(found: FoundEvents | null, event: ChangeEvent): FoundE
 export class EventBatch {
   /** The revision of the first event. */
   readonly #firstRevision: number;
-  /** The events not yet packed, in ascending revision order. */
+  /** The events that are still held as individual objects, not yet moved into `#packs`, in ascending revision order. */
   #events: ChangeEvent[];
-  /** The earlier events in packed form, used if there are very many or their previous values are very large. */
+  /**
+   * The batch's earlier events, packed into typed arrays. Used only if there are very many events or their previous
+   * values are very large.
+   */
   #packs: EventPack[] | null = null;
   /**
-   * For each variant, the cached result of `compose` and its starting point: an index into `#events`, or a revision
-   * once events are packed.
+   * The cached result of `compose` for each variant (combination of watch filters and prev_kv), and the first event
+   * that each result covers. That event is given as an index into `#events`, or as a revision if the events are in
+   * `#packs`.
    */
   #composed: (SharedEvents | null)[] | null = null;
   #composedFrom: number[] | null = null;
-  /** A composition that ran out of budget, to be resumed by the next `compose` call. */
+  /** An encoding of events that used up its work budget, which the next `compose` call resumes. */
   #unfinished: Composition | null = null;
 
   constructor(first: ChangeEvent) {
@@ -65,9 +70,9 @@ export class EventBatch {
   }
 
   /**
-   * Encodes the events from `revision` on for watchers of `variant`. The result is empty if the filters exclude them
-   * all. Returns null if the budget runs out; the next call with the same arguments resumes. Hot path: repeated calls
-   * hit the cache.
+   * Encodes the events from `revision` on, for watchers with the filters and prev_kv option given by `variant`. The
+   * result is empty if the filters exclude all events. Returns null if the work budget runs out; the next call with the
+   * same arguments resumes the encoding. Hot path: repeated calls return the cached result.
    */
   compose(revision: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     const events = this.#events;
@@ -99,7 +104,7 @@ export class EventBatch {
     return fresh;
   }
 
-  /** Moves the events into a new pack and returns an empty list. */
+  /** Moves the events into a new EventPack, which stores them compactly in typed arrays. Returns an empty list. */
   #pack(events: readonly ChangeEvent[]): ChangeEvent[] {
     this.#packs ??= [];
     this.#packs.push(new EventPack(events));
@@ -201,7 +206,7 @@ class EventPack {
   }
 }
 
-// Scratch object: holds no state between calls.
+// A reusable object for looking up prev_kv. It holds no state between calls.
 const scratchPrevious = new PreviousValue();
 
 /**
@@ -214,7 +219,9 @@ class Composition {
   readonly #packs: readonly EventPack[];
   readonly #from: number;
   readonly #variant: number;
-  /** The next event to encode: the index of its pack, and its index within that pack. */
+  /**
+   * The next event to encode: the index of the EventPack that holds the event, and the event's index within that pack.
+   */
   #pack = 0;
   #at = 0;
   /** The end offset of each event encoded so far. */
@@ -228,7 +235,7 @@ class Composition {
   #block: Uint8Array = NO_BYTES;
   #used = 0;
 
-  /** Composes the events from revision `from` on. */
+  /** Prepares to encode the events in `packs` from revision `from` on. */
   constructor(packs: readonly EventPack[], from: number, variant: number) {
     let length = 0;
     for (const pack of packs) length += pack.length;
@@ -242,7 +249,7 @@ class Composition {
     return this.#from === from && this.#variant === variant;
   }
 
-  /** Continues encoding. Returns the events once all are encoded, or null if the budget runs out first. */
+  /** Continues encoding the events. Returns them once all are encoded, or null if the work budget runs out first. */
   step(source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (!this.#encode(source, work)) return null;
     if (this.#count === 0) return NO_EVENTS;

@@ -85,8 +85,8 @@ export class IntervalTree<Value> {
     into: Value[],
     limit: number,
   ): void {
-    // The later ranges are the ancestors at which the search goes left, each followed by its right subtree, deepest
-    // ancestor first.
+    // The ranges that sort after (start, end) are, in ascending order: each ancestor node at which the search for
+    // (start, end) goes left, deepest first, followed by that ancestor's right subtree.
     const parents: Node<Value>[] = [];
     for (let node = this.#root; node !== null; ) {
       const isAfter = compareRanges(start, end, node) < 0;

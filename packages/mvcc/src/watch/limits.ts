@@ -4,14 +4,15 @@
 export const REPLAY_REVISION_COUNT = 1000;
 
 /**
- * The maximum bytes of records that one replay reads, about a millisecond of work. Only a single larger revision
- * exceeds it.
+ * The maximum bytes of records that one history replay for lagging watchers reads, about a millisecond of work. A
+ * replay exceeds the limit only if a single revision is larger.
  */
 export const REPLAY_SIZE_BYTES: number = 1024 * 1024;
 
 /**
- * A replay stops after finding this many bytes of events, unless a single revision has more. A slow client receives
- * this much at a time, which bounds the memory held if it stalls again, yet is enough not to slow down a fast client.
+ * A history replay for lagging watchers stops after finding this many bytes of events, unless a single revision has
+ * more. A slow client therefore receives this much at a time. The size is small enough to bound the memory held if that
+ * client stalls again, and large enough not to slow down a fast client.
  */
 export const REPLAY_EVENTS_SIZE_BYTES: number = 64 * 1024;
 
@@ -21,37 +22,49 @@ export const REPLAY_WATCHER_COUNT = 1000;
 /** The {@link WatchBudget} per event-loop turn: about 20 ms, enough to deliver a commit to ten thousand watchers. */
 export const TURN_WORK = 20_000;
 
-/** The cost of switching to a different stream, which means a write to another connection. */
+/**
+ * The work budget charged when event delivery moves on to a different watch stream, which means a write to another
+ * connection.
+ */
 export const STREAM_WORK = 9;
 
-/** A delivery up to this size is joined into one buffer. Larger deliveries are passed on in blocks of this size. */
+/**
+ * The events for one watch response are joined into a single buffer up to this size. Beyond it, they are passed on in
+ * blocks of this size.
+ */
 export const BLOCK_BYTES: number = 1024 * 1024;
 
-/** The number of event bytes that cost one work unit to copy. */
+/** Copying this many bytes of events costs one unit of the watch work budget. */
 export const BYTES_PER_WORK: number = 8 * 1024;
 
-/** The number of bytes that cost one work unit to copy into untouched memory, which incurs page faults. */
+/**
+ * Copying this many bytes into newly allocated memory, which incurs page faults, costs one unit of the watch work
+ * budget.
+ */
 export const FRESH_BYTES_PER_WORK: number = 2 * 1024;
 
-/** The cost of finding one matching key or range among many, and of holding the event until its watchers are served. */
+/**
+ * The work budget charged for each watched key or range that a change matches. It covers finding the match, and holding
+ * the event until the watchers have received it.
+ */
 export const FOUND_WORK = 2;
 
-/** The number of matching keys and ranges looked up for one change between budget checks. */
+/** When a change matches many watched keys and ranges, the work budget is checked after every this many matches. */
 export const GROUPS_AT_ONCE = 1000;
 
-/** The cost of moving on to the watchers of another key or range. */
+/** The work budget charged when event delivery moves on to the watchers of another key or range. */
 export const GROUP_WORK = 1;
 
-/** Cost of adding an event without prev_kv to a delivery. */
+/** The work budget charged for adding an event without prev_kv to a watch response. */
 export const PLAIN_WORK = 0.1;
 
 /**
- * The cost of adding an event with prev_kv: the previous value must be found, possibly read from the OS page cache, and
- * copied.
+ * The work budget charged for adding an event with prev_kv to a watch response. The previous value must be found,
+ * possibly read from the OS page cache, and copied.
  */
 export const PREVIOUS_WORK = 5;
 
-/** The additional cost per revision traversed to find a previous value in a long revision chain. */
+/** The additional work budget charged for each of a key's revisions that is traversed to find a prev_kv. */
 export const STEP_BACK_WORK = 0.1;
 
 /**
@@ -59,13 +72,19 @@ export const STEP_BACK_WORK = 0.1;
  */
 export const STEPS_BACK_AT_ONCE_MAX = 20_000;
 
-/** The maximum number of events per key or range that are kept as objects and encoded in one turn. More are packed. */
+/**
+ * The maximum number of events for one watched key or range that are kept as objects and encoded in one event-loop
+ * turn. Any more events are packed into typed arrays.
+ */
 export const PACK_EVENT_COUNT = 1000;
 
-/** Cost of removing a watcher whose stream has closed. */
+/** The work budget charged for removing a watcher whose stream has closed. */
 export const REMOVE_WORK = 2;
 
-/** The additional cost of removing a range's last watcher, which removes the range from the interval tree. */
+/**
+ * The additional work budget charged for removing a range's last watcher, which removes the range from the interval
+ * tree.
+ */
 export const REMOVE_RANGE_WORK = 8;
 
 /**

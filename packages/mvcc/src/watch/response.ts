@@ -96,7 +96,8 @@ export function fragmentEnds(headSizeBytes: number, events: SharedEvents, limitB
   const markedHeadSizeBytes = headSizeBytes + FRAGMENT_FIELD_SIZE_BYTES;
   let startBytes = 0;
   for (let from = 0; ; ) {
-    // Finds the first event, after this response's own first, that would bring the response to the limit.
+    // Binary-search for the end of this fragment: the first event that would bring the response to the size limit. A
+    // fragment always gets at least one event.
     let to = from + 1;
     for (let high = count; to < high; ) {
       const middle = (to + high) >>> 1;

@@ -36,7 +36,7 @@ export function wantsPrevious(variant: number): boolean {
   return (variant & PREV_KV_VARIANT) !== 0;
 }
 
-/** True if the event passes the variant's filters: bit 0 excludes puts, and bit 1 excludes deletes. */
+/** True if the event passes the watch filters encoded in `variant`: bit 0 excludes puts, and bit 1 excludes deletes. */
 export function isWanted(isDelete: boolean, variant: number): boolean {
   return (variant & (isDelete ? 2 : 1)) === 0;
 }
@@ -49,10 +49,16 @@ const PREV_KV = 0x1a;
 const CREATE_REVISION = 0x10;
 const MOD_REVISION = 0x18;
 
-/** Deliveries of at least this size get a dedicated, unpooled buffer: see {@link joined}. */
+/**
+ * Encoded events of at least this total size get a dedicated buffer instead of one from Node's buffer pool: see
+ * {@link joined}.
+ */
 const OWN_MEMORY_BYTES = 4096;
 
-/** The events of one delivery: those of one revision or, in a replay, of several. Never empty when delivered. */
+/**
+ * The encoded events that are delivered to a watcher at one time: the events of one revision or, when history is
+ * replayed, of several revisions. Never empty when delivered.
+ */
 export class SharedEvents {
   /** The end offset of each event in the concatenated bytes. */
   readonly ends: ArrayLike<number>;
@@ -134,7 +140,10 @@ export const NO_EVENTS: SharedEvents = new SharedEvents([], [], 0, 0);
 const scratchKey = new KeyView();
 const scratchReader = new Reader();
 
-/** A change that at least one watcher matches, with its encoded event variants, each created on first use. */
+/**
+ * A change that matches at least one watcher, and its encodings as a watch event, with and without prev_kv. Each
+ * encoding is created on first use.
+ */
 export class ChangeEvent {
   readonly revision: number;
   readonly isDelete: boolean;
@@ -144,7 +153,7 @@ export class ChangeEvent {
   #plainAlone: SharedEvents | null = null;
   #withPreviousAlone: SharedEvents | null = null;
 
-  /** Copies the record. */
+  /** Creates the event for a change, copying the change's record. */
   constructor(revision: number, isDelete: boolean, record: Uint8Array, start: number, end: number) {
     this.revision = revision;
     this.isDelete = isDelete;
@@ -167,13 +176,19 @@ export class ChangeEvent {
     return this.#withPrevious;
   }
 
-  /** The equivalent of `EventBatch.compose` for this single event. Hot path. */
+  /**
+   * Encodes this single event for watchers with the options in `variant`, as `EventBatch.compose` does for a batch. Hot
+   * path.
+   */
   compose(revision: number, variant: number, source: WatchSource): SharedEvents {
     if (this.revision < revision || !isWanted(this.isDelete, variant)) return NO_EVENTS;
     return this.alone(wantsPrevious(variant), source);
   }
 
-  /** Returns a delivery of only this event, which is the common case. It is shared by all matching ranges. */
+  /**
+   * Returns a SharedEvents that holds only this event, which is the common case. All watched ranges that match the
+   * event share the result.
+   */
   alone(hasPrevious: boolean, source: WatchSource): SharedEvents {
     if (hasPrevious) {
       this.#withPreviousAlone ??= aloneOf(this.withPrevious(source), this.revision);
@@ -209,21 +224,21 @@ function encodePlain(revision: number, isDelete: boolean, record: Uint8Array, st
 }
 
 /**
- * Adds prev_kv to an encoded event. The object is reused, and the value that it finds is borrowed until the next call
- * to the source.
+ * Adds prev_kv to an encoded event. This object is reused, and the previous value that it finds is borrowed until the
+ * next call to the store (WatchSource).
  */
 export class PreviousValue {
   /** Size of the event with prev_kv, after `find` has returned true. */
   eventSizeBytes = 0;
   readonly #span = new RecordSpan();
   #plain: Uint8Array = NO_BYTES;
-  /** The offsets of the plain event's contents, after its tag and length. */
+  /** The offsets of the contents of the event without prev_kv, after that event's tag and length. */
   #plainStart = 0;
   #plainEnd = 0;
 
   /**
-   * Looks up the previous value for the plain event at [start, end). Returns false if there is none or it is compacted,
-   * in which case the plain event is sent unchanged.
+   * Looks up the key's previous value for the encoded event at [start, end), which has no prev_kv yet. Returns false if
+   * there is no previous value or it is compacted, in which case the event is sent unchanged.
    */
   find(
     plain: Uint8Array,

@@ -16,7 +16,9 @@ export interface WatchSource {
    */
   pin(revision: number): void;
   unpin(revision: number): void;
-  /** Points `span` at the record of a committed change; borrowed until the next call of any method here. */
+  /**
+   * Points `span` at the record of a committed change. The bytes are borrowed until the next call to this WatchSource.
+   */
   read(node: number, span: RecordSpan): void;
   /**
    * Visits all changes from (revision, sub) on, in ascending order, until the visitor returns false. `revision` must
@@ -24,18 +26,21 @@ export interface WatchSource {
    */
   changesFrom(revision: number, visitor: RecordVisitor, sub?: number): void;
   /**
-   * Points `span` at the key's record as of `revision - 1`; borrowed until the next call of any method here. False if
-   * there is none or it can no longer be read.
+   * Points `span` at the key's record as of `revision - 1`, borrowed until the next call to this WatchSource. Returns
+   * false if the key had no record then or the record can no longer be read.
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean;
-  /** Returns and resets the number of revisions that `previous` has traversed. Short traversals are not counted. */
+  /**
+   * Returns and resets the number of a key's revisions that calls to `previous` have traversed, which measures their
+   * cost. Short traversals are not counted.
+   */
   takeStepsBack(): number;
 }
 
 /** The changes of one committed revision, in order. Valid only during the call that receives them. */
 export interface CommittedChanges {
   readonly length: number;
-  /** The change's node, for `WatchSource.read`. */
+  /** Returns the key index node of change `i`, to be passed to `WatchSource.read`. */
   node(i: number): number;
   isTombstone(i: number): boolean;
 }

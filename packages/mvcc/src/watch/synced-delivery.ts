@@ -28,7 +28,7 @@ import type { WatcherRegistry } from "./watcher-registry.ts";
 export class SyncedDelivery implements MatchListener {
   /** All events up to this revision have been delivered to every synced watcher. */
   settled: number;
-  /** Everything up to this revision has been delivered or is being delivered. */
+  /** The events up to this revision have been delivered to the synced watchers, or are being delivered. */
   revision: number;
   /** The store's current revision. */
   newest: number;
@@ -40,10 +40,13 @@ export class SyncedDelivery implements MatchListener {
   #isReading = false;
   /** The revision pinned to protect undelivered changes from a compaction; 0 if none is pinned. */
   #pinned = 0;
-  /** The groups that have events in this run, and the index of the group being served. */
+  /**
+   * The watcher groups (one per watched key or range) that have events in the current delivery pass, and the index of
+   * the group being served.
+   */
   readonly #touched: WatchGroup[] = [];
   #at = 0;
-  // Scratch object: holds no state between calls.
+  // A reusable span for reading records. It holds no state between calls.
   readonly #span = new RecordSpan();
 
   constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, revision: number) {
@@ -79,7 +82,10 @@ export class SyncedDelivery implements MatchListener {
     this.#deliver(source);
   }
 
-  /** Like {@link committed}, for a revision with too many changes to list. `step` reads them from history. */
+  /**
+   * Like {@link committed}, for a revision with too many changes to pass as a list. `step` reads the changes from the
+   * store's history instead.
+   */
   committedMany(revision: number): void {
     assert(revision > this.newest, "revisions are committed in order");
     const hadPending = this.hasPending;
@@ -89,7 +95,10 @@ export class SyncedDelivery implements MatchListener {
     this.settled = revision;
   }
 
-  /** Continues pending deliveries until the budget runs out or the run is complete. */
+  /**
+   * Continues delivering pending events, until the work budget runs out or the current pass over the watchers is
+   * complete.
+   */
   step(source: WatchSource): void {
     if (!this.hasPending) return;
     if (this.settled === this.revision) {
@@ -101,8 +110,9 @@ export class SyncedDelivery implements MatchListener {
     if (this.#isReading) {
       if (!this.#scan.read(source)) return;
       this.#isReading = false;
-      // The scan may have stopped early. Lowering `revision` is safe: no watcher has received later events, because
-      // replays never go beyond `settled`.
+      // The history scan may have stopped at a size limit before `revision`, so lower `revision` to the last revision
+      // read. No watcher has received later events yet, because replays for unsynced watchers never go beyond
+      // `settled`.
       this.revision = this.#scan.reached;
       this.#begin();
     }
@@ -143,8 +153,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Matches the listed changes against the watchers. Returns false if the budget runs out, in which case the whole
-   * revision is read from history instead.
+   * Matches a revision's changes against the watched keys and ranges. Returns false if the work budget runs out, in
+   * which case the whole revision is later read from the store's history instead.
    */
   #collect(revision: number, changes: CommittedChanges, source: WatchSource): boolean {
     const span = this.#span;
@@ -195,7 +205,10 @@ export class SyncedDelivery implements MatchListener {
     if (this.#pinned !== 0) this.#movePin(source);
   }
 
-  /** Advances the pin to the last delivered revision, or releases it, so that the compaction can proceed. */
+  /**
+   * Moves the pin that protects undelivered history up to the last delivered revision, or releases the pin, so that a
+   * waiting compaction can proceed.
+   */
   #movePin(source: WatchSource): void {
     const before = this.#pinned;
     this.#pinned = this.settled < source.compactRevision ? this.settled : 0;
@@ -213,11 +226,11 @@ export class SyncedDelivery implements MatchListener {
 }
 
 export interface ScanLimits {
-  /** The maximum number of revisions in one run. */
+  /** The maximum number of revisions that one history scan reads. */
   readonly revisionCount: number;
   /**
-   * The maximum sizes of the records read and the events found in one run. They are checked between revisions, so the
-   * first revision is always read in full.
+   * The maximum bytes of records that one history scan reads, and of events that it finds. The limits are checked
+   * between revisions, so the first revision is always read in full.
    */
   readonly recordsSizeBytes: number;
   readonly eventsSizeBytes: number;
@@ -267,7 +280,7 @@ export class HistoryScan implements RecordVisitor {
     return this.#main;
   }
 
-  /** Continues reading. Returns true when all revisions have been read, or false if the budget ran out. */
+  /** Continues reading history. Returns true when all revisions have been read, or false if the work budget ran out. */
   read(source: WatchSource): boolean {
     this.#isPaused = false;
     source.changesFrom(this.#main, this, this.#sub);

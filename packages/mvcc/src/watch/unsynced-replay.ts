@@ -16,7 +16,7 @@ import { WatcherIndex } from "./watcher-index.ts";
 import type { WatcherRegistry } from "./watcher-registry.ts";
 
 interface ReplayLimits extends ScanLimits {
-  /** The maximum number of watchers served by one run. */
+  /** The maximum number of unsynced watchers that one history replay serves. */
   readonly watcherCount: number;
 }
 
@@ -25,11 +25,13 @@ export class UnsyncedReplay implements MatchListener {
   readonly #live: SyncedDelivery;
   readonly #limits: ReplayLimits;
   readonly #work: WatchBudget;
-  /** The keys and ranges of the watchers that this run serves. */
+  /** The keys and ranges of the watchers that the current history replay serves. */
   readonly #index = new WatcherIndex(null);
   readonly #scan: HistoryScan;
   #isReading = false;
-  /** The watchers selected for this run, and the number already served. */
+  /**
+   * The watchers selected for the current history replay, and how many of those watchers have received their events.
+   */
   readonly #chosen: Watcher[] = [];
   #at = 0;
 
@@ -41,13 +43,16 @@ export class UnsyncedReplay implements MatchListener {
     this.#scan = new HistoryScan(this.#index, limits, work, this);
   }
 
-  /** Continues the current run or starts a new one, until the budget runs out or the run is complete. */
+  /**
+   * Continues the current history replay or starts a new one, until the work budget runs out or the replay is complete.
+   */
   step(source: WatchSource): void {
     if (this.#chosen.length === 0) this.#choose(source);
     if (this.#chosen.length === 0) return;
     if (this.#isReading) {
       if (this.#scan.position < source.compactRevision) {
-        // The history being read was compacted. The next run notifies the watchers that needed it.
+        // A compaction has removed the history being replayed, so abandon this replay. The next replay reports the
+        // compaction to the watchers that needed that history.
         this.abandon();
         return;
       }
@@ -57,7 +62,7 @@ export class UnsyncedReplay implements MatchListener {
     this.#serve(source);
   }
 
-  /** Discards the current run. Its watchers keep their positions. */
+  /** Discards the current history replay. Its watchers stay at the revisions that they had reached. */
   abandon(): void {
     for (const { group } of this.#chosen) {
       group.replay = null;
@@ -78,8 +83,9 @@ export class UnsyncedReplay implements MatchListener {
   }
 
   /**
-   * Selects watchers for a run from the front of the queue. Watchers that are caught up or compacted leave the queue.
-   * The others are selected if they need the same revision range as the first.
+   * Selects the watchers for the next history replay from the front of the queue of unsynced watchers. A watcher that
+   * has caught up, or whose next revision is compacted, leaves the queue. Any other watcher is selected if it needs the
+   * same revision range as the first selected watcher.
    */
   #choose({ compactRevision }: WatchSource): void {
     const { revisionCount, watcherCount } = this.#limits;
@@ -133,8 +139,8 @@ export class UnsyncedReplay implements MatchListener {
       const watcher = chosen[this.#at]!;
       // Skip a watcher that was cancelled meanwhile, whose stream is full, or that starts after the last revision read.
       const isServed = watcher.state === "unsynced" && !watcher.stream.isBlocked && watcher.next <= reached;
-      // Also skip a watcher whose previous values were compacted meanwhile. The next run reports the compaction to it,
-      // which is better than sending deletes without prev_kv.
+      // Also skip a prev_kv watcher if the previous values that it needs were compacted meanwhile. The next replay
+      // reports the compaction to that watcher, which is better than sending it deletes without prev_kv.
       if (!isServed || (watcher.next < source.compactRevision && wantsPrevious(watcher.variant))) {
         this.#at++;
         continue;

@@ -126,7 +126,7 @@ export class WatchHub {
     return this.#registry.index.groupCount;
   }
 
-  /** True if {@link step} has work to do. Blocked streams do not count. */
+  /** True if {@link step} has work to do. Events waiting for a blocked stream do not count as work. */
   get needsStep(): boolean {
     return this.#live.hasPending || this.#registry.ready.length > 0 || this.#leaving.length > 0;
   }
@@ -152,9 +152,9 @@ export class WatchHub {
   }
 
   /**
-   * Adds a watcher. Nothing is delivered to it before this returns. A watcher that starts at a compacted revision is
-   * still created, and its sink is notified in the next step. Throws EmptyWatcherRangeError, DuplicateWatchIdError or
-   * TooManyWatchersError, checked in that order.
+   * Adds a watcher. No event is delivered to the watcher before this call returns. A watcher that starts at a compacted
+   * revision is still created, and the next call to `step` reports the compaction to its sink. Throws
+   * EmptyWatcherRangeError, DuplicateWatchIdError or TooManyWatchersError, checked in that order.
    */
   create(stream: WatchStream, options: WatcherOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
@@ -227,7 +227,10 @@ export class WatchHub {
     this.#leave();
   }
 
-  /** Like {@link committed}, for a revision with too many changes to list. `step` reads them from history. */
+  /**
+   * Like {@link committed}, for a revision with too many changes to pass as a list. `step` reads the changes from the
+   * store's history instead.
+   */
   committedMany(revision: number): void {
     this.#enter();
     this.#live.committedMany(revision);
@@ -236,8 +239,8 @@ export class WatchHub {
 
   /**
    * Called before a compaction at `revision` removes earlier history, including the previous values of changes at
-   * `revision`. Pins the source until all synced watchers have received their pending events: a watcher that is only
-   * waiting for others to be served must lose neither its position nor a prev_kv.
+   * `revision`. Pins that history in the store until all synced watchers have received their pending events. Otherwise
+   * a watcher that is only waiting for its turn could be reported as compacted or lose a prev_kv.
    */
   compacting(revision: number): void {
     this.#enter();
@@ -263,7 +266,8 @@ export class WatchHub {
     const work = this.#work;
     work.renew(this.#turnWork);
     this.#live.step(this.#source);
-    // Give each of the three phases some budget, even if the previous phase used it all.
+    // Give each of the three phases of this method a minimum work budget, even if the previous phase has used up the
+    // whole budget.
     if (work.isSpent) work.renew(this.#turnWork / 4);
     this.#replay.step(this.#source);
     if (work.isSpent) work.renew(this.#turnWork / 4);
@@ -281,7 +285,10 @@ export class WatchHub {
     this.#leave();
   }
 
-  /** Unblocks a stream whose sink can accept deliveries again. The next steps deliver the events that it missed. */
+  /**
+   * Unblocks a stream whose sink can accept events again. The following calls to `step` deliver the events that the
+   * stream's watchers missed.
+   */
   drained(stream: WatchStream): void {
     if (stream.isClosed || !stream.isBlocked) return;
     this.#enter();
@@ -325,7 +332,7 @@ export class WatchHub {
     return Math.max(startRevision, next - 1) <= this.#live.revision;
   }
 
-  /** Removes watchers until the budget runs out. Returns true if all have been removed. */
+  /** Removes watchers until the work budget runs out. Returns true if all watchers have been removed. */
   #removeWatchers(watchers: Iterator<Watcher>): boolean {
     while (!this.#work.isSpent) {
       const { done, value } = watchers.next();

@@ -21,14 +21,23 @@ import { NO_BYTES } from "@quorate/platform";
 const COUNTER_BITS = 20;
 /** A counter saturates at this value and is never decremented afterwards. */
 const COUNT_MAX = 255;
-/** At most this many bytes are hashed: the first bytes of a stem, or the last bytes of a key. */
+/**
+ * At most this many bytes are hashed: the first bytes of a watched range's common prefix (its stem), or the last bytes
+ * of a key.
+ */
 const HASHED_BYTES_MAX = 128;
-/** Keys and stems use different hash seeds, so that a watched key does not match as a prefix. */
+/**
+ * Single keys and the common prefixes (stems) of ranges use different hash seeds, so that a watched key is not mistaken
+ * for a watched prefix.
+ */
 const [KEY_SEED, STEM_SEED] = [0x2c1b_3c6d, 0x297a_2d39];
 
 export class WatchedKeyBloomFilter {
   #counters: Uint8Array = NO_BYTES;
-  /** The number of ranges for each stem length. The last element is never 0. */
+  /**
+   * The number of watched ranges, indexed by the length of the range's common prefix (its stem). The last element is
+   * never 0.
+   */
   readonly #stemCounts: number[] = [];
 
   /** Adds (`change` = 1) or removes (`change` = -1) a watched key or range. */
@@ -89,7 +98,7 @@ function hashOf(seed: number, buffer: Uint8Array, start: number, end: number): n
   return hash;
 }
 
-/** A step of FNV-1a. */
+/** Adds one byte to an FNV-1a hash. */
 function withByte(hash: number, byte: number): number {
   return Math.imul(hash ^ byte, 0x0100_0193);
 }

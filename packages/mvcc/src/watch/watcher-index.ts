@@ -15,7 +15,7 @@ export class WatcherIndex {
   readonly #ranges = new IntervalTree<WatchGroup>();
   readonly #filter: WatchedKeyBloomFilter | null;
 
-  /** `filter` must be empty. Pass null for a small, short-lived index, which is faster without one. */
+  /** `filter` must be empty. Pass null for a small, short-lived index, which is faster without a Bloom filter. */
   constructor(filter: WatchedKeyBloomFilter | null) {
     this.#filter = filter;
   }
@@ -116,9 +116,12 @@ export class ChangeMatcher {
   readonly #work: WatchBudget;
   readonly #key = new KeyView();
   readonly #found: WatchGroup[] = [];
-  /** The last group matched for the current change, where matching resumes; null at the start of a change. */
+  /**
+   * If matching paused partway through a change, the last watcher group matched, after which matching resumes. Null at
+   * the start of a change.
+   */
   #last: WatchGroup | null = null;
-  /** The event for the current change; null until some group needs it. */
+  /** The watch event for the change being matched; null until some watcher group needs the event. */
   #event: ChangeEvent | null = null;
   /** The encoded size of the last change's event; 0 if no group needed it. */
   eventSizeBytes = 0;
@@ -136,8 +139,9 @@ export class ChangeMatcher {
   }
 
   /**
-   * Reports a change to all matching groups. The record is borrowed until return. Returns false if the budget runs out
-   * first; the next call with the same change resumes. Hot path: see bench/watch.ts.
+   * Reports a change to all watcher groups whose key or range matches. The record is borrowed until return. Returns
+   * false if the work budget runs out first; the next call with the same change resumes the matching. Hot path: see
+   * bench/watch.ts.
    */
   match(revision: number, isDelete: boolean, record: Uint8Array, start: number, end: number): boolean {
     const key = this.#key;

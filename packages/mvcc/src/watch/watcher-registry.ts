@@ -17,7 +17,8 @@ export class WatcherRegistry {
   /** The unblocked streams that have unsynced watchers, in the order in which they are served. */
   readonly ready: LinkedList<WatchStream> = new LinkedList();
   /**
-   * The next watcher that `SyncedDelivery` serves in its current group. Advanced here if that watcher leaves the list.
+   * The next watcher to which `SyncedDelivery` delivers events in its current group. The registry advances this cursor
+   * if that watcher leaves the group's list of synced watchers.
    */
   cursor: Watcher | null = null;
   watcherCount = 0;
@@ -67,8 +68,8 @@ export class WatcherRegistry {
   }
 
   /**
-   * Moves a served but still unsynced watcher to the back of its stream's queue, and that stream to the back of the
-   * stream queue.
+   * Moves a watcher that has received replayed events but is still unsynced to the back of its stream's queue. Also
+   * moves that stream to the back of the queue of streams.
    */
   toEnd(watcher: Watcher): void {
     const { stream } = watcher;

@@ -81,7 +81,10 @@ export interface WatcherOptions {
   readonly id: bigint;
   /** The key to watch, or the start of the range. Must not be empty. Copied. */
   readonly key: Uint8Array;
-  /** null: the key alone; "open": all keys from it on; otherwise the first key past the range, copied. */
+  /**
+   * The end of the watched range. Null watches only `key`, and "open" watches all keys from `key` on. Otherwise it is
+   * the first key past the range, and is copied.
+   */
   readonly rangeEnd: Uint8Array | "open" | null;
   /** The first revision to deliver; 0 means the next revision. Must not be negative. */
   readonly startRevision: number;
@@ -94,9 +97,9 @@ export interface WatcherOptions {
  */
 export interface WatchSink {
   /**
-   * Queues all of `events` after the earlier deliveries, with `revision` in the response header. The events are shared
-   * and immutable. Returns false, accepting nothing, if the sink is full; its owner then calls `WatchHub.drained` once
-   * there is space. An empty sink must accept any delivery.
+   * Queues all of `events` for the watcher, after the events delivered earlier, with `revision` in the response header.
+   * The events are shared and immutable. Returns false, accepting nothing, if the sink is full; the server then calls
+   * `WatchHub.drained` once there is space. An empty sink must accept events of any size.
    */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean;
   /**
@@ -115,7 +118,8 @@ export class WatchStream implements Linked<WatchStream> {
   readonly waiting: Set<Watcher> = new Set();
   compactedCount = 0;
   /**
-   * The most recently synced watcher, if it is still synced. The next watcher of the same group is inserted next to it.
+   * The stream's most recently synced watcher, if it is still synced. The stream's next watcher in the same group is
+   * inserted beside it, so that a stream's watchers are adjacent in the group's list.
    */
   latestSynced: Watcher | null = null;
   /** True if the sink rejected a delivery or `WatchHub.hold` was called, and the stream has not drained since. */
@@ -134,19 +138,25 @@ export class WatchStream implements Linked<WatchStream> {
 /** All watchers of one key or one range. A change is matched against groups, not against watchers. */
 export class WatchGroup {
   readonly key: Uint8Array;
-  /** null: the key alone; "open": all keys from it on; otherwise the first key past the range. */
+  /**
+   * The end of the watched range. Null means only `key`, and "open" means all keys from `key` on. Otherwise it is the
+   * first key past the range.
+   */
   readonly rangeEnd: Uint8Array | "open" | null;
   /**
-   * The group's synced watchers. Those of one stream are mostly adjacent, so that each connection is written to once.
+   * The group's synced watchers. Watchers of the same stream are mostly adjacent in the list, so that delivering an
+   * event writes to each connection only once.
    */
   readonly synced: LinkedList<Watcher> = new LinkedList();
   /** The number of synced and unsynced watchers in the group. */
   watcherCount = 0;
-  /** The events that `SyncedDelivery` has found for the synced watchers; null outside a run. */
+  /**
+   * The events that `SyncedDelivery` has found for the group's synced watchers; null while no delivery is in progress.
+   */
   live: FoundEvents | null = null;
   /**
-   * The first revision that `UnsyncedReplay` reads for this group's unsynced watchers; 0 if the group is not in the
-   * current run.
+   * The first revision that `UnsyncedReplay` reads for this group's unsynced watchers; 0 if the current history replay
+   * does not include this group.
    */
   replayFrom = 0;
   /** The events that `UnsyncedReplay` has found for the group's unsynced watchers. */
@@ -176,8 +186,8 @@ export class Watcher implements Linked<Watcher> {
   /** Flags for the sink's own use. The hub ignores them. */
   sinkFlags = 0;
   /**
-   * The revision of the newest event that the sink has accepted. It is separate from `next` so that an assertion can
-   * cross-check the two.
+   * The revision of the newest event that the sink has accepted for this watcher. It is tracked separately from `next`
+   * so that an assertion can check the two fields against each other.
    */
   deliveredRevision = 0;
   /** The links in the group's list while the watcher is synced, or in the stream's list while it is unsynced. */

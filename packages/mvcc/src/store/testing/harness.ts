@@ -87,7 +87,7 @@ export class TestStore {
     this.#entries = this.backend.appliedIndex;
   }
 
-  /** Seals all changes so far as one applied Raft entry. */
+  /** Tells the backend that one Raft entry has been applied, which makes all changes so far ready to flush. */
   applied(): void {
     this.#entries++;
     this.backend.applied(this.#entries, 1);
@@ -99,14 +99,14 @@ export class TestStore {
     this.flushSealed();
   }
 
-  /** Flushes the sealed entries, but nothing of an entry that is still being applied. */
+  /** Flushes the changes of the fully applied Raft entries, but none of an entry that is still being applied. */
   flushSealed(): void {
     let failure: Error | null | undefined;
     this.backend.flush((error) => {
       failure = error;
     });
     while (this.storage.step()) {
-      // One commit at a time; close and defragment are not used here.
+      // Run the storage's pending operations, which here are only commits, until none is left.
     }
     if (failure instanceof Error) throw failure;
   }
@@ -120,14 +120,14 @@ export class TestStore {
 
   compactAll(budget = 1000): void {
     while (this.store.compactionStep(budget)) {
-      // Step until no compaction is pending.
+      // Keep compacting until no compaction is pending.
     }
   }
 
   hashKv(revision = 0, budget = 1000): { hash: number; compactRevision: number; revision: number } {
     const task = this.store.startHash(revision);
     while (task.step(budget)) {
-      // Step until the hash is complete.
+      // Keep hashing until the hash is complete.
     }
     return { hash: task.hash, compactRevision: task.compactRevision, revision: task.revision };
   }

@@ -1,7 +1,7 @@
 /**
  * A simple store for watch tests: all changes are in one list, which is searched linearly. A compaction immediately
- * removes what etcd's would: each key's changes before its newest one up to the compact revision, and that one too if
- * it is an earlier delete.
+ * removes what etcd's compaction would. For each key, it keeps only the newest change up to the compact revision and
+ * all later changes. That newest change is removed too if it is a delete before the compact revision.
  */
 
 import type { RecordSpan, RecordVisitor } from "../../backend/storage.ts";

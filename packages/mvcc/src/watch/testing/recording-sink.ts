@@ -20,7 +20,9 @@ interface Delivery {
   readonly watcher: Watcher;
   readonly revision: number;
   readonly events: readonly SeenEvent[];
-  /** The delivered object itself, so that tests can see what is shared. */
+  /**
+   * The SharedEvents object that was delivered, so that tests can check which watchers share the same encoded events.
+   */
   readonly shared: SharedEvents | null;
   /** The compact revision if this is a compaction notification; otherwise 0. */
   readonly compactRevision: number;
