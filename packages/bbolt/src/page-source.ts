@@ -4,7 +4,7 @@
  */
 import { BboltDamagedError, META_END, type Meta, readMeta, readUint64, viewOf } from "./page.ts";
 
-/** The file to read; a DiskFile (packages/platform) is one. */
+/** The bbolt file to read. DiskFile (packages/platform) implements this interface. */
 export interface BboltSource {
   sizeBytes(): number;
   /** Reads into `into[0, length)` from `position`; returns the bytes read, short only at the end of the file. */
@@ -28,7 +28,7 @@ export const PAGE_RUN_BYTES_MAX: number = (4 * 512 + 16) * 1024 * 1024;
 /** Larger pages are read in chunks of this size, since one system call reads less than 2 GiB. */
 const READ_BYTES_MAX = 1024 * 1024 * 1024;
 
-/** A page in memory, with the fields of its header. Reused from page to page. */
+/** A bbolt page in memory, with the fields of its header. One instance is reused for successive pages. */
 export class Page {
   id = 0;
   flags = 0;
@@ -41,7 +41,7 @@ export class Page {
   start = 0;
   end = 0;
 
-  /** Reads the header at `start`. */
+  /** Parses the page header at `bytes[start]` into this object's fields. */
   readHeader(): void {
     this.id = readUint64(this.view, this.start);
     this.flags = this.view.getUint16(this.start + 8, true);
@@ -82,8 +82,8 @@ export class PageSource {
   }
 
   /**
-   * Reads page `id` with its overflow into `page`.
-   * @throws BboltDamagedError if there is no such page, or not all of it.
+   * Reads page `id` and its overflow pages into `page`.
+   * @throws BboltDamagedError if the page does not exist or is incomplete.
    */
   load(id: number, page: Page): void {
     const { pageBytes, pageCount } = this;

@@ -41,7 +41,7 @@ const NO_FREELIST = 0xffff_ffff_ffff_ffffn;
 
 export interface Meta {
   readonly pageBytes: number;
-  /** The root page of the tree of buckets. */
+  /** The root page of the top-level B+tree, which maps bucket names to buckets. */
   readonly root: number;
   /** The freelist page. Null if there is no freelist, in which case every unreferenced page is free. */
   readonly freelist: number | null;
@@ -93,7 +93,7 @@ export function readMeta(from: DataView, at: number): Meta | null {
   };
 }
 
-/** FNV-1a over a meta's fields. */
+/** Returns the checksum of a meta page: the FNV-1a hash of its fields. */
 function checksum(of: DataView, at: number): bigint {
   let hash = 0xcbf29ce484222325n;
   for (let i = 16; i < 72; i++) hash = BigInt.asUintN(64, (hash ^ BigInt(of.getUint8(at + i))) * 0x100000001b3n);
@@ -110,7 +110,7 @@ export function writeUint64(to: DataView, at: number, value: number): void {
   to.setUint32(at + 4, Math.floor(value / 0x1_0000_0000), true);
 }
 
-/** A view of the bytes through which numbers are read and written. */
+/** Returns a DataView of the bytes, for reading and writing numbers. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

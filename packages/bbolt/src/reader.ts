@@ -40,8 +40,8 @@ export class BboltReader {
   readonly #buckets = new Map<string, BucketLocation>();
 
   /**
-   * Reads the meta pages and the tree of buckets.
-   * @throws BboltDamagedError if the file is not a bbolt file or those pages are corrupt; any error of the source.
+   * Reads the meta pages and the top-level B+tree that lists the buckets.
+   * @throws BboltDamagedError if the file is not a bbolt file or those pages are corrupt; any error from `source`.
    */
   constructor(source: BboltSource) {
     this.#pages = new PageSource(source);
@@ -71,9 +71,9 @@ export class BboltReader {
   }
 
   /**
-   * Visits a bucket's pairs in ascending order of keys until the visitor returns false. Does nothing if there is no
-   * such bucket.
-   * @throws BboltDamagedError, also for a bucket inside the bucket; any error of the source or the visitor.
+   * Visits a bucket's key-value pairs in ascending key order until the visitor returns false. Does nothing if the
+   * bucket does not exist.
+   * @throws BboltDamagedError for corruption or a nested bucket; any error from the source or the visitor.
    */
   visit(bucket: Uint8Array, visitor: BboltVisitor): void {
     const location = this.#buckets.get(hex(bucket, 0, bucket.length));
@@ -105,8 +105,8 @@ export class BboltReader {
   }
 
   /**
-   * Checks the whole file, as bbolt's own check does: all trees, including those of buckets inside buckets, that no
-   * page is used twice, and, if the file lists its free pages, that every page is either used or free.
+   * Checks the whole file, as bbolt's own check does. Validates every B+tree, including those of nested buckets, and
+   * that no page is used twice. If the file has a freelist, also checks that every page is either used or free.
    * @throws BboltDamagedError
    */
   check(): void {
@@ -178,14 +178,17 @@ function hex(bytes: Uint8Array, start: number, end: number): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString("hex");
 }
 
-/** The greatest depth allowed. A tree of a million pages is three levels deep; bbolt itself sets no limit. */
+/**
+ * The maximum depth of a B+tree that the reader accepts. A tree of a million pages is three levels deep; bbolt itself
+ * sets no limit.
+ */
 const DEPTH_MAX = 32;
 
 /** Receives the elements of a tree. */
 interface ElementVisitor {
   /**
-   * An element of the leaf: key and value are `page.bytes[keyStart, keyEnd)` and `[keyEnd, valueEnd)`, borrowed until
-   * return. Returns false to end the walk.
+   * Called for each element of a leaf page. Key and value are `page.bytes[keyStart, keyEnd)` and `[keyEnd, valueEnd)`,
+   * borrowed until return. Returns false to end the walk.
    */
   element(page: Page, isBucket: boolean, keyStart: number, keyEnd: number, valueEnd: number): boolean;
 }
@@ -194,7 +197,7 @@ interface ElementVisitor {
 interface BucketLocation {
   /** The tree's root page; 0 for an inline bucket. */
   readonly root: number;
-  /** The page that refers to the bucket, for errors. */
+  /** The ID of the page that refers to the bucket, for error messages. */
   readonly page: number;
   /** A copy of an inline bucket's single leaf, which is stored in the bucket's value. */
   readonly image: Uint8Array | null;
@@ -212,7 +215,7 @@ class PageSet {
     return (this.#bits[id >>> 3]! & (1 << (id & 7))) !== 0;
   }
 
-  /** Adds a page. False if it was there already. */
+  /** Adds a page ID to the set. Returns false if the set already contained the ID. */
   add(id: number): boolean {
     if (this.has(id)) return false;
     this.#bits[id >>> 3]! |= 1 << (id & 7);
@@ -224,7 +227,7 @@ class TreeReader {
   readonly #source: PageSource;
   readonly #visitor: ElementVisitor;
   readonly #visited: PageSet;
-  /** The current page of each level. */
+  /** The page being read at each level of the B+tree. */
   readonly #pages: Page[] = [];
   /** If set, only the path to this key is read. */
   #target: Uint8Array | null = null;
@@ -354,8 +357,9 @@ class TreeReader {
   }
 
   /**
-   * Validates a key's order. The low key of `previous` is the preceding key. For a page's first key `previous` is null,
-   * and the key is compared with `bound`, the range set by the parent branch.
+   * Checks that a key is in ascending order within its page. `previous` holds the preceding key as its lower bound. For
+   * a page's first key `previous` is null, and the key is instead compared with `bound`, the key range that the parent
+   * branch page assigns to this page.
    */
   #checkOrder(page: Page, at: number, start: number, end: number, previous: Bound | null, bound: Bound): void {
     const { bytes } = page;
@@ -382,7 +386,10 @@ class TreeReader {
     if (!isLeaf) this.#fail(page, 0, "an inline bucket that is no leaf");
   }
 
-  /** @param at position in the page's buffer. For an inline bucket the error names the page that holds it. */
+  /**
+   * Throws a BboltDamagedError for offset `at` in the page's buffer. For an inline bucket, the error names the page
+   * that holds the bucket.
+   */
   #fail(page: Page, at: number, detail: string): never {
     return this.#source.fail(page.id, at - page.start, detail);
   }
@@ -393,9 +400,9 @@ interface Bound {
   /** The buffer that holds the low key. */
   readonly bytes: Uint8Array;
   lowStart: number;
-  /** 0: there is no low key. */
+  /** The end offset of the lower-bound key in `bytes`; 0 if the range has no lower bound. */
   lowEnd: number;
-  /** The buffer that holds the high key; null: there is none. */
+  /** The buffer that holds the upper-bound key; null if the range has no upper bound. */
   highBytes: Uint8Array | null;
   highStart: number;
   highEnd: number;
@@ -411,7 +418,7 @@ const NO_BOUND: Bound = {
 };
 
 /**
- * Reads the value of a bucket's element: `page.bytes[at, end)`.
+ * Parses a bucket's location (its root page or inline leaf) from the leaf element's value at `page.bytes[at, end)`.
  * @throws BboltDamagedError
  */
 function readBucketLocation(source: PageSource, page: Page, at: number, end: number): BucketLocation {

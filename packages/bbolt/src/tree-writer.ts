@@ -21,16 +21,22 @@ import {
   writeUint64,
 } from "./page.ts";
 
-/** The file to write; a DiskFile (packages/platform) is one. */
+/** The bbolt file to write. DiskFile (packages/platform) implements this interface. */
 export interface BboltSink {
-  /** Writes all of `from[start, end)` at `position`, which only grows until the last write of a file. Borrowed until return. */
+  /**
+   * Writes all of `from[start, end)` at file offset `position`. Offsets increase from call to call, except for a file's
+   * last write, which is the meta pages. `from` is borrowed until return.
+   */
   write(from: Uint8Array, start: number, end: number, position: number): void;
 }
 
-/** The size of a write. Only a page with a large value is longer. */
+/**
+ * The size of the output buffer, and so of each write to the file. Only a page with a large value causes a longer
+ * write.
+ */
 const OUTPUT_BYTES = 256 * 1024;
 
-/** The first page after the two metas. */
+/** The ID of the first page after the two meta pages. */
 const FIRST_PAGE = 2;
 
 /**
@@ -58,8 +64,8 @@ export class PageOutput {
   }
 
   /**
-   * Begins a page of `contentBytes` with its header. The caller writes or appends all that follows the header and then
-   * calls {@link endPage}. Returns the page's id.
+   * Starts a page with `contentBytes` of contents by writing the page header, and returns the page's ID. The caller
+   * then writes the contents and calls {@link endPage}.
    */
   beginPage(flag: PageFlag, count: number, contentBytes: number): number {
     const id = this.nextPage;
@@ -69,7 +75,7 @@ export class PageOutput {
     return id;
   }
 
-  /** Fills the page up with zeroes. */
+  /** Pads the rest of the current page with zeroes. */
   endPage(): void {
     const rest = (this.#position + this.#used) % this.pageBytes;
     if (rest === 0) return;
@@ -78,7 +84,10 @@ export class PageOutput {
     this.buffer.fill(0, at, at + zeroes);
   }
 
-  /** Reserves `sizeBytes` of `buffer` and returns where. The caller fills them before it calls another method. */
+  /**
+   * Reserves `sizeBytes` in `buffer` and returns their offset. The caller must fill the reserved bytes before it calls
+   * another method.
+   */
   claim(sizeBytes: number): number {
     assert(sizeBytes <= OUTPUT_BYTES, "what is claimed is smaller than the output's buffer");
     if (this.#used + sizeBytes > OUTPUT_BYTES) this.flush();
@@ -107,7 +116,10 @@ export class PageOutput {
   }
 }
 
-/** Copies `from[start, end)`. Short keys are copied by a loop, which is faster than making a view of them. */
+/**
+ * Copies `from[start, end)` to `into` at `at`. Short keys are copied in a loop, which is faster than creating a
+ * subarray.
+ */
 function copyInto(into: Uint8Array, at: number, from: Uint8Array, start: number, end: number): void {
   if (end - start > 40) into.set(from.subarray(start, end), at);
   else for (let i = start; i < end; i++) into[at + i - start] = from[i]!;
@@ -115,9 +127,9 @@ function copyInto(into: Uint8Array, at: number, from: Uint8Array, start: number,
 
 export class TreeWriter {
   readonly #output: PageOutput;
-  /** A page is written when another element would make it longer than this. */
+  /** A page counts as full, and is written out, when another element would make it longer than this many bytes. */
   readonly #fillBytes: number;
-  /** The flags of every element: 0, or {@link BUCKET_FLAG} in the tree of buckets. */
+  /** The flags of every leaf element: 0, or {@link BUCKET_FLAG} in the top-level tree, whose values are buckets. */
   readonly #elementFlags: number;
 
   /** The concatenated keys and values of the current leaf. */
@@ -175,7 +187,9 @@ export class TreeWriter {
     this.#count++;
   }
 
-  /** Writes the rest of the tree and returns the page of its root. The writer is then ready for another tree. */
+  /**
+   * Writes the tree's remaining pages and returns the ID of its root page. The writer is then ready for another tree.
+   */
   end(): number {
     if (this.#count > 0 || this.#levels.length === 0) this.#writeLeaf();
     let root = -1;
@@ -190,8 +204,8 @@ export class TreeWriter {
   }
 
   /**
-   * Finishes a bucket's tree and returns the bucket's value in the tree of buckets. For an inline bucket, the value
-   * contains all pairs.
+   * Finishes a bucket's B+tree, and returns the value to store under the bucket's name in the top-level tree. For an
+   * inline bucket, that value contains all the bucket's key-value pairs.
    */
   endBucket(): Uint8Array {
     const isInline = this.#levels.length === 0 && this.#leafBytes <= this.#output.pageBytes / 4;
@@ -264,7 +278,10 @@ export class TreeWriter {
     this.#addChild(0, key, keyStart, keyEnd, id);
   }
 
-  /** Adds a written branch page to its parent level, and removes the page's children from their level. */
+  /**
+   * After a branch page has been written, adds the page as a child to the parent level, and removes the page's own
+   * children from the pending children in `branch`.
+   */
   #promoteBranch(level: number, branch: BranchLevel, written: { readonly id: number; readonly count: number }): void {
     this.#addChild(level, branch.keys, 0, branch.keyBytes(0), written.id);
     branch.removeFirst(written.count);
@@ -277,14 +294,15 @@ export class TreeWriter {
       this.#levels.push(branch);
     }
     const isFull = branch.pageBytes + ELEMENT_BYTES + (keyEnd - keyStart) > this.#fillBytes;
-    // Keep one child for the next page, so that it has at least two.
+    // Write the full branch page without its last child. That child moves to the next branch page, so that the next
+    // page has at least two children.
     if (isFull && branch.count > 2)
       this.#promoteBranch(level + 1, branch, branch.write(this.#output, branch.count - 1));
     branch.add(key, keyStart, keyEnd, child);
   }
 }
 
-/** The current branch page of one level. */
+/** The branch page that is being filled at one level of the B+tree. */
 class BranchLevel {
   /** The concatenated keys of the children. */
   readonly keys: Uint8Array;
@@ -293,7 +311,8 @@ class BranchLevel {
   #dataBytes = 0;
 
   constructor(pageBytes: number) {
-    // No page is written before there are three children, however long their keys are.
+    // Leave space for three keys of the maximum size, because a branch page is not written until it has three children,
+    // however long their keys are.
     this.keys = Buffer.allocUnsafeSlow(pageBytes + 3 * KEY_BYTES_MAX);
   }
 
@@ -320,7 +339,7 @@ class BranchLevel {
     this.#children.push(child);
   }
 
-  /** Writes a page of the first `count` children, which stay here until they are removed. */
+  /** Writes a branch page with the first `count` children. Does not remove those children from this level. */
   write(output: PageOutput, count: number): { readonly id: number; readonly count: number } {
     const dataBytes = this.#dataBytesOf(count);
     const id = output.beginPage(PageFlag.branch, count, PAGE_HEADER_BYTES + count * ELEMENT_BYTES + dataBytes);

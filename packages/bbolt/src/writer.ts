@@ -24,7 +24,9 @@ export interface BboltWriterOptions {
 const DEFAULT_PAGE_BYTES = 4096;
 const DEFAULT_FILL = 0.9;
 
-/** The transaction id of the second meta page, which is the current one. The first has the id before it. */
+/**
+ * The transaction ID of the second meta page, which is the current meta page. The first meta page has this ID minus 1.
+ */
 const TXID = 1n;
 
 export class BboltWriter {
@@ -34,7 +36,10 @@ export class BboltWriter {
   readonly #buckets: TreeWriter;
   #bucket: Uint8Array | null = null;
   #isFinished = false;
-  /** The finished buckets, for the tree of buckets; a file has few. */
+  /**
+   * The name and value of each finished bucket, kept in memory until the top-level tree that lists the buckets is
+   * written. A file has few buckets.
+   */
   readonly #ended: { readonly name: Uint8Array; readonly value: Uint8Array }[] = [];
 
   constructor(options: BboltWriterOptions) {
@@ -48,13 +53,16 @@ export class BboltWriter {
     this.#buckets = new TreeWriter(this.#output, { fill, holdsBuckets: true });
   }
 
-  /** Begins a bucket, whose name must be greater than those before. The name is copied. */
+  /** Starts a bucket, whose name must sort after the names of all earlier buckets. The name is copied. */
   beginBucket(name: Uint8Array): void {
     assert(this.#bucket === null && !this.#isFinished, "a bucket begins when the one before has ended");
     this.#bucket = Uint8Array.from(name);
   }
 
-  /** Adds `key[keyStart, keyEnd)`, greater than the bucket's keys before, with its value. Borrowed until return. */
+  /**
+   * Adds the key `key[keyStart, keyEnd)` and its value to the current bucket. The key must sort after all earlier keys
+   * in the bucket. Key and value are borrowed until return.
+   */
   put(
     key: Uint8Array,
     keyStart: number,
@@ -73,7 +81,10 @@ export class BboltWriter {
     this.#bucket = null;
   }
 
-  /** Writes the rest, the meta pages last, and returns the size of the file in bytes. The caller syncs the file. */
+  /**
+   * Writes the remaining pages, the meta pages last, and returns the size of the file in bytes. The caller fsyncs the
+   * file.
+   */
   finish(): number {
     assert(this.#bucket === null && !this.#isFinished, "a file is finished once, when its last bucket has ended");
     this.#isFinished = true;

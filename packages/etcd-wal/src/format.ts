@@ -79,7 +79,7 @@ function hex16(value: number): string {
 export class EtcdLogDamagedError extends Error {
   readonly kind = "EtcdLogDamaged";
   readonly file: string;
-  /** Where the bad record begins in the file, or where the file ends too early. */
+  /** The byte offset in the file at which the bad record begins, or at which the file ends prematurely. */
   readonly offset: number;
   readonly reason: string;
 

@@ -97,7 +97,7 @@ class Segment {
   readonly #bytes: Buffer;
   readonly #isLast: boolean;
   readonly #record = new RecordView();
-  /** Where the last record read ends in the file. */
+  /** The file offset at which the most recently read record ends. */
   endOffset = 0;
   torn: TornTail | null = null;
 
@@ -150,14 +150,15 @@ class Segment {
     }
   }
 
-  /** Reads the record at `endOffset`; false at the end of the log in this segment. */
+  /** Reads the record at `endOffset`. Returns false if the segment has no more records. */
   #next(chain: number): boolean {
     const at = this.endOffset;
     const bytes = this.#bytes;
     if (at === bytes.length) return false;
     if (bytes.length - at < WORD_BYTES) return this.#tear("the file ends inside a record", bytes.length, chain);
     if (isZero(bytes, at, at + WORD_BYTES)) {
-      // etcd would treat this as the end of the WAL, whatever follows.
+      // A zero length field normally ends the segment, and etcd ignores whatever follows. If valid records follow the
+      // zeroes, report corruption instead.
       if (this.#isFollowed(chain)) this.#fail("zeroes where a record begins, and records behind them");
       return false;
     }
@@ -180,7 +181,7 @@ class Segment {
     return false;
   }
 
-  /** Whether `[start, end)` has a sector, or the part of one, that is all zeroes. */
+  /** True if any sector, or the part of a sector that is within `[start, end)`, is all zeroes. */
   #hasZeroSector(start: number, end: number): boolean {
     for (let at = start; at < end; ) {
       const sectorEnd = Math.min(end, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES);
@@ -191,8 +192,9 @@ class Segment {
   }
 
   /**
-   * True if the bad record at `endOffset` is corruption rather than a torn write: only its length is wrong, or it is
-   * followed by a record that continues its checksum, or by two records with chained checksums.
+   * True if the bad record at `endOffset` is corruption rather than a torn write. That is the case if only the record's
+   * length is wrong, or if valid data follows: a record that continues the running checksum, or two consecutive records
+   * whose checksums chain.
    */
   #isFollowed(chain: number): boolean {
     const bytes = this.#bytes;
@@ -203,7 +205,8 @@ class Segment {
     const first = new RecordView();
     const second = new RecordView();
     for (let at = this.endOffset + WORD_BYTES; at + WORD_BYTES <= bytes.length; at += WORD_BYTES) {
-      // Skip zeroes quickly. A record begins with its length, which is never a multiple of 2^32.
+      // Skip offsets whose next four bytes are zero. No record can start there, because a record begins with its
+      // length, whose low 32 bits are never all zero.
       if ((bytes[at]! | bytes[at + 1]! | bytes[at + 2]! | bytes[at + 3]!) === 0) continue;
       if (first.read(bytes, at) !== null) continue;
       if (hasHead && crc32c(bytes, bad.crc, first.dataStart, first.dataEnd) === first.crc) return true;
@@ -218,7 +221,9 @@ class Segment {
   }
 }
 
-/** The fields of a record and where its data lies in the segment. Reused from record to record. */
+/**
+ * A parsed WAL record: its fields, and the offsets of its data in the segment. One instance is reused for all records.
+ */
 class RecordView {
   type = 0;
   crc = 0;
@@ -262,7 +267,10 @@ class RecordView {
     }
   }
 
-  /** Reads the record's fields. With `endsWithData` it ends with its data, wherever that ends. */
+  /**
+   * Parses the record's protobuf fields. If `endsWithData` is true, the record is taken to end where its data field
+   * ends, instead of at `end`.
+   */
   #readFields(bytes: Buffer, start: number, end: number, endsWithData = false): string | null {
     const reader = this.#reader;
     reader.reset(bytes, start, end);
@@ -325,14 +333,14 @@ export class LogBuilder {
   #marks: SnapshotMark[] = [];
   #entries: Entry[] = [];
 
-  /** Data is borrowed until return. */
+  /** Handles a metadata record. `data` is borrowed until the call returns. */
   onMetadata(data: Uint8Array): void {
     if (this.#metadata === null) this.#metadata = Uint8Array.from(data);
     else if (Buffer.compare(this.#metadata, data) !== 0) throw new MalformedRecord("segments of different members");
   }
 
   onEntry(data: Uint8Array): void {
-    // Copied, because a view would keep the whole segment in memory.
+    // Copy the record's data, because a view would keep the whole segment in memory.
     const entry = decodeEntryRecord(Uint8Array.from(data));
     const entries = this.#entries;
     const last = this.#lastIndex;
@@ -367,7 +375,8 @@ export class LogBuilder {
     }
     if (this.#start !== null && mark.index <= this.#start.index) return;
     const known = this.#termAt(mark.index);
-    // The leader's snapshot conflicts with the local entry, so the entries after it cannot be committed.
+    // The snapshot from the leader has a different term than the local entry at the same index, so the local entries
+    // after that index cannot be committed and are discarded.
     if (known !== null && known !== mark.term) this.#cut(mark.index + 1);
     this.#marks.push(mark);
     this.#settle();
@@ -392,7 +401,10 @@ export class LogBuilder {
     };
   }
 
-  /** The index of the last entry, or of the start; null while neither is known. */
+  /**
+   * The index of the last entry or, without entries, of the snapshot marker at which the log starts. Null if neither
+   * has been read yet.
+   */
   get #lastIndex(): number | null {
     return this.#entries[this.#entries.length - 1]?.index ?? this.#start?.index ?? null;
   }
@@ -402,7 +414,7 @@ export class LogBuilder {
     return this.#entries[index - first]?.term ?? null;
   }
 
-  /** Removes the entries from this one's index on, which it replaces. */
+  /** Removes the entries that the given entry overwrites: all entries from its index on. */
   #truncate({ index, term }: Entry): void {
     const first = this.#entries[0]?.index ?? Number.POSITIVE_INFINITY;
     if (index < first) throw new MalformedRecord(`entry ${index} comes again, and the log begins behind it`);
@@ -428,7 +440,8 @@ export class LogBuilder {
     this.#marks = this.#marks.filter(({ index }) => index > mark.index);
     const entries = this.#entries;
     const first = entries[0]?.index ?? 0;
-    // The entries between this marker and the first entry were in a released segment, so a later marker must follow.
+    // The log cannot start at this snapshot marker, because the entries right after the marker were in a segment that
+    // etcd has deleted. A later marker must follow.
     if (first > mark.index + 1) return;
     this.#start = mark;
     if (entries.length > 0) entries.splice(0, mark.index + 1 - first);

@@ -97,7 +97,7 @@ export function decodeMarkRecord(data: Uint8Array): SnapshotMark {
   return { index: index as Index, term: term as Term, confState };
 }
 
-/** The entry's data is a view of `data`. */
+/** Decodes the Raft entry in a WAL record. The entry's data is a view of `data`, not a copy. */
 export function decodeEntryRecord(data: Uint8Array): Entry {
   checkFields(data, "entry", [VARINT, VARINT, VARINT, BYTES]);
   const entry = decoded("entry", () => decodeEntry(data));
@@ -116,7 +116,10 @@ function checkFields(data: Uint8Array, noun: string, wireTypes: readonly number[
   readFields(data, noun, wireTypes, (field, reader) => reader.skip((field << 3) | wireTypes[field - 1]!));
 }
 
-/** Visits the fields. `wireTypes` has the wire type of each field that the message may have, by its number. */
+/**
+ * Visits the fields of a protobuf message. `wireTypes` lists the fields that the message may have: the wire type for
+ * each field number.
+ */
 function readFields(
   data: Uint8Array,
   noun: string,

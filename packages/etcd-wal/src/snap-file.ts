@@ -35,7 +35,10 @@ export function writeSnapFile(disk: Disk, directory: string, snapshot: Snapshot)
   }
 }
 
-/** @throws EtcdLogDamagedError, any error of the disk (ENOENT if there is no such file). */
+/**
+ * Reads an etcd snapshot file (`.snap`).
+ * @throws EtcdLogDamagedError, or any disk error (ENOENT if the file does not exist).
+ */
 export function readSnapFile(disk: Disk, path: string): Snapshot {
   const bytes = readFile(disk, path);
   let crc = 0;

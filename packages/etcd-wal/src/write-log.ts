@@ -25,7 +25,7 @@ export interface WriteLogOptions {
   readonly identity: LogIdentity;
   /** The snapshot marker that precedes the entries. Index 0 means that the log is complete from its beginning. */
   readonly start: SnapshotMark;
-  /** The entries after the start, in order and without gaps. */
+  /** The entries after the snapshot marker `start`, in order and without gaps. */
   readonly entries: readonly Entry[];
   /** The hard state. Its commit index must be between `start` and the last entry. */
   readonly hardState: HardState;
@@ -65,9 +65,12 @@ export function writeEtcdLog(options: WriteLogOptions): void {
   disk.syncDirectory(directory);
 }
 
-/** The usual size of a write. */
+/** The size of the output buffer, and so the usual size of a write to the segment file. */
 const BUFFER_BYTES = 1024 * 1024;
-/** The most bytes that a record takes besides its data: word, three tags, type, crc, length, padding. */
+/**
+ * The maximum overhead of a record besides its data, in bytes: length word, three protobuf tags, type, CRC, data length
+ * and padding.
+ */
 const RECORD_BYTES = 32;
 
 /** Writes the records of one segment, with buffering. The running checksum (the chain) continues across segments. */
@@ -93,7 +96,7 @@ export class SegmentOutput {
     return this.#position + this.#buffered;
   }
 
-  /** The chain after the last record. */
+  /** The running checksum after the last record written. */
   get chain(): number {
     return this.#chain;
   }
@@ -104,7 +107,7 @@ export class SegmentOutput {
 
   /** Adds a record. `write` must write exactly `sizeBytes` of data at the given offset. */
   putInPlace(type: number, sizeBytes: number, write: (into: Buffer, at: number) => void): void {
-    // Called before `#buffer` is read, which it may replace.
+    // Call `#begin` before reading `#buffer`, because `#begin` may replace the buffer.
     const at = this.#begin(sizeBytes);
     write(this.#buffer, at);
     this.#end(type, sizeBytes);

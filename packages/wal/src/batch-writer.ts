@@ -24,9 +24,15 @@ import {
 } from "./format.ts";
 import type { Head, SnapshotMark } from "./records.ts";
 
-/** The parts of a chunked batch, in order. `data` is borrowed until the last chunk is durable. */
+/**
+ * The byte ranges that make up a WAL batch that is written in chunks, in order. `data` is borrowed until the last chunk
+ * is durable.
+ */
 interface ChunkedBatchParts {
-  /** The batch's first bytes. The header in them is complete except for the checksum at `checksumAt`. */
+  /**
+   * The batch's bytes before the large entry's data. The batch header in these bytes is complete, except for the
+   * checksum at offset `checksumAt`.
+   */
   readonly before: Buffer;
   readonly checksumAt: number;
   readonly data: Uint8Array;
@@ -37,7 +43,7 @@ interface BatchLocation {
   readonly salt: number;
   readonly sequence: number;
   readonly startSector: number;
-  /** The seed for the checksum. */
+  /** The seed for this batch's checksum, which chains the batch to the previous batch. */
   readonly chain: number;
 }
 
@@ -65,10 +71,13 @@ class ChunkedBatch {
   readonly #location: BatchLocation;
   readonly #length: number;
   readonly #chunkSectors: number;
-  /** The batch's sectors up to the end of its first page, kept until everything else is durable. */
+  /**
+   * The batch's first sectors, up to the first page boundary. They are held back and written last, once the rest of the
+   * batch is durable.
+   */
   readonly #first: Buffer;
   readonly #firstSectors: number;
-  /** Sectors of the batch encoded so far. */
+  /** The number of the batch's sectors that have been encoded so far. */
   #encoded = 0;
 
   /** `chunkBytes` must be a multiple of the page size. The first chunk is ready on return. */
@@ -87,7 +96,10 @@ class ChunkedBatch {
     this.next();
   }
 
-  /** Prepares the next chunk; call it when the current one is durable. Returns false if there is none. */
+  /**
+   * Encodes the batch's next chunk into the buffer. Call it when the current chunk is durable. Returns false if no
+   * chunk is left.
+   */
   next(): boolean {
     if (this.sector === this.#location.startSector && this.buffer === this.#first) return false;
     if (this.#encoded < this.sectorCount) {
@@ -124,7 +136,9 @@ class ChunkedBatch {
     return padded;
   }
 
-  /** Copies `[from, until)` of the joined parts to the buffer's beginning. */
+  /**
+   * Copies the byte range `[from, until)` of the batch, whose parts are in separate arrays, to the start of the buffer.
+   */
   #gather(from: number, until: number): void {
     const { before, data, after } = this.#parts;
     let start = 0;
@@ -137,18 +151,24 @@ class ChunkedBatch {
   }
 }
 
-/** If a large batch has made the buffer longer than this, the next smaller batch replaces it by a shorter one. */
+/**
+ * If a large batch has grown the write buffer beyond this size, the buffer is replaced by a smaller buffer when the
+ * next small batch begins.
+ */
 const KEEP_BYTES = 4_194_304;
 const INITIAL_BYTES = 262_144;
 const HIGH = 4_294_967_296;
 
 export class BatchWriter {
-  /** After `finish`: the bytes to write, `[0, endByte)`, at `sector`. Borrowed by the disk until its write is done. */
+  /**
+   * After `finish`, `buffer[0, endByte)` holds the bytes to write at sector number `sector` of the segment. The disk
+   * borrows the buffer until the write completes.
+   */
   buffer: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   endByte = 0;
   sector = 0;
   sectorCount = 0;
-  /** After `finish`: the checksum, which seeds the next batch's. */
+  /** After `finish`, the batch's checksum, which is the seed for the next batch's checksum. */
   chain = 0;
 
   #at = 0;
@@ -201,7 +221,10 @@ export class BatchWriter {
     if (head.mark !== null) this.#bytes(head.mark.confState);
   }
 
-  /** Entries `[from, until)`, at least one, with consecutive indexes. Their data is copied. */
+  /**
+   * Adds `entries[from, until)` to the batch, copying their data. There must be at least one entry, and the indexes
+   * must be consecutive.
+   */
   entries(entries: readonly Entry[], from: number, until: number): void {
     this.#u32(RecordKind.Entries);
     this.#u32(until - from);
@@ -223,7 +246,7 @@ export class BatchWriter {
 
   /** Adds the single entry of a chunked batch. Its data is borrowed until the last chunk is durable. */
   largeEntry({ index, term, type, data }: Entry): void {
-    // An entries record with count 0 flags the batch as chunked.
+    // Write an "entries" record with a count of 0, which tells recovery that this batch was written in chunks.
     this.#u32(RecordKind.Entries);
     this.#u32(0);
     this.#u64(index);
@@ -238,8 +261,8 @@ export class BatchWriter {
   }
 
   /**
-   * Adds a hard state with `commit` as its commit index. If a save spans several batches, no batch may commit entries
-   * of a later batch.
+   * Adds a hard state to the batch, with `commit` as its commit index. If one save is split into several batches,
+   * `commit` must not cover entries that are only written in a later batch.
    */
   hardState(state: HardState, commit: number): void {
     this.#u32(RecordKind.HardState);
@@ -257,7 +280,10 @@ export class BatchWriter {
     this.#bytes(mark.confState);
   }
 
-  /** Completes the batch: adds the checksum and sector stamps, and pads with zeroes to a page boundary. */
+  /**
+   * Completes the batch: adds the checksum and each sector's trailer (its stamp), and pads with zeroes to a page
+   * boundary.
+   */
   finish(salt: number, sequence: number, startSector: number, chain: number, chunkBytes: number): void {
     const buffer = this.buffer;
     const length = this.#at;

@@ -114,6 +114,6 @@ function removeUnfinished(disk: Disk, path: string): void {
   try {
     if (disk.exists(path)) disk.remove(path);
   } catch {
-    // The next attempt removes it.
+    // Ignore the error: the next attempt to create the WAL removes the file.
   }
 }

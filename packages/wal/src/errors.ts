@@ -9,7 +9,7 @@ import { isNoSpace, throwIfBroken } from "@quorate/platform";
 export class WalCorruptError extends Error {
   readonly kind = "WalCorrupt";
   readonly file: string;
-  /** Byte offset in `file` of the batch or sector that is wrong. */
+  /** The byte offset in `file` of the corrupt batch or sector. */
   readonly offset: number;
   readonly reason: string;
 

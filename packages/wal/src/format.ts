@@ -76,18 +76,25 @@ export const MARK_FIXED_BYTES: number = 4 + 4 + 8 + 8 + 4;
 /** The offset of the WAL's identity in sector 0. It is read first, because every integrity check depends on it. */
 export const IDENTITY_OFFSET: number = LABEL.length + BATCH_HEADER_BYTES + 8;
 
-/** Kept small because even an empty WAL occupies a few segments, and startup reads all of them. */
+/**
+ * The default size of a WAL segment. Kept small because even an empty WAL occupies a few segments, and startup reads
+ * every segment.
+ */
 export const DEFAULT_SEGMENT_BYTES = 16_777_216;
 const MIN_SEGMENT_BYTES = 16_384;
 const SEGMENT_BYTES_MAX = 1_073_741_824;
 
-/** The largest entry. A message between members has the same limit; the server keeps proposals well below it. */
+/**
+ * The maximum size of a Raft entry. Messages between members have the same limit, and the server keeps proposals well
+ * below that limit.
+ */
 export const ENTRY_BYTES_MAX = 536_870_912;
 
 /**
- * Metadata and conf state are each limited to 1/16 of a segment. So a head with the largest metadata and snapshot
- * marker, plus an entry of half a segment, always fits in one segment: 1/16 + 1/16 + 1/2, and 1/80 for stamps and
- * headers. A larger entry may get a dedicated segment of the required size; each segment's head records its size.
+ * Returns the size limit for the WAL's metadata and for a Raft conf state: 1/16 of a segment each. A segment header
+ * with both at their limit, plus an entry of half a segment, then always fits in one segment: 1/16 + 1/16 + 1/2, plus
+ * 1/80 for sector trailers and headers. A larger entry may get a dedicated segment of the required size; each segment's
+ * header records the segment's size.
  */
 export function maxMetadataBytes(segmentBytes: number): number {
   return segmentBytes / 16;
@@ -96,7 +103,8 @@ export function maxConfStateBytes(segmentBytes: number): number {
   return segmentBytes / 16;
 }
 /**
- * A larger save is split into several batches, which bounds the buffer size and the space wasted at a segment rollover.
+ * Returns the target size of a batch (one durable write). A larger save is split into several batches, which bounds the
+ * buffer size and the space wasted at a segment rollover.
  */
 export function batchGoalBytes(segmentBytes: number): number {
   return segmentBytes / 8;
@@ -106,12 +114,18 @@ export function chunkBytes(segmentBytes: number): number {
   return Math.max(PAGE_BYTES, segmentBytes / 16 - ((segmentBytes / 16) % PAGE_BYTES));
 }
 
-/** The size of a new segment whose first batch has `logicalBytes`. */
+/**
+ * Returns the size for a new segment whose first batch has `logicalBytes` of payload: `usualBytes`, or more if the
+ * batch needs more.
+ */
 export function segmentBytesFor(logicalBytes: number, usualBytes: number): number {
   return Math.max(usualBytes, Math.ceil((sectorsFor(logicalBytes) * SECTOR_BYTES) / PAGE_BYTES) * PAGE_BYTES);
 }
 
-/** Returns the number of sectors from `sector` to the end of its page. A chunked batch writes these sectors last. */
+/**
+ * Returns the number of sectors from `sector` to the next page boundary. When a large batch is written in chunks, these
+ * first sectors are written last.
+ */
 export function sectorsToPageEnd(sector: number): number {
   return PAGE_SECTORS - (sector % PAGE_SECTORS);
 }
@@ -152,8 +166,8 @@ export const UNWRITTEN = -1;
 export const CORRUPT = -2;
 
 /**
- * Returns a 32-bit hash of four numbers. Changing one input always changes the result, because each step is a bijection
- * of its input. Changing several does so with probability 1 - 2^-32.
+ * Returns a 32-bit hash of four numbers. Changing one input always changes the result, because each mixing round is a
+ * bijection of its input. Changing several inputs changes the result with probability 1 - 2^-32.
  */
 export function mix(salt: number, a: number, b: number, c: number): number {
   let hash = salt | 0;
@@ -169,9 +183,9 @@ export function mix(salt: number, a: number, b: number, c: number): number {
 }
 
 /**
- * Converts `buffer[0, length)`, a batch or a chunk of one, into stamped sectors in place. The buffer must have space
- * for `sectorCount` sectors. `startSector` is the batch's first sector, and `firstSector` is the destination of these
- * bytes.
+ * Lays out the payload in `buffer[0, length)`, a batch or a chunk of a batch, as sectors in place. Each sector ends
+ * with a stamp, a trailer that identifies its batch. The buffer must have space for `sectorCount` sectors.
+ * `startSector` is the batch's first sector, and `firstSector` is the sector at which these bytes will be written.
  *
  * The stamp is at the end of the sector, so that a partially written sector counts as unwritten.
  */
@@ -185,7 +199,8 @@ export function spread(
   firstSector: number = startSector,
 ): void {
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
-  // Backwards, because every payload moves towards the end of the buffer.
+  // Process the last sector first, because each sector's payload moves toward the end of the buffer and would overwrite
+  // payloads that have not moved yet.
   for (let i = sectorCount - 1; i >= 0; i--) {
     const from = i * PAYLOAD_BYTES;
     const until = Math.min(from + PAYLOAD_BYTES, length);
@@ -201,9 +216,9 @@ export function spread(
 }
 
 /**
- * Classifies the sector at `buffer[at]`, which is number `sector` of segment `sequence`, by its stamp. Returns the
- * start sector of its batch if this segment wrote it, {@link UNWRITTEN} if it is blank or left over in a recycled file,
- * and otherwise {@link CORRUPT}.
+ * Classifies the sector at `buffer[at]`, which is number `sector` of segment `sequence`, by its trailer (the stamp). If
+ * the sector was written for this segment, returns the start sector of its batch. Returns {@link UNWRITTEN} if the
+ * sector is blank or left over in a recycled file, and otherwise {@link CORRUPT}.
  */
 export function classify(buffer: Buffer, at: number, salt: number, sequence: number, sector: number): number {
   const stampAt = at + PAYLOAD_BYTES;
@@ -217,8 +232,8 @@ export function classify(buffer: Buffer, at: number, salt: number, sequence: num
 }
 
 /**
- * Recovers the salt from the stamp of the sector at `buffer[at]` by inverting {@link mix}. Returns null if the sector
- * has no stamp.
+ * Recovers the WAL's hash salt from the trailer (stamp) of the sector at `buffer[at]`, by inverting the hash
+ * {@link mix}. Returns null if the sector has no stamp.
  */
 export function saltOfStamp(buffer: Buffer, at: number, sector: number): number | null {
   const sequence = buffer.readUInt32LE(at + PAYLOAD_BYTES);

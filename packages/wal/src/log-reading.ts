@@ -31,7 +31,7 @@ import { type Head, MalformedRecord, type RecordVisitor, type SnapshotMark, visi
 
 export interface LogReading {
   readonly corruptions: readonly Corruption[];
-  /** Null if no segment's head can be read. */
+  /** The metadata that the WAL was created with; null if no segment header can be read. */
   readonly metadata: Uint8Array | null;
   /**
    * All readable entries, including those before the newest snapshot marker. Ascending, with gaps where entries are
@@ -43,8 +43,8 @@ export interface LogReading {
   /** The highest index that the log is known to have had. */
   readonly lastIndex: number;
   /**
-   * The index ranges lost with unreadable batches. The last range ends at Infinity if the WAL may have continued past
-   * {@link lastIndex}.
+   * The ranges of entry indexes that were lost in unreadable batches. The last range ends at Infinity if the WAL may
+   * have continued past {@link lastIndex}.
    */
   readonly gaps: readonly LogGap[];
 }
@@ -56,10 +56,13 @@ export interface LogGap {
   readonly batchCountMax: number;
 }
 
-/** The number of sectors per segment whose stamps are sampled to recover the WAL's salt. */
+/** The number of sectors per segment whose trailers (stamps) are sampled to recover the salt of the WAL's hashes. */
 const SAMPLED_SECTORS = 256;
 
-/** Throws WalVersionError for a WAL of another format version, and rethrows disk errors other than data loss. */
+/**
+ * Reads all that is readable of a possibly corrupt WAL. Throws WalVersionError for a WAL of another format version, and
+ * rethrows disk errors other than data loss.
+ */
 export function readLog(disk: Disk, directory: string): LogReading {
   const sequences = disk
     .readDirectory(directory)
@@ -99,8 +102,8 @@ function contentsOf(disk: Disk, path: string, bytesMax: number = Number.POSITIVE
 }
 
 /**
- * Recovers the salt by majority vote over sector stamps, because the single sector that stores the WAL's identity may
- * be corrupt.
+ * Recovers the salt of the WAL's hashes by majority vote over the sampled sectors' trailers (stamps). The salt is
+ * normally derived from the WAL's identity, but the single sector that stores the identity may be corrupt.
  */
 function commonSalt(samples: readonly Buffer[]): number {
   const votes = new Map<number, number>();
@@ -210,8 +213,8 @@ class Segment {
   }
 
   /**
-   * Returns the batch's length, including its label. Corrects a single flipped bit by using the hash stored after the
-   * length.
+   * Returns the length of the batch at sector `start`, including the segment's label if it is the first batch. Corrects
+   * a single flipped bit in the length field, using the hash stored after that field.
    */
   #lengthAt(start: number): number {
     const at = start * SECTOR_BYTES + headerAt(start);
@@ -289,8 +292,8 @@ class LogCollector implements RecordVisitor {
   #mark: SnapshotMark | null = null;
   #lastIndex = 0;
   /**
-   * The open gap: the number of batches lost since the last certain end of the log, and the last index and commit index
-   * before the loss.
+   * Set after unreadable batches, until a later record shows where the log continues. Holds an upper bound on the
+   * number of lost batches, and the log's last index and commit index before the loss.
    */
   #loss: { batchCountMax: number; readonly lastIndex: number; readonly commit: number } | null = null;
 
@@ -349,11 +352,15 @@ class LogCollector implements RecordVisitor {
     };
   }
 
-  /** Records that the log ends at `index` in `term`, and closes any open gap. */
+  /**
+   * Records that the log ends at `index` in `term`. If batches were lost just before this point, this also ends the gap
+   * that they left in the log.
+   */
   #continueAfter(index: number, term: number): void {
     const entries = this.#entries;
     const loss = this.#loss;
-    // A lost batch of a later term may have overwritten the entries that were not committed before it.
+    // If the term changed across the lost batches, one of those batches may have overwritten the entries that were
+    // still uncommitted before the loss.
     const isOverwritable = loss !== null && (entries.at(-1)?.term ?? term) !== term;
     const keptIndex = Math.min(index, isOverwritable ? loss.commit : index, loss?.lastIndex ?? index);
     while (entries.length > 0 && entries.at(-1)!.index > keptIndex) entries.pop();

@@ -59,8 +59,8 @@ export interface ClosedSegment {
 /** The number of copies of torn batches kept for an operator to inspect. Older copies are removed. */
 const BROKEN_MAX = 8;
 /**
- * The size limit of a torn batch's copy: one default segment. Only a large entry is longer, and the rest of its data
- * adds no information.
+ * The maximum size of the copy of a torn batch that is saved for inspection: one default segment. Only a batch with a
+ * large entry is longer, and the rest of that entry's data would not help diagnosis.
  */
 const BROKEN_BYTES_MAX = DEFAULT_SEGMENT_BYTES;
 /** A batch may be as large as a segment, so it is copied and cleared in chunks of this size. */
@@ -76,12 +76,12 @@ interface OpenLogOptions {
   readonly accept?: (metadata: Uint8Array) => void;
 }
 
-/** Where reading a segment ended. */
+/** The position and checksum at which a segment's valid batches end. */
 interface SegmentEnd {
   /** The first sector after the last valid batch. */
   readonly position: number;
   readonly chain: number;
-  /** The last valid batch, in sectors from the segment's start. */
+  /** The sector at which the segment's last valid batch starts. */
   readonly lastBatch: number;
 }
 
@@ -145,12 +145,13 @@ class WalOpener {
     const { position, chain, lastBatch } = end!;
     const tornSectors = reader.tornSectors(position);
     if (tornSectors > 0) this.#noteTorn(reader, position, tornSectors);
-    // Check ownership first: another member's WAL would also fail the other checks, but with misleading errors.
+    // Let the caller check first that the WAL belongs to this member. Another member's WAL would also fail the other
+    // checks, but with misleading errors.
     this.#options.accept?.(builder.head!.metadata);
     this.#checkRequiredIndex(builder, reader, position);
     this.#checkSizes(builder);
 
-    // From here on the log is accepted, and the disk may be changed.
+    // All checks have passed, so from here on the WAL's files may be modified.
     this.#syncRecoveredState(reader, lastBatch, position);
     const spares = this.#adoptSpares(readers, last);
     for (let i = 0; i < last; i++) readers[i]!.file.close();
@@ -206,7 +207,10 @@ class WalOpener {
     }
   }
 
-  /** The newest segment whose first batch is complete. If there is none it is the oldest, and reading that will throw. */
+  /**
+   * Finds the newest segment whose first batch is complete. If there is no such segment, picks the oldest segment,
+   * which then throws when it is read.
+   */
   #findLastStarted(readers: readonly SegmentReader[]): number {
     for (let i = readers.length - 1; i > 0; i--) {
       const reader = readers[i]!;
@@ -249,7 +253,7 @@ class WalOpener {
     return { position, chain, lastBatch };
   }
 
-  /** Validates a segment's head against the segment itself and against the previous segment. */
+  /** Validates a segment's header against the segment itself and against the previous segment. */
   #checkHead(
     reader: SegmentReader,
     identity: bigint,
@@ -279,8 +283,8 @@ class WalOpener {
   }
 
   #checkRequiredIndex(builder: ReplayBuilder, reader: SegmentReader, position: number): void {
-    // This check comes first because its error names a file and an offset. A truncated WAL has often lost its newest
-    // snapshot marker too, and the missing-snapshot check would throw a less helpful error.
+    // Check that the WAL reaches the required index before checking for a missing snapshot. A truncated WAL often fails
+    // both checks, and this error is more helpful, because it names a file and an offset.
     const mustReach = this.#options.mustReach ?? 0;
     if (builder.lastIndex < mustReach) {
       const reason = `the log ends at index ${builder.lastIndex}, but index ${mustReach} is known to have been in it`;
@@ -290,7 +294,10 @@ class WalOpener {
     if (hole > 0) throw new WalSnapshotMissingError(this.#directory, builder.usableIndex, hole);
   }
 
-  /** Every new segment's head repeats metadata and configuration, so both must fit the present segment size too. */
+  /**
+   * Checks that the WAL's metadata and Raft configuration fit the currently configured segment size, because the header
+   * of every new segment repeats both.
+   */
   #checkSizes(builder: ReplayBuilder): void {
     const { segmentBytes } = this.#options;
     const metadataBytes = builder.build().metadata.length;
@@ -304,9 +311,9 @@ class WalOpener {
   }
 
   /**
-   * Makes everything that was read durable. A killed process may have left its last batch or a created or renamed file
-   * only in the page cache, and after a failed fsync the kernel may consider those pages clean. So the last batch, the
-   * only one in doubt, is rewritten, and everything is fsynced.
+   * Makes the recovered WAL durable. A killed process may have left its last batch, or a created or renamed file, only
+   * in the page cache, and after a failed fsync the kernel may consider those pages clean. So the last batch, the only
+   * batch that may not be on disk, is written again, and then the files and the directory are fsynced.
    */
   #syncRecoveredState(reader: SegmentReader, lastBatch: number, position: number): void {
     if (this.#torn !== null) this.#discardTornBatch(this.#torn);
@@ -368,7 +375,10 @@ class WalOpener {
     }
   }
 
-  /** Files after the last segment are spares if they continue the sequence and have the right size. */
+  /**
+   * Reuses the files after the last segment as spare (preallocated) segments, if they continue the sequence numbers and
+   * have the right size.
+   */
   #adoptSpares(readers: readonly SegmentReader[], last: number): SpareSegments {
     const spares = new SpareSegments({ ...this.#options, nextSequence: readers[last]!.sequence + 1 });
     try {
@@ -404,9 +414,9 @@ function forEachChunk(from: number, until: number, visit: (bytes: Buffer, at: nu
 }
 
 /**
- * Zeroes `buffer.length` bytes of a file starting at `at`, using `buffer` as scratch space. A batch interrupted by a
- * full volume has holes, which read as zeroes but cannot be written. So on a full volume only the nonzero sectors are
- * overwritten.
+ * Zeroes `buffer.length` bytes of a file starting at `at`, using `buffer` as scratch space. If a full volume
+ * interrupted a batch, the file has sparse regions, which read as zeroes but cannot be written without free space. So
+ * on a full volume only the nonzero sectors are overwritten.
  */
 function clear(file: DiskFile, buffer: Buffer, at: number): void {
   const before = Buffer.alloc(buffer.length);

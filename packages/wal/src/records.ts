@@ -20,13 +20,13 @@ export interface SnapshotMark {
  * earlier segments are released.
  */
 export interface Head {
-  /** Checksum of the last batch of the previous segment; 0 in the first. */
+  /** The checksum of the previous segment's last batch; 0 in the WAL's first segment. */
   readonly previousChain: number;
   /** The WAL's identity, chosen randomly at creation. */
   readonly identity: bigint;
   readonly sequence: number;
   readonly sectorCount: number;
-  /** Where the previous segment ended; 0 in the first. */
+  /** The sector at which the previous segment's data ended; 0 in the WAL's first segment. */
   readonly previousEndSector: number;
   /** The last index of the log when this segment began. */
   readonly lastIndex: number;
@@ -43,7 +43,10 @@ export interface RecordVisitor {
   onMark(mark: SnapshotMark, replacesLog: boolean): void;
 }
 
-/** Thrown by {@link visitRecords} and by visitors. The opener turns it into a WalCorruptError that names the file. */
+/**
+ * Thrown by {@link visitRecords} and by visitors. open.ts converts this error into a WalCorruptError that names the
+ * file.
+ */
 export class MalformedRecord extends Error {
   readonly kind = "MalformedRecord";
   constructor(reason: string) {

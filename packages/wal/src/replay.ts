@@ -21,7 +21,7 @@ export interface Replay {
   readonly snapshotMark: SnapshotMark | null;
   /** All entries after the snapshot marker, without gaps. */
   readonly entries: readonly Entry[];
-  /** The index of the last entry, or else of the snapshot marker, or 0. */
+  /** The index of the last entry. If there are no entries, the index of the snapshot marker, or 0 without a marker. */
   readonly lastIndex: Index;
 }
 
@@ -34,7 +34,7 @@ export class ReplayBuilder implements RecordVisitor {
   #usableMark: SnapshotMark | null = null;
   #entries: Entry[] = [];
   #lastIndex = 0;
-  /** The head of the segment being read, for the opener to compare with the previous segment. */
+  /** The header of the segment being read, which open.ts checks against the previous segment. */
   head: Head | null = null;
 
   constructor(isUsable: (mark: SnapshotMark) => boolean) {
@@ -106,7 +106,7 @@ export class ReplayBuilder implements RecordVisitor {
     if (first !== undefined && first.index <= mark.index) this.#entries.splice(0, mark.index - first.index + 1);
   }
 
-  /** Called after the last record of each batch, to check what must hold only once all its records are read. */
+  /** Called after the last record of each batch, to check the invariants that need to hold only at batch boundaries. */
   onBatchEnd(): void {
     const commit = this.#hardState?.commit ?? 0;
     if (commit > this.#lastIndex) {
@@ -118,8 +118,9 @@ export class ReplayBuilder implements RecordVisitor {
   }
 
   /**
-   * Returns the first index after a gap between the usable snapshot and the entries, or 0 if there is no gap. A gap
-   * means that the snapshot which justified releasing the earlier entries is unusable.
+   * If entries are missing between the newest usable snapshot and the WAL's first entry, returns the first index after
+   * that gap; otherwise 0. Such a gap means that the missing entries were released because of a newer snapshot, which
+   * is now unusable.
    */
   holeBefore(): number {
     const start = this.#usableMark?.index ?? 0;

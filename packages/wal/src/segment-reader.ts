@@ -28,7 +28,7 @@ import { isChunkedBatch } from "./records.ts";
 
 const WINDOW_BYTES = 131_072;
 
-/** A valid batch: its records are `bytes[recordsAt, bytes.length)`. The bytes are the caller's. */
+/** A valid batch read from the WAL. Its records are `bytes[recordsAt, bytes.length)`. The caller owns `bytes`. */
 export interface Batch {
   readonly bytes: Buffer;
   readonly recordsAt: number;
@@ -71,7 +71,7 @@ export class SegmentReader {
     return this.#window.readBigUInt64LE(at + IDENTITY_OFFSET);
   }
 
-  /** Must be called before any batch or sector is read. */
+  /** Sets the salt with which the WAL's hashes are verified. Must be called before any batch or sector is read. */
   setSalt(salt: number): void {
     this.#salt = salt;
   }
@@ -80,7 +80,9 @@ export class SegmentReader {
     return this.#salt;
   }
 
-  /** The batch that starts at `start`, or null if none is complete there. Throws WalCorruptError. */
+  /**
+   * Returns the batch that starts at sector `start`, or null if no complete batch starts there. Throws WalCorruptError.
+   */
   readBatch(start: number, chain: number): Batch | null {
     if (start >= this.sectorCount || !this.#belongs(start, start)) return null;
     const at = this.#locate(start);
@@ -120,8 +122,9 @@ export class SegmentReader {
    * missing batch had been acknowledged.
    */
   tornSectors(start: number): number {
-    // Only a spare that is being zero-filled may have an irregular size. Otherwise the file was truncated or shifted,
-    // which loses the stamps and would make saved batches appear unwritten.
+    // Only a spare segment that is still being zero-filled may have an irregular size. Any other file of such a size
+    // was truncated or had its bytes shifted. That destroys the sector trailers, and would make acknowledged batches
+    // look as if they had never been written.
     const isOfOddSize = this.#sizeBytes < PAGE_BYTES || this.#sizeBytes % SECTOR_BYTES !== 0;
     if (isOfOddSize && !isZero(this.#window.subarray(this.#locate(0)))) {
       throw this.corrupt(0, `no segment has ${this.#sizeBytes} bytes`);
@@ -177,7 +180,10 @@ export class SegmentReader {
     throw this.corrupt(0, "segment label is corrupt");
   }
 
-  /** Returns the sector's offset in the read window, first reloading the window from this sector if necessary. */
+  /**
+   * Returns the sector's offset in the shared read buffer. If the buffer does not hold the sector, first refills the
+   * buffer from the file, starting at that sector.
+   */
   #locate(sector: number): number {
     const shared = this.#shared;
     const ahead = sector - shared.firstSector;
@@ -202,6 +208,6 @@ export class SegmentReader {
  * checking each sector.
  */
 function isZero(bytes: Buffer): boolean {
-  // All bytes are equal if each is equal to the next.
+  // The buffer is all zeroes if its first byte is zero and every byte equals the next byte.
   return bytes[0] === 0 && bytes.subarray(1).equals(bytes.subarray(0, -1));
 }

@@ -26,22 +26,25 @@ import { diskError, WalIoError, WalNoSpaceError } from "./errors.ts";
 import { PAGE_BYTES, segmentName } from "./format.ts";
 
 const SLICE_BYTES = 262_144;
-/** Zero-filling is skipped after a save of at least this size. */
+/** After a save of at least this size, zero-filling of the next spare segment is skipped. */
 const LARGE_SAVE_BYTES = SLICE_BYTES;
 /**
- * The maximum number of spares; further released segments are deleted. Under load, the WAL grows and shrinks by a few
- * segments between two database commits.
+ * The maximum number of spare segments. Any further released segments are deleted instead of recycled. Under load, the
+ * WAL grows and shrinks by a few segments between two database commits.
  */
 const SPARES_MAX = 4;
-/** After a full disk, filling is tried again when another 1/16 of a segment has been written. */
+/**
+ * If zero-filling a spare segment fails because the disk is full, it is retried after the WAL has grown by another 1/16
+ * of a segment.
+ */
 const RETRY_SHARE = 16;
 
 export interface SpareLimit {
-  /** More spares than this are removed. */
+  /** The maximum number of spare segments to keep. Any more are deleted. */
   readonly count: number;
   /**
-   * If true, a spare is filled immediately, so that the WAL can continue if another program fills the volume. If false,
-   * no spare is filled.
+   * If true, a spare segment is preallocated (zero-filled) immediately, so that the WAL can continue if another program
+   * fills the volume. If false, no spare segment is preallocated.
    */
   readonly prepares: boolean;
 }
@@ -49,7 +52,7 @@ export interface SpareLimit {
 interface SpareSegment {
   readonly sequence: number;
   readonly file: DiskFile;
-  /** The number of bytes whose blocks are allocated. */
+  /** The number of bytes of the spare segment whose disk blocks are allocated. */
   filledBytes: number;
 }
 
@@ -78,12 +81,16 @@ export class SpareSegments {
   readonly #released: ReleasedSegment[] = [];
   #nextSequence: number;
   #usedBytes = 0;
-  /** Filling waits until the current segment holds this many bytes. */
+  /** Zero-filling of the spare segment is postponed until the current segment holds this many bytes. */
   #notBeforeBytes = 0;
   #isSaveLarge = false;
-  /** As given to {@link keep}. */
+  /** The limit on spare segments that {@link keep} has set; null for the default. */
   #limit: SpareLimit | null = null;
-  /** The step in flight. Its spare cannot be taken until it completes; `spare` is null if the step deleted a file. */
+  /**
+   * The background disk operation in flight (a write of zeroes or a directory fsync), or null. `spare` is the affected
+   * spare segment, which cannot be used until the operation completes; it is null if the operation follows a file
+   * deletion.
+   */
   #step: { readonly spare: SpareSegment | null } | null = null;
   #isClosed = false;
   #failure: Error | null = null;
@@ -106,8 +113,8 @@ export class SpareSegments {
   }
 
   /**
-   * Takes over a spare found while opening, whose sequence number must be the next free one, and owns its file from
-   * then on.
+   * Adds a spare segment that was found while opening the WAL, and takes ownership of its file. `sequence` must be the
+   * next unused sequence number.
    */
   adopt(sequence: number, file: DiskFile): void {
     assert(sequence === this.#nextSequence + this.#spares.length, "spare segments continue the sequence");
@@ -115,17 +122,20 @@ export class SpareSegments {
     this.#spares.push({ sequence, file, filledBytes: filledBytes - (filledBytes % PAGE_BYTES) });
   }
 
-  /** The error with which a step failed, or null. A disk that is too full for a slice does not count. */
+  /**
+   * The error of a failed disk operation on a spare segment, or null. Running out of space while zero-filling does not
+   * count as a failure.
+   */
   get failure(): Error | null {
     return this.#failure;
   }
 
-  /** True if another segment can be adopted or recycled. */
+  /** True if the number of spare segments is below the limit, so that another file can become a spare. */
   get hasRoom(): boolean {
     return this.#spares.length < (this.#limit?.count ?? SPARES_MAX);
   }
 
-  /** The bytes preallocated in spares, which can be written without free space on the volume. */
+  /** The bytes preallocated in spare segments, which the WAL can write even if the volume has no free space. */
   get filledBytes(): number {
     return this.#spares.reduce((total, spare) => total + spare.filledBytes, 0);
   }
@@ -137,8 +147,9 @@ export class SpareSegments {
   }
 
   /**
-   * Continues preallocating the next segment if that is due. `usedBytes` is the written part of the current segment,
-   * and `saveBytes` the size of the last save. Throws disk errors, including that of an earlier step.
+   * Continues preallocating the next segment, if more of it is due. `usedBytes` is the written part of the current
+   * segment, and `saveBytes` is the size of the last save. Throws disk errors, including the error of an earlier
+   * background operation.
    */
   advance(usedBytes: number, saveBytes: number): void {
     this.#usedBytes = usedBytes;
@@ -148,8 +159,8 @@ export class SpareSegments {
 
   /**
    * Returns the next segment, with a durable directory entry and a size of `sizeBytes`, which is larger than usual for
-   * a large entry. The caller takes ownership. Returns null while a step on that segment is in flight, and calls
-   * `again` when the step completes. Throws disk errors.
+   * a large entry. The caller takes ownership. If a background write or fsync for that segment is in flight, returns
+   * null and calls `again` when that operation completes. Throws disk errors.
    */
   take(sizeBytes: number, again: () => void): SpareSegment | null {
     if (this.#failure !== null) throw this.#failure;
@@ -174,13 +185,19 @@ export class SpareSegments {
     return spare;
   }
 
-  /** Recycles or removes the file of a released segment, after those offered before. Throws the disk's error. */
+  /**
+   * Queues a segment that the WAL has released, to be recycled as a spare or deleted. Segments are processed in the
+   * order of these calls. Throws disk errors.
+   */
   offer(segment: ReleasedSegment): void {
     this.#released.push(segment);
     this.#beginStep();
   }
 
-  /** Recycles or deletes the released segments synchronously, and closes the files as soon as no step is in flight. */
+  /**
+   * Recycles or deletes the released segments synchronously, and closes the spare segments' files as soon as no
+   * background disk operation is in flight.
+   */
   close(): void {
     this.#isClosed = true;
     this.#waiting = null;
@@ -190,7 +207,7 @@ export class SpareSegments {
         this.#recycle(segment);
       }
     } catch (error) {
-      // The remaining segments stay in the WAL, which is still valid with them.
+      // Only log the failure: the segments that could not be released stay in the WAL, which remains valid.
       this.#log.warn("failed to release a WAL segment", { directory: this.#directory, error });
     }
     if (this.#step === null) this.#closeFiles();
@@ -200,7 +217,10 @@ export class SpareSegments {
     for (const spare of this.#spares.splice(0)) spare.file.close();
   }
 
-  /** Starts the next step, unless one is in flight. Throws disk errors. */
+  /**
+   * Starts the next background disk operation on the spare or released segments, unless one is already in flight.
+   * Throws disk errors.
+   */
   #beginStep(): void {
     if (this.#failure !== null) throw this.#failure;
     if (this.#step !== null || this.#isClosed) return;
@@ -229,7 +249,10 @@ export class SpareSegments {
     }
   }
 
-  /** Deletes the newest spares above the limit. Returns true if it deleted any, in which case a step is in flight. */
+  /**
+   * Deletes the newest spare segments above the limit. Returns true if any were deleted, in which case a background
+   * directory fsync is in flight.
+   */
   #removeSurplus(): boolean {
     let path: string | null = null;
     while (this.#spares.length > (this.#limit?.count ?? SPARES_MAX)) {
@@ -247,7 +270,10 @@ export class SpareSegments {
     return path !== null;
   }
 
-  /** Makes a spare of the file, or removes it and returns null. Neither is durable yet. */
+  /**
+   * Renames a released segment's file to become a spare segment, or deletes the file and returns null. Neither the
+   * rename nor the deletion is durable yet.
+   */
   #recycle({ path, sizeBytes }: ReleasedSegment): SpareSegment | null {
     try {
       const sequence = this.#nextSequence + this.#spares.length;
@@ -264,7 +290,7 @@ export class SpareSegments {
     }
   }
 
-  /** False if the volume has no space for the new name. */
+  /** Renames a file. Returns false if the volume has no space for the new directory entry. */
   #renameUnlessFull(from: string, to: string): boolean {
     try {
       this.#disk.rename(from, to);
@@ -297,7 +323,7 @@ export class SpareSegments {
     });
   }
 
-  /** Begins to write another slice of zeroes, if one is due. */
+  /** Starts writing the next block of zeroes to the spare segment, if more preallocation is due. */
   #fill(): void {
     const isEager = this.#limit !== null;
     if (this.#isSaveLarge && !isEager) return;
@@ -322,7 +348,8 @@ export class SpareSegments {
     const waiting = this.#waiting;
     this.#waiting = null;
     waiting?.();
-    // After a rollover the WAL's own write has priority, and its completion triggers the next `advance`.
+    // The WAL was waiting for this segment and has just rolled over to it. Start no further background work, so that
+    // the WAL's own write has priority. The completion of that write calls `advance` again.
     if (waiting !== null && this.#released.length === 0) return;
     try {
       this.#beginStep();

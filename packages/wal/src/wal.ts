@@ -55,7 +55,7 @@ export interface CreateOptions {
   readonly metadata: Uint8Array;
   readonly random: Random;
   readonly log: Log;
-  /** Default 16 MiB; a multiple of 4096, from 16 KiB to 1 GiB. */
+  /** The size of each segment file: a multiple of 4096, from 16 KiB to 1 GiB. Default 16 MiB. */
   readonly segmentBytes?: number;
 }
 
@@ -76,8 +76,8 @@ export interface OpenOptions {
 }
 
 /**
- * Called once per save, never synchronously: with null when it is durable, or with an error, after which the log is
- * unusable.
+ * Called once per save, never synchronously: with null when the saved data is durable, or with an error, after which
+ * the WAL is unusable.
  */
 export type SaveDone = (error: Error | null) => void;
 
@@ -93,8 +93,8 @@ export class Wal {
   /** Earlier segments still in the log, oldest first. */
   readonly #closed: ClosedSegment[];
 
-  // The segment being written. `#chain` is the last batch's checksum; while #position is 0, that batch is in the
-  // previous segment.
+  // The segment being written. `#chain` is the checksum of the last batch written, which is in the previous segment
+  // while `#position` is 0.
   #file: DiskFile;
   #sequence: number;
   #sectorCount: number;
@@ -120,7 +120,7 @@ export class Wal {
   #replacesLog = false;
   #writesDone = 0;
   #writtenBytes = 0;
-  /** Data bytes of the last save that had entries. */
+  /** The total size of the entry data in the most recent save that had entries, in bytes. */
   #saveBytes = 0;
 
   #failure: Error | null = null;
@@ -186,7 +186,7 @@ export class Wal {
     return this.#segmentBytes;
   }
 
-  /** {@link sizeBytes} without the hole at the end of the current segment. */
+  /** {@link sizeBytes} minus the sparse, unallocated part at the end of the current segment. */
   get allocatedBytes(): number {
     return this.sizeBytes - Math.max(0, this.#sectorCount * SECTOR_BYTES - this.#allocatedEnd);
   }
@@ -265,9 +265,9 @@ export class Wal {
   }
 
   /**
-   * Replaces the whole log with a snapshot from the leader, which must already be durable. The next entry follows the
-   * snapshot's index. The same write stores `hardState`, with its commit index lowered to the marker's index, since the
-   * log has no later entry.
+   * Replaces the whole log with a snapshot from the leader. The snapshot must already be durable, and the next entry
+   * saved must follow the snapshot's index. The same write stores `hardState`, with its commit index lowered to the
+   * snapshot's index, since the log has no later entry.
    */
   replaceWithSnapshot(mark: SnapshotMark, hardState: HardState, done: SaveDone): void {
     this.#assertIdle();
@@ -312,7 +312,10 @@ export class Wal {
     if (this.failure !== null) throw this.failure;
   }
 
-  /** Returns the last index after these entries, and notes their size. */
+  /**
+   * Validates the entries of a save and records their total size. Returns the log's last index once the entries are
+   * saved.
+   */
   #checkEntries(entries: readonly Entry[]): number {
     const first = entries[0]!;
     assert(first.index <= this.#lastIndex + 1, "entries leave no gap");
@@ -394,7 +397,8 @@ export class Wal {
       bytes += size;
       end++;
     }
-    // Only the first entry of a batch may exceed the target size.
+    // If the batch is a single entry that exceeds the target batch size, that entry is written in chunks. Only a
+    // batch's first entry can exceed the target size.
     const large = bytes > goal && end === this.#nextEntry + 1 ? entries[this.#nextEntry]! : null;
     if (large !== null) bytes += ENTRIES_FIXED_BYTES;
     const headBytes = HEAD_FIXED_BYTES + this.#metadata.length + (this.#mark?.confState.length ?? 0);
@@ -438,7 +442,7 @@ export class Wal {
     writer.finish(this.#salt, this.#sequence, this.#position, chain, chunkBytes(this.#segmentBytes));
   }
 
-  /** The last index once the batch that ends before entry `end` is durable. */
+  /** Returns the log's last index once the current save's entries before position `end` are durable. */
   #lastIndexAt(end: number): number {
     if (end > this.#nextEntry) return this.#entries[end - 1]!.index;
     return this.#newMark !== null && this.#replacesLog ? this.#newMark.index : this.#lastIndex;
@@ -449,8 +453,8 @@ export class Wal {
   }
 
   /**
-   * Rolls over to the next segment, which gets this size. Returns false if the segment is not ready; `#continue` is
-   * called when it is.
+   * Rolls over to the next segment, whose size will be `sizeBytes`. Returns false if that segment is not ready yet, in
+   * which case `#continue` is called once it is ready.
    */
   #cut(sizeBytes: number): boolean {
     const spare = this.#spares.take(sizeBytes, this.#onSpare);
@@ -504,13 +508,17 @@ export class Wal {
     try {
       this.#spares.advance(this.#position * SECTOR_BYTES, this.#saveBytes);
     } catch (failure) {
-      // This save is durable regardless; the next save throws the error.
+      // Preallocating the next segment failed. The current save is already durable and still succeeds; the next save
+      // throws the error.
       this.#fail(failure);
     }
     this.#takeDone()(null);
   }
 
-  /** Clears the current save and returns its `done`, which must be called last because it may start the next save. */
+  /**
+   * Clears the current save and returns its `done` callback. The caller must invoke the callback last, because the
+   * callback may start the next save.
+   */
   #takeDone(): SaveDone {
     const done = this.#done!;
     this.#done = null;

@@ -83,7 +83,7 @@ export function readAll(file: BboltSource): Contents {
   return contentsOf(reader);
 }
 
-/** `count` pairs of numbered keys in ascending order. */
+/** Returns `count` key-value pairs with numbered keys, in ascending key order. */
 export function numberedPairs(count: number, value: (i: number) => string | Uint8Array): Pair[] {
   return Array.from({ length: count }, (_, i) => [
     Uint8Array.from(Buffer.from(`key-${String(i).padStart(8, "0")}`)),
@@ -176,7 +176,7 @@ export class FileBuilder {
 /** A leaf element: a key with a string value, with the root page of a bucket, or with the pairs of an inline bucket. */
 type LeafPair = readonly [key: string, value: string | number | readonly LeafPair[]];
 
-/** The file whose one bucket "b" starts at `root`. */
+/** Returns a bbolt file with a single bucket "b", whose root page is `root`. */
 export function oneBucket(forge: FileBuilder, root: number): MemoryFile {
   return forge.file(forge.leaf([["b", root]]));
 }

@@ -43,7 +43,7 @@ export function entry(at: number, inTerm: number, sizeBytes: number): Entry {
   return new Entry(at % 9 === 0 ? EntryType.ConfChange : EntryType.Normal, term(inTerm), index(at), data);
 }
 
-/** Entries after `from`, with rising terms and data of up to `sizeMax` bytes. */
+/** Returns `count` random entries after index `from`, with rising terms and up to `sizeMax` bytes of data each. */
 export function randomEntries(random: Random, from: number, count: number, sizeMax: number): Entry[] {
   let inTerm = 1 + random.below(3);
   return Array.from({ length: count }, (_, i) => {
@@ -76,7 +76,9 @@ export function putContents(disk: SimDisk, path: string, bytes: Uint8Array): voi
   file.close();
 }
 
-/** A log's contents as text, to compare logs whose bytes are in arrays of different kinds. */
+/**
+ * Returns a log's contents as text, so that tests can compare logs regardless of which array types hold their bytes.
+ */
 export function asText({ hardState, start, entries }: Pick<EtcdLog, "hardState" | "start" | "entries">): string {
   const lines = entries.map(
     ({ type, term, index, data }) => `${index}/${term} ${type} ${Buffer.from(data).toString("hex")}`,
@@ -102,7 +104,10 @@ export interface ExpectedLog {
  */
 export class RandomWalBuilder {
   readonly path: string[] = [];
-  /** For each record of the last segment, where it ends, and what must be read from a log that ends there. */
+  /**
+   * For each record of the last segment: the record's end offset, and the contents expected from reading a WAL that is
+   * truncated at that offset.
+   */
   ends: { readonly offset: number; readonly account: ExpectedLog | null }[] = [];
   readonly #disk: SimDisk;
   readonly #random: Random;

@@ -50,9 +50,9 @@ interface Inode {
   readonly medium: SparseBytes;
   sizeBytes: number;
   mediumSizeBytes: number;
-  /** Sectors whose bytes in memory are to be written to the medium. */
+  /** The sectors that were written in the simulated page cache and have not reached stable storage yet. */
   readonly dirty: Set<number>;
-  /** Sectors that a failed write or sync has marked clean although the medium lacks them. */
+  /** The sectors that a failed write or fsync has marked clean, although they never reached stable storage. */
   readonly abandoned: Set<number>;
   isDamaged: boolean;
 }
@@ -68,7 +68,7 @@ interface DirectoryEntry {
   readonly name: string;
 }
 
-/** A creation has no `from`, a removal no `to`, and a renaming has both. */
+/** A change to a directory. A file creation has no `from`, a removal has no `to`, and a rename has both. */
 interface NameChange {
   readonly from: DirectoryEntry | null;
   readonly to: DirectoryEntry | null;
@@ -76,12 +76,18 @@ interface NameChange {
 }
 
 export class SimDisk implements Disk {
-  /** Set to inject faults; return null to let the call happen. */
+  /**
+   * The fault injection hook, which runs before every disk call. Return an error to fail the call, or null to let it
+   * proceed.
+   */
   onCall: ((call: SimDiskCall, path: string) => Error | null) | null = null;
-  /** The most bytes of all files together, holes included; a call that would grow a file beyond it fails with ENOSPC. */
+  /**
+   * The maximum total size of all files, sparse regions included. A call that would exceed this size fails with ENOSPC.
+   */
   capacityBytes: number = Number.POSITIVE_INFINITY;
   /**
-   * A directory that is a separate volume. Its files count against this capacity, not against {@link capacityBytes}.
+   * A directory that simulates a separate volume. Its files count against the mount's own `capacityBytes`, not against
+   * the disk's {@link capacityBytes}.
    */
   mount: { readonly directory: string; capacityBytes: number } | null = null;
 
@@ -93,7 +99,10 @@ export class SimDisk implements Disk {
   /** Directory changes (create, rename, remove) that are not yet durable, in order. */
   #changes: NameChange[] = [];
   #pending: (() => void)[] = [];
-  /** Counts crashes and kills; files opened before the last one can no longer be used. */
+  /**
+   * The number of simulated crashes and kills so far. Files opened before the latest crash or kill can no longer be
+   * used.
+   */
   #boot = 0;
 
   constructor(options: SimDiskOptions) {
@@ -115,12 +124,12 @@ export class SimDisk implements Disk {
     return this.#pending.length;
   }
 
-  /** How much the files may still grow. */
+  /** The free space on the simulated disk, in bytes. */
   get freeBytes(): number {
     return this.spaceOf("/").freeBytes;
   }
 
-  /** The size of all files together, holes included. */
+  /** The total size of all files, sparse regions included, in bytes. */
   get usedBytes(): number {
     return this.#usedBytesOf(0);
   }
@@ -152,8 +161,8 @@ export class SimDisk implements Disk {
     this.#pending = [];
     const changes = this.#changes.splice(0);
     const kept = new Set(changes.filter(() => this.#flip()));
-    // If a later reuse of a name is durable, the rename that freed the name must be durable too, since a rename is
-    // atomic.
+    // Keep renames atomic: if a change that reuses a file name survives the crash, the earlier rename that freed that
+    // name must survive too.
     for (let at = changes.length - 1; at >= 0; at--) {
       const { from, to } = changes[at]!;
       const takesItsName = (later: NameChange): boolean =>
@@ -207,7 +216,10 @@ export class SimDisk implements Disk {
     this.#syncNames(this.#directory(path, "fsync"), this.#changes);
   }
 
-  /** Makes earlier directory changes durable, but only on completion: a crash before then may lose any of them. */
+  /**
+   * Simulates a background directory fsync. Earlier changes to the directory become durable only when the fsync
+   * completes, so a crash before then may lose any of those changes.
+   */
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void {
     const boot = this.#boot;
     const before = new Set(this.#changes);
@@ -247,7 +259,7 @@ export class SimDisk implements Disk {
     return this.#file(path, this.#inode(path, "open"), mode !== "read");
   }
 
-  /** For tests: corrupts a file by overwriting bytes both on the medium and in memory. */
+  /** For tests: corrupts a file by overwriting bytes both in stable storage and in the page cache. */
   damage(path: string, position: number, bytes: Uint8Array): void {
     const inode = this.#inode(path, "damage");
     inode.memory.write(bytes, 0, bytes.length, position);
@@ -255,7 +267,7 @@ export class SimDisk implements Disk {
     inode.isDamaged = true;
   }
 
-  /** For tests: whether the medium has all that was written to this file. */
+  /** For tests: true if all data written to this file has reached stable storage. */
   isSynced(path: string): boolean {
     const { dirty, abandoned } = this.#inode(path, "damage");
     return dirty.size + abandoned.size === 0;
@@ -271,7 +283,7 @@ export class SimDisk implements Disk {
     return [...this.#files()].flatMap(([path, { isDamaged }]) => (isDamaged || which === "all" ? [path] : [])).sort();
   }
 
-  /** For tests: gives a file other contents, of any length, durably. */
+  /** For tests: durably replaces a file's contents with `bytes`, of any length. */
   replace(path: string, bytes: Uint8Array): void {
     const file = this.open(path, "write");
     file.truncate(0);
@@ -313,7 +325,8 @@ export class SimDisk implements Disk {
         try {
           check("sync", true);
         } catch (error) {
-          // If the process was killed during the call, its pages stay dirty.
+          // A failed fsync marks the file's unwritten pages clean, as on Linux. But if the process was killed during
+          // the fsync, the pages stay dirty.
           if (boot === this.#boot) abandon(inode);
           throw error;
         }
@@ -366,7 +379,7 @@ export class SimDisk implements Disk {
     }
   }
 
-  /** All files that have a name in memory, by their paths. */
+  /** Returns all files that are currently visible in a directory, durable or not, keyed by path. */
   #files(): Map<string, Inode> {
     const files = new Map<string, Inode>();
     for (const [path, { memory }] of this.#directories) {
@@ -404,7 +417,7 @@ export class SimDisk implements Disk {
   #indexDirectories(): void {
     this.#directories.clear();
     this.#directories.set("/", this.#root);
-    // The loop also visits the directories that it adds.
+    // The loop also visits the subdirectories that its body adds to the map.
     for (const [path, { memory }] of this.#directories) {
       for (const [name, entry] of memory)
         if (entry instanceof Directory) this.#directories.set(pathIn(path, name), entry);
@@ -458,7 +471,7 @@ export class SimDisk implements Disk {
   }
 }
 
-/** An error as the operating system's calls throw it. */
+/** Returns an error like those that Node's file system calls throw. */
 export function systemError(code: string, call: string, path: string): Error {
   return Object.assign(new Error(`${code}: simulated, ${call} '${path}'`), { code, syscall: call, path });
 }
@@ -467,12 +480,14 @@ function pathIn(directory: string, name: string): string {
   return directory === "/" ? `/${name}` : `${directory}/${name}`;
 }
 
-/** Makes the change on the medium. */
+/** Makes a file creation, rename or removal durable, by applying it to the directory in stable storage. */
 function applyChange({ from, to, entry }: NameChange): void {
-  // The source of a renaming may be missing, because the change that made it was lost.
+  // Skip a rename whose source file is not in stable storage, because the crash lost the change that created the
+  // source.
   if (from !== null && !from.directory.medium.has(from.name)) return;
   from?.directory.medium.delete(from.name);
-  // The new name gets the file that was renamed, even if an older one still had the source's name on the medium.
+  // Point the new name at the file that was actually renamed, even if stable storage still had an older file under the
+  // source name.
   to?.directory.medium.set(to.name, entry);
 }
 
@@ -492,7 +507,10 @@ function flush(inode: Inode): void {
   inode.dirty.clear();
 }
 
-/** Moves these bytes to the medium. A durable write syncs only its own bytes, not what was written to the file before. */
+/**
+ * Copies the file's byte range [from, until) from the page cache to stable storage. A durable write syncs only its own
+ * bytes, not earlier writes to the file.
+ */
 function flushRange(inode: Inode, from: number, until: number): void {
   for (let sector = Math.floor(from / SECTOR_BYTES); sector * SECTOR_BYTES < until; sector++) {
     if (inode.dirty.delete(sector)) copySector(inode.memory, inode.medium, sector);

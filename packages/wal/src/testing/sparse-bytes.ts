@@ -43,7 +43,7 @@ export class SparseBytes {
     }
   }
 
-  /** Makes `[position, position + length)`, which lies in one page, the same as in `other`. */
+  /** Copies the byte range `[position, position + length)` from `other`. The range must be within one page. */
   copyWithinPage(other: SparseBytes, position: number, length: number): void {
     const offset = position % PAGE_BYTES;
     const number = (position - offset) / PAGE_BYTES;

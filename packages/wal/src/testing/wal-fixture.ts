@@ -35,7 +35,7 @@ export function entry(at: number, inTerm = 1, sizeBytes = 40): Entry {
   return new Entry(EntryType.Normal, term(inTerm), index(at), data);
 }
 
-/** Entries `[from, until]`. */
+/** Returns test entries with the indexes `from` to `until`, inclusive. */
 export function entries(from: number, until: number, inTerm = 1, sizeBytes = 40): Entry[] {
   const list: Entry[] = [];
   for (let at = from; at <= until; at++) list.push(entry(at, inTerm, sizeBytes));
@@ -46,7 +46,7 @@ export function hardState(inTerm: number, commit: number, vote = 3n): HardState 
   return { term: inTerm as Term, vote, commit: commit as Index };
 }
 
-/** Saves and lets the disk finish; throws the error that `done` gets. */
+/** Calls `wal.save` and runs the simulated disk until the save completes. Throws if the save fails. */
 export function save(disk: SimDisk, wal: Wal, list: readonly Entry[], state: HardState | null = null): void {
   finish(disk, (done) => wal.save(list, state, done));
 }
@@ -65,7 +65,7 @@ export function finish(disk: SimDisk, start: (done: (error: Error | null) => voi
   if (outcome !== null) throw outcome;
 }
 
-/** Index, term and bytes of entries, comparable with deepEqual. */
+/** Returns each entry's index, term and data as a string, for comparison with deepEqual. */
 export function described(list: readonly Entry[]): string[] {
   return list.map((each) => `${each.index}/${each.term}/${each.type}/${Buffer.from(each.data).toString("base64")}`);
 }
