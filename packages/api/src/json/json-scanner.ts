@@ -194,7 +194,7 @@ export class JsonScanner {
     throw unexpected(byte, closing === CLOSE_BRACE ? "after object key:value pair" : "after array element");
   }
 
-  /** True if the number being scanned ends before `byte`. Called only in states in which a number may end. */
+  /** True if the scanner is inside a number that is complete so far, and `byte` does not continue that number. */
   #isNumberOver(byte: number): boolean {
     switch (this.#state) {
       case State.Zero:

@@ -32,8 +32,8 @@ export class SafetyChecker {
   }
 
   /**
-   * Checks election safety (at most one leader per term) and leader completeness (a leader has all entries that were
-   * committed before its term).
+   * Checks election safety (at most one leader per term) and leader completeness (a new leader has all entries that
+   * were committed before its election).
    */
   observe(node: RawNode, storage: LogStorage): void {
     if (node.committed > this.#highestCommitted) this.#highestCommitted = node.committed;
