@@ -360,8 +360,8 @@ export class Backend {
         return;
       }
       if (error !== null) {
-        // The flush failed for good. Its batch stays readable in memory and still counts as unflushed, because it will
-        // never reach storage.
+        // The flush failed permanently. Its batch stays readable in memory and still counts as unflushed, because the
+        // batch will never reach storage.
         this.#hasFailed = true;
         done(error);
         return;

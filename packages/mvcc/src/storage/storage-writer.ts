@@ -385,8 +385,8 @@ class WritableDatabase {
   }
 
   /**
-   * Starts rewriting the file with the least live data, together with its neighbors. If disk space is short, picks the
-   * file whose rewrite needs the least space instead.
+   * Starts rewriting the file with the smallest share of live data, together with its neighbors. If disk space is
+   * short, picks the file whose rewrite needs the least space instead.
    */
   #beginRewrite(): Rewrite | null {
     const files = this.#toRewrite();

@@ -87,7 +87,7 @@ export class TestStore {
     this.#entries = this.backend.appliedIndex;
   }
 
-  /** Tells the backend that one Raft entry has been applied, which makes all changes so far ready to flush. */
+  /** Reports one Raft entry as applied to the backend, which makes all changes so far ready to flush. */
   applied(): void {
     this.#entries++;
     this.backend.applied(this.#entries, 1);
