@@ -313,7 +313,7 @@ class WalOpener {
   /**
    * Makes the recovered WAL durable. A killed process may have left its last batch, or a created or renamed file, only
    * in the page cache, and after a failed fsync the kernel may consider those pages clean. So the last batch, the only
-   * batch that may not be on disk, is written again, and then the files and the directory are fsynced.
+   * batch that may not be on disk, is written again, and then its segment and the directory are fsynced.
    */
   #syncRecoveredState(reader: SegmentReader, lastBatch: number, position: number): void {
     if (this.#torn !== null) this.#discardTornBatch(this.#torn);
