@@ -264,7 +264,7 @@ export class ClientStream extends GrpcStream {
       return;
     }
     if (this.#hasHead) {
-      // // placeholder
+      // This header block holds the trailers, so it must close the stream.
       if (!endsStream) this.#fail(StatusCode.Internal, "a header block between messages", ErrorCode.ProtocolError);
       else this.#ended(head);
       return;
